@@ -11,9 +11,9 @@ PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --lo
 
 .PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process mixed upgrade sim-long bench fuzz fips fmt clean-run
 
-help:       ## this list
+help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (of make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz, package-test)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz, package-test)"
 
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
@@ -24,7 +24,7 @@ run-secure: quick  ## build and start a standalone server secured by Kerberos, w
 run-standalone: quick  ## build and start a plain standalone server in the foreground, data in ./run
 	@PORT=$(PORT) packaging/run.sh $(RUN) $(OX)
 
-quick:      ## build the binary for trying out that `make run` starts
+quick:      ## build the unoptimised binary that `make run` starts
 	@packaging/setup.sh build
 	$(CARGO) build --profile $(PROFILE) --locked
 	@[ $(PROFILE) != quick ] || echo "This build is not optimised. To judge speed: make run PROFILE=release"
@@ -33,57 +33,57 @@ build:      ## build the release binary
 	@packaging/setup.sh build
 	$(CARGO) build --release --locked
 
-package:    ## deb, RPM and tarball with their SBOM, in ./dist (needs micromamba); the same sources give the same bytes
+package:    ## build the deb, RPM and tarball with their SBOM, in ./dist (needs micromamba); the build is reproducible
 	@packaging/setup.sh package
 	@packaging/package.sh
 
-image:      ## the container image, an OCI layout in ./dist/image and oxkeeper-image.tar beside it for `docker load`
+image:      ## build the container image: an OCI layout in ./dist/image and oxkeeper-image.tar beside it for `docker load`
 	@packaging/setup.sh package
 	@packaging/package.sh image
 
-package-test: package ## the packages on emulated machines, in fresh roots and with the oldest libraries (needs root)
+package-test: package ## test the packages on emulated machines, in fresh roots and with the oldest libraries (needs root)
 	@packaging/setup.sh package-test
 	@tests/packages/run $(ARGS)
 
 setup:      ## install what building and testing need, as far as this machine allows
 	@packaging/setup.sh all
 
-check:      ## format, lints, unit tests, architecture: before each commit
+check:      ## check formatting and lints, run unit and architecture tests; run before each commit
 	@packaging/setup.sh build
 	$(CARGO) fmt --check
 	$(CARGO) clippy --locked --lib --bins -- -D warnings
 	$(PLAIN) --lib --test architecture
 
-test:       ## everything that must hold: format, lints, dependencies, all tests
+test:       ## check formatting, lints and dependencies, and run all tests
 	@tests/run
 
-oracle:     ## 100,000 random requests to Java ZooKeeper and to Oxkeeper, every answer compared
+oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, and compare every reply
 	@packaging/setup.sh all
 	OXKEEPER_ORACLE_REQUESTS=$${OXKEEPER_ORACLE_REQUESTS:-100000} $(PLAIN) --test interop oracle::oxkeeper -- --nocapture
 	$(CARGO) test --locked --features mutants --test interop oracle::every_defect -- --nocapture
 
-clients:    ## real clients with the whole of Curator's tests, against Java and Oxkeeper (15 minutes)
+clients:    ## run real clients and Curator's full test suite against Java and Oxkeeper (15 minutes)
 	@packaging/setup.sh all
 	OXKEEPER_CLIENTS=full $(PLAIN) --test interop clients:: -- --nocapture --test-threads=1 $(ARGS)
 
-hadoop:     ## Hadoop, HBase, Kafka and kazoo's suite at secure ensembles of three, beside Java's (30 minutes)
+hadoop:     ## run Hadoop, HBase, Kafka and kazoo's suite against secure three-member ensembles, Oxkeeper and Java (30 minutes)
 	@packaging/setup.sh all
 	OXKEEPER_CLIENTS=full $(PLAIN) --test interop -- --nocapture --test-threads=1 clients::hadoop clients::kazoo $(ARGS)
 
-process:    ## real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
+process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
 	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
-mixed:      ## ensembles of Java's servers and ours, 3.4 to 3.9, all cells; fails where one cannot run
+mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all
 	OXKEEPER_MIXED=full $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
 
-upgrade:    ## the previous release, built from git history: its directories, and a rolling upgrade from it under load
+upgrade:    ## build the previous release from git history; test its data directories and a rolling upgrade under load
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
 	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process ensemble::upgrade -- --nocapture --test-threads=1 $(ARGS)
 
-sim-long:   ## 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
+sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture
 	OXKEEPER_SIM_IMAGES=30 $(CARGO) test --release --locked --test sim images -- --nocapture
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(CARGO) test --release --locked --test sim sites:: -- --nocapture
@@ -93,10 +93,10 @@ bench:      ## compare speed and memory with Java ZooKeeper and etcd; a full run
 	$(CARGO) build --release --locked
 	$(CARGO) bench --locked --bench bench -- $(ARGS)
 
-fuzz:       ## every decoder against random input, FUZZ_SECONDS=600 each; ARGS="request log" for some
+fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" selects targets
 	@tests/fuzz/run $(ARGS)
 
-fips:       ## the build for FIPS (needs Go and CMake), its server started and asked what it refuses
+fips:       ## build for FIPS (needs Go and CMake), start the server and test what it rejects
 	@for tool in go cmake; do command -v $$tool > /dev/null || { echo "make fips needs $$tool"; exit 1; }; done
 	CARGO_TARGET_DIR=$(OUT)/fips timeout 3600 $(CARGO) test --locked --features fips --lib --test process fips -- --nocapture
 

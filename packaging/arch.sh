@@ -4,7 +4,7 @@
 #   MACHINE      the kernel's and RPM's name
 #   RUST_TARGET  Rust's name
 #   CROSS        prefix of compiler and binutils; empty for this machine's architecture
-#   EMULATOR     runs its programs here; empty for this machine's architecture
+#   EMULATOR     emulator for the target's programs; empty for this machine's architecture
 case ${ARCH:=$(uname -m)} in
 arm64 | aarch64) ARCH=arm64 MACHINE=aarch64 ;;
 amd64 | x86_64) ARCH=amd64 MACHINE=x86_64 ;;

@@ -1,6 +1,6 @@
 #!/bin/bash
-# image.sh BINARY FOLDER: the container image as an OCI layout in FOLDER, and FOLDER/../oxkeeper-image.tar of it.
-# In it are the binary, the libraries of this machine that it needs, and nothing that could run anything else.
+# image.sh BINARY FOLDER: writes the container image as an OCI layout in FOLDER, and as FOLDER/../oxkeeper-image.tar.
+# The image contains the binary and the libraries that it needs from this machine, but no shell or other program.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 [ $# = 2 ] || { sed -n '2,3p' "$0" | cut -c3-; exit 2; }
@@ -24,7 +24,7 @@ ln -s usr/lib "$root/lib"
 ln -s usr/lib64 "$root/lib64"
 ln -s usr/bin "$root/bin"
 
-take() { # take FILE...: to its own place, whichever of its two names it was given by
+take() { # take FILE...: copies each file to its path under /usr, whether it was given as /lib/... or /usr/lib/...
     local file
     for file in "$@"; do
         [ ! -f "$file" ] || install -D -m "$(stat -Lc %a "$file")" "$file" "$root/usr${file#/usr}"
@@ -52,7 +52,7 @@ done
 
 rm -rf "$out"
 mkdir -p "$out/blobs/sha256"
-blob() { # blob FILE: becomes a blob; $digest and $size
+blob() { # blob FILE: moves the file into the blob store, and sets $digest and $size
     digest=$(sha256sum "$1" | cut -d' ' -f1)
     size=$(stat -c %s "$1")
     mv "$1" "$out/blobs/sha256/$digest"

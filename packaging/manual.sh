@@ -1,5 +1,5 @@
 #!/bin/bash
-# manual.sh <directory>: the pages of docs/ and security/ in one directory, as packages install them.
+# manual.sh <directory>: copies the pages of docs/ and security/ into one directory, as packages install them.
 set -euo pipefail
 mkdir -p "$1"
 into=$(cd "$1" && pwd)

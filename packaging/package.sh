@@ -2,12 +2,12 @@
 # package.sh: builds the deb, the RPM and the tarball into dist/ (make package).
 #
 #   packaging/package.sh                everything
-#   packaging/package.sh image          the container image alone (make image)
+#   packaging/package.sh image          only the container image (make image)
 #   packaging/package.sh stage BINARY   only the generated files, for an existing binary
 #   packaging/package.sh archives       only the archives, from the files that were last staged
 #
 # ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has. DIST names another output
-# directory, and RELEASE another release number. The same sources give the same bytes: times come from the last commit,
+# directory, and RELEASE another release number. The build is reproducible: timestamps come from the last commit,
 # the tools are pinned in toolchain.sh, and no path of this machine reaches the binary.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

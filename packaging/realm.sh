@@ -1,5 +1,5 @@
-# realm.sh: what `make run` and its standalone sibling share, to be sourced: a private Kerberos realm with its KDC and a
-# certificate authority, all in $dir and on loopback alone. Needs $dir (absolute), $realm and $ox.
+# realm.sh: functions that `make run` and `make run-secure` source. They set up a private Kerberos realm with its KDC,
+# and a certificate authority, all in $dir and on loopback only. Needs $dir (absolute), $realm and $ox.
 export PATH=$PATH:/usr/sbin:/sbin
 
 need_kerberos() {
@@ -30,7 +30,7 @@ enter_directory() {
 
 make_realm_once() { # make_realm_once <services>
     [ ! -e "$dir/kdc/stash" ] || return 0
-    echo "Making a private realm in $dir ..."
+    echo "Creating a private realm in $dir ..."
     rm -rf "$dir/kdc"
     make_realm "${KDC_PORT:-$(free_port 18888)}" "$1"
 }
@@ -80,7 +80,7 @@ X1
     rm -f "$dir"/keytabs/*.keytab
     openssl rand -base64 24 > "$dir/kdc/master.pw"
     openssl rand -base64 12 > "$dir/bob.password"
-    # The database's tools read a password twice from their input: none stands in a command line.
+    # kdb5_util reads the password twice from standard input, which keeps it off the command line.
     cat "$dir/kdc/master.pw" "$dir/kdc/master.pw" | kdb5_util -r "$realm" create -s > "$dir/kdc/create.log" 2>&1 ||
         { cat "$dir/kdc/create.log"; exit 1; }
     reverse=$(getent hosts 127.0.0.1 | awk '{print $2; exit}')

@@ -1,8 +1,8 @@
 #!/bin/bash
-# run-ensemble.sh <directory> <oxkeeper>: three servers on loopback with a KDC of their own. Clients log in by Kerberos,
-# servers log in to each other by Kerberos through TLS, and the root belongs to one principal. Realm, certificates and
-# configurations are made in the directory on the first start and then left alone; PORT and TLS_PORT (each with the two
-# behind it) and KDC_PORT set the ports of that first start. Ctrl-C ends everything that was started.
+# run-ensemble.sh <directory> <oxkeeper>: starts three servers on loopback with a private KDC. Clients authenticate with
+# Kerberos, servers authenticate to each other with Kerberos over TLS, and one principal owns the root znode. The first
+# start creates the realm, certificates and configurations in the directory; later starts reuse them. PORT and TLS_PORT
+# (each the first of three consecutive ports) and KDC_PORT apply to the first start only. Ctrl-C stops everything.
 set -euo pipefail
 dir=$1 ox=$2
 realm=OXKEEPER.TEST
@@ -56,31 +56,31 @@ clientPort=$((port + n - 1))
 clientPortAddress=127.0.0.1
 4lw.commands.whitelist=srvr,stat,mntr,ruok,conf,cons,dump,wchs,envi,isro
 $lines
-# Clients: nobody without a Kerberos login.
+# Clients must authenticate with Kerberos.
 authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 sessionRequireClientSASLAuth=true
 java.security.auth.login.config=$dir/jaas.conf
 java.security.krb5.conf=$dir/krb5.conf
-# The same logins through TLS; a client may show a certificate of the same authority, and need not.
+# The TLS port requires Kerberos too. A client certificate from the same CA is optional.
 secureClientPort=$((tls_port + n - 1))
 secureClientPortAddress=127.0.0.1
 ssl.keyStore.location=$dir/tls/server.pem
 ssl.trustStore.location=$dir/tls/ca.pem
 ssl.clientAuth=want
 
-# Who did what, and who was turned away.
+# Record operations and denials in the audit log.
 audit.enable=true
 audit.file=$dir/server.$n/audit.log
 secrets.strictPermissions=true
 
-# For this machine: the admin server with its console, and metrics for Prometheus.
+# The admin server with its console, and Prometheus metrics, on loopback only.
 admin.serverAddress=127.0.0.1
 admin.serverPort=$admin
 metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
 metricsProvider.httpHost=127.0.0.1
 metricsProvider.httpPort=$metrics
 
-# Servers: TLS with certificates of the private CA, and a Kerberos login inside it, on both ports.
+# On the quorum and election ports, servers use TLS with certificates from the private CA, then Kerberos.
 sslQuorum=true
 ssl.quorum.keyStore.location=$dir/tls/server.pem
 ssl.quorum.trustStore.location=$dir/tls/ca.pem
@@ -101,11 +101,11 @@ declare -A pids=()
 kdc_pid=
 finish() {
     trap - EXIT INT TERM
-    # The servers first: a leader hands over, a server closes its log.
+    # Stop the servers before the KDC, so that the leader can hand over and each server can close its log.
     for pid in "${pids[@]}"; do kill "$pid" 2> /dev/null || true; done
     for pid in "${pids[@]}"; do wait "$pid" 2> /dev/null || true; done
     [ -z "$kdc_pid" ] || { kill "$kdc_pid" 2> /dev/null || true; wait "$kdc_pid" 2> /dev/null || true; }
-    echo "All servers and the KDC have ended. The data stays in $dir; make clean-run removes it."
+    echo "All servers and the KDC have stopped. The data stays in $dir; make clean-run removes it."
 }
 trap finish EXIT
 trap 'exit 0' INT TERM
@@ -129,7 +129,7 @@ for n in $members; do
         kill -0 "${pids[$n]}" 2> /dev/null || { echo "server.$n did not start; the end of $dir/server.$n/log:"; tail -n 20 "$dir/server.$n/log"; exit 1; }
         sleep 0.1
     done
-    [ -n "$mode" ] || { echo "server.$n does not serve; the end of $dir/server.$n/log:"; tail -n 20 "$dir/server.$n/log"; exit 1; }
+    [ -n "$mode" ] || { echo "server.$n is not serving requests; the end of $dir/server.$n/log:"; tail -n 20 "$dir/server.$n/log"; exit 1; }
 done
 
 if [ ! -e "$dir/root-guarded" ]; then
@@ -139,14 +139,14 @@ if [ ! -e "$dir/root-guarded" ]; then
 fi
 
 echo
-echo "Three Oxkeepers on loopback; realm $realm. Everything is in $dir. Ctrl-C ends servers and KDC."
+echo "Three Oxkeeper servers on loopback; realm $realm. Everything is in $dir. Ctrl-C stops the servers and the KDC."
 echo
 for n in $members; do
     printf '  server.%s  %-9s 127.0.0.1:%s  pid %s  log %s\n' "$n" "$(mode_of "$n")" "$(client_port "$n")" "${pids[$n]}" "$dir/server.$n/log"
 done
 cat <<X
 
-Clients log in by Kerberos. Servers log in to each other by Kerberos through TLS. The root is alice's; bob may read it.
+Clients authenticate with Kerberos, and servers with Kerberos over TLS. alice owns the root znode; bob can read it.
 
   export KRB5_CONFIG=$dir/krb5.conf
 
@@ -161,22 +161,22 @@ Clients log in by Kerberos. Servers log in to each other by Kerberos through TLS
   backup             $ox backup --config $dir/server.1/zoo.cfg --to $dir/backup
   check              $ox check $dir/server.1/zoo.cfg --against $servers ${alice[*]}
   status             $ox status $dir/server.1/zoo.cfg
-  kill the leader    kill -9 <its pid>, then the status of the others; start it again with
+  kill the leader    kill -9 <its pid>, then check the status of the others; start it again with
                      $ox serve $dir/server.<n>/zoo.cfg
 
 X
 
-# A member that ends, by kill -9 say, does not end the others; the last one and the KDC do.
+# If one member exits, for example after kill -9, the others keep running. Stop when the last member or the KDC exits.
 while [ ${#pids[@]} -gt 0 ]; do
     ended=
     code=0
-    # Bash has a line of its own about whoever was killed.
+    # Suppress the message that bash prints about a killed job.
     { wait -n -p ended "${pids[@]}" "$kdc_pid" || code=$?; } 2> /dev/null
-    [ "$ended" != "$kdc_pid" ] || { echo "The KDC has ended (exit code $code)."; exit 1; }
+    [ "$ended" != "$kdc_pid" ] || { echo "The KDC has exited (exit code $code)."; exit 1; }
     for n in $members; do
         if [ "${pids[$n]:-}" = "$ended" ]; then
             unset "pids[$n]"
-            echo "server.$n has ended (exit code $code); the others go on. Again: $ox serve $dir/server.$n/zoo.cfg"
+            echo "server.$n has exited (exit code $code); the others keep running. To restart it: $ox serve $dir/server.$n/zoo.cfg"
         fi
     done
 done

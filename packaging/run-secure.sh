@@ -1,8 +1,8 @@
 #!/bin/bash
-# run-secure.sh <directory> <oxkeeper>: a standalone server that lets nobody in without Kerberos, with a KDC of
-# its own, both in the foreground and on loopback alone. Realm, certificate authority, keytabs and configuration
-# are made in the directory on the first start and then left alone. PORT, TLS_PORT and KDC_PORT set the
-# ports of that first start. Ctrl-C ends both.
+# run-secure.sh <directory> <oxkeeper>: starts a standalone server that requires Kerberos, and a private KDC, both in
+# the foreground and on loopback only. The first start creates the realm, certificate authority, keytabs and
+# configuration in the directory; later starts reuse them. PORT, TLS_PORT and KDC_PORT apply to the first start
+# only. Ctrl-C stops both.
 set -euo pipefail
 dir=$1 ox=$2
 realm=OXKEEPER.TEST
@@ -40,20 +40,20 @@ clientPortAddress=127.0.0.1
 admin.enableServer=false
 4lw.commands.whitelist=srvr,stat,mntr,ruok,conf,cons,dump,wchs,envi,isro
 
-# Nobody without a Kerberos login.
+# Clients must authenticate with Kerberos.
 authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 sessionRequireClientSASLAuth=true
 java.security.auth.login.config=$dir/jaas.conf
 java.security.krb5.conf=$dir/krb5.conf
 
-# The same logins through TLS; a client may show a certificate of the same authority, and need not.
+# The TLS port requires Kerberos too. A client certificate from the same CA is optional.
 secureClientPort=$2
 secureClientPortAddress=127.0.0.1
 ssl.keyStore.location=$dir/tls/server.pem
 ssl.trustStore.location=$dir/tls/ca.pem
 ssl.clientAuth=want
 
-# Who did what, and who was turned away.
+# Record operations and denials in the audit log.
 audit.enable=true
 audit.file=$dir/audit.log
 secrets.strictPermissions=true
@@ -80,9 +80,9 @@ start_kdc
 children+=("$kdc_pid")
 
 cat <<X
-Oxkeeper, standalone, on 127.0.0.1:$port, with TLS on 127.0.0.1:${tls_port:-none}, for Kerberos logins alone. Realm $realm, KDC on 127.0.0.1:$kdc_port.
+Oxkeeper, standalone, on 127.0.0.1:$port, with TLS on 127.0.0.1:${tls_port:-none}, Kerberos required. Realm $realm, KDC on 127.0.0.1:$kdc_port.
 Everything is in $dir: secure.cfg, jaas.conf, krb5.conf, keytabs/, kdc/, tls/ (CA and certificate), bob.password, audit.log.
-Ctrl-C ends server and KDC.
+Ctrl-C stops the server and the KDC.
 
   export KRB5_CONFIG=$dir/krb5.conf
 
@@ -96,5 +96,5 @@ Ctrl-C ends server and KDC.
 X
 "$ox" serve "$dir/secure.cfg" &
 children+=($!)
-# Whichever ends first ends the other.
+# When either process exits, the EXIT trap stops the other.
 wait -n || true

@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh <directory> <oxkeeper>: starts a standalone server in the foreground, from a zoo.cfg that is
-# written on the first start and then left alone. PORT sets the client port of that first start.
+# written on the first start and reused afterwards. PORT sets the client port on the first start only.
 set -euo pipefail
 dir=$1 ox=$2
 mkdir -p "$dir"
@@ -19,9 +19,9 @@ X
 fi
 port=$(sed -n 's/^clientPort=//p' "$cfg")
 cat <<X
-Oxkeeper, standalone, on 127.0.0.1:$port. Configuration $cfg, data $dir/data. Ctrl-C ends it.
+Oxkeeper, standalone, on 127.0.0.1:$port. Configuration $cfg, data $dir/data. Ctrl-C stops it.
 
-  look   echo srvr | nc -q1 127.0.0.1 $port
+  status echo srvr | nc -q1 127.0.0.1 $port
   shell  $ox shell -server 127.0.0.1:$port
   zkCli  zkCli.sh -server 127.0.0.1:$port        (ZooKeeper's own, unchanged)
   kazoo  python3 -c 'from kazoo.client import KazooClient as K; k = K("127.0.0.1:$port"); k.start(); print(k.get_children("/"))'

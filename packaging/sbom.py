@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""What the binary is made of: sbom.py <directory> <target> writes sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY.txt there.
+"""sbom.py <directory> <target>: writes sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY.txt into the directory.
 
-Both come from `cargo metadata` and Cargo.lock alone, for that target of Rust, without dependencies of tests and
-build scripts' own tools; the same lock file gives the same bytes. Needs nothing but Python and cargo.
+Both list the binary's components for that Rust target, without test and build dependencies. They are derived only from
+`cargo metadata` and Cargo.lock, so the same lock file gives the same output. Needs only Python and cargo.
 """
 
 import datetime
@@ -40,7 +40,7 @@ def linked(meta):
 
 
 def checksums():
-    # Cargo writes one `key = "value"` a line; Python 3.9 has no parser of TOML.
+    # Cargo writes one `key = "value"` per line; Python 3.9 has no TOML parser.
     found = {}
     for part in pathlib.Path("Cargo.lock").read_text().split("[[package]]")[1:]:
         fields = dict(re.findall(r'^(\w+) = "(.*)"$', part, re.MULTILINE))
@@ -95,7 +95,7 @@ def sbom(meta, edges, packages):
 
 
 def licences(meta, edges, packages):
-    """Names, versions and licences of all, then each text once with those that carry it."""
+    """Lists each package's name, version and licence, then each licence text once with the packages that use it."""
     texts, lines = {}, []
     for id in sorted(edges, key=lambda id: (packages[id]["name"], packages[id]["version"])):
         package = packages[id]

@@ -2,16 +2,16 @@
 # Installs what a fresh Debian 12 or EL9 machine lacks to build and test Oxkeeper.
 #
 #   packaging/setup.sh build          compiler and libraries (what `make run` needs)
-#   packaging/setup.sh test           the real peers: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
+#   packaging/setup.sh test           software to test against: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
 #   packaging/setup.sh all            both (default)
 #   packaging/setup.sh bench          both, and etcd for `make bench`
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
 #   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
 #
-# Without root it installs nothing system-wide: it prints the one command to run, and goes on with what
-# needs no root. What cannot be had is written to not-had.txt in the cache, one `name<TAB>reason` a line;
-# the tests that would need it print "not run", and never count as passed. Run again whenever you like:
-# what is there is left alone. With OXKEEPER_OFFLINE=1 nothing is fetched. ARCH=arm64 or ARCH=amd64 selects the
+# Without root it installs nothing system-wide: it prints the command to run, and continues with the steps that
+# need no root. Anything unavailable is listed in not-had.txt in the cache, one `name<TAB>reason` per line. Tests
+# that need it print "not run", and never count as passed. The script is safe to run again, and skips what is
+# already installed. With OXKEEPER_OFFLINE=1 nothing is fetched. ARCH=arm64 or ARCH=amd64 selects the
 # architecture of the packages.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -25,7 +25,7 @@ KAZOO=2.11.0
 failed=0
 
 say()     { printf '[setup] %s\n' "$*"; }
-not_had() { printf '%s\t%s\n' "$1" "$2" >> "$NOT_HAD"; say "not had: $1 ($2)"; }
+not_had() { printf '%s\t%s\n' "$1" "$2" >> "$NOT_HAD"; say "unavailable: $1 ($2)"; }
 has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
@@ -34,7 +34,7 @@ case $MODE in build|test|all|bench|package|package-test) ;; *) sed -n '4,9p' "$0
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
-# The list describes the tests' peers; a set-up for building alone keeps the one there is.
+# The list concerns only the tests, so the build and package modes leave it unchanged.
 for_tests() { [ "$MODE" != build ] && [ "$MODE" != package ]; }
 ! for_tests || : > "$NOT_HAD"
 
@@ -43,7 +43,7 @@ pick() { case $FAMILY in debian) want $1 ;; el) want $2 ;; other) want "$1" ;; e
 
 # --- what is missing -----------------------------------------------------------------------------
 
-# Not libclang-cpp, which LLVM's own tools bring along: bindgen has no use for it.
+# Does not match libclang-cpp, which comes with LLVM's own tools and which bindgen cannot use.
 libclang() { grep -qE 'libclang(-[0-9.]+)?\.so' <<< "$(compgen -G '/usr/lib/llvm-*/lib/libclang*'
                  compgen -G '/usr/lib64/libclang*'; compgen -G '/usr/lib/*-linux-gnu/libclang*')"; }
 lacking_for_build() {
@@ -85,7 +85,7 @@ lacking_for_tests() {
     has nc                                       || pick netcat-openbsd nmap-ncat
     has strace                                   || pick strace strace
     python3 -c 'import ensurepip, venv' 2> /dev/null || pick python3-venv python3
-    # The tests of the unit's score, its sandbox and the man pages.
+    # For the tests of the unit's security score, its sandbox and the man pages.
     has systemd-analyze                          || pick systemd systemd
     has bwrap                                    || pick bubblewrap bubblewrap
     has man                                      || pick man-db man-db
@@ -136,7 +136,7 @@ check_rust() {
     return 1
 }
 
-# --- Java peers: fetched by Maven into the cache, a directory a set ---------------------------------
+# --- Java peers: fetched by Maven into the cache, one directory per set --------------------------------
 
 # java_set NAME group:artifact:version[:classifier]...   (a leading `!` leaves ZooKeeper itself out, a leading `=`
 # everything that the jar depends on)
@@ -196,7 +196,7 @@ java_peers() {
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
     java_set zookeeper-3.8.6 org.apache.zookeeper:zookeeper:3.8.6 $PROVIDED jline:jline:2.14.6
-    # Members of mixed ensembles: the last of each line.
+    # Members of mixed ensembles: the last release of each series.
     java_set zookeeper-3.7.2 org.apache.zookeeper:zookeeper:3.7.2 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.6.4 org.apache.zookeeper:zookeeper:3.6.4 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.5.10 org.apache.zookeeper:zookeeper:3.5.10 $PROVIDED_OLD
@@ -239,7 +239,7 @@ X
 
 kazoo() {
     local req=tests/interop/clients/kazoo/requirements.txt
-    local old=kazoo==2.8.0   # for the tests of limits: it knows none of the newer error codes
+    local old=kazoo==2.8.0   # for the tests of limits, because it knows none of the newer error codes
     cmp -s "$req" "$CACHE/venv/.complete" && grep -qsxF $old "$CACHE/old-kazoo/.complete" &&
         [ -d "$CACHE/kazoo-$KAZOO/kazoo/tests" ] && return 0
     python3 -c 'import ensurepip, venv' 2> /dev/null || { not_had kazoo "no python3 with venv on this machine"; return 0; }
@@ -275,7 +275,7 @@ etcd_server() {
     rm -rf "$tmp"
 }
 
-# --- Prometheus and promtool: Debian's package, unpacked beside the system and never started ---------------
+# --- Prometheus and promtool: Debian's package, unpacked into the cache and never started ---------------
 
 prometheus_tools() {
     local tmp
@@ -292,9 +292,9 @@ prometheus_tools() {
     rm -rf "$tmp"
 }
 
-# --- the C client with SASL: Debian's library is built without, so its source is built once more ----------
+# --- the C client with SASL: Debian's library lacks SASL, so it is rebuilt from source ----------
 
-# Where Debian's sources are, after the machine's own list of binaries; everything apt writes stays in DIR.
+# Downloads a Debian source package from the repositories that this machine uses. apt writes only inside DIR.
 source_of() { # source_of DIR PACKAGE
     local dir=$1 file
     mkdir -p "$dir/parts" "$dir/lists/partial" "$dir/cache/archives/partial"
@@ -308,7 +308,7 @@ source_of() { # source_of DIR PACKAGE
         -o Dir::State::Lists="$dir/lists" -o Dir::Cache="$dir/cache")
     "${apt[@]}" update && (cd "$dir" && "${apt[@]}" source --download-only "$2")
 }
-build_c_sasl() { # build_c_sasl DIR: DIR/login
+build_c_sasl() { # build_c_sasl DIR: builds DIR/login
     local dir=$1 client
     source_of "$dir" zookeeper && tar xf "$dir"/zookeeper_*.orig.tar.?z -C "$dir" || return 1
     client=$(echo "$dir"/*/zookeeper-client/zookeeper-client-c)
@@ -342,7 +342,7 @@ c_sasl() {
     rm -rf "$tmp"
 }
 
-# --- a Rust client that is not ours: a crate of its own, because it registers mechanisms of the same names ---
+# --- a third-party Rust client: a separate crate, because it registers SASL mechanisms with the same names as ours ---
 
 rust_client() {
     local source=tests/interop/clients/sasl/rust target=$CACHE/rust-client/target
@@ -383,7 +383,7 @@ python_linter() {
     fi
 }
 
-# --- go ----------------------------------------------------------------------------------------
+# --- main --------------------------------------------------------------------------------------
 
 [ "$MODE" = test ] || lacking_for_build
 [[ $MODE != package* ]] || lacking_for_packages
@@ -407,7 +407,7 @@ if for_tests; then
     has krb5kdc || [ -x /usr/sbin/krb5kdc ]  || not_had kdc "MIT Kerberos' KDC is not installed"
     has kinit                                || not_had kinit "MIT Kerberos' client tools are not installed"
     has javac                                || not_had javac "no JDK is installed"
-    [ -s "$NOT_HAD" ] && say "the tests of what was not had will say \"not run\""
+    [ -s "$NOT_HAD" ] && say "tests that need an unavailable component will print \"not run\""
 fi
 [ $failed = 0 ] && say "ready ($MODE; peers in $CACHE)"
 exit $failed

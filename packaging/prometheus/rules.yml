@@ -1,11 +1,11 @@
-# Alert rules for Oxkeeper. They read what metricsProvider.className=...PrometheusMetricsProvider serves.
+# Alert rules for Oxkeeper. They need metricsProvider.className=...PrometheusMetricsProvider.
 #
 #   promtool check rules rules.yml
 #   promtool test rules tests.yml
 #
-# Group `zookeeper` has the rules of ZooKeeper's own documentation, expression by expression; the rule of the Java
-# heap needs metricsProvider.jvmAliases=true. Group `mrs` has what FusionInsight MRS raises as alarms, under their
-# numbers. Group `oxkeeper` asks for what only Oxkeeper tells. Thresholds are starting points: adjust them.
+# Group `zookeeper` has the rules from ZooKeeper's documentation, with the same expressions; the Java heap rule needs
+# metricsProvider.jvmAliases=true. Group `mrs` has the alarms of FusionInsight MRS, under their MRS numbers. Group
+# `oxkeeper` uses metrics that only Oxkeeper exports. The thresholds are starting points: adjust them.
 groups:
   - name: zookeeper
     rules:
@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is not scraped"
+          summary: "{{ $labels.instance }} cannot be scraped"
           description: "No metrics from {{ $labels.instance }} of job {{ $labels.job }}."
       - alert: create too many znodes
         expr: znode_count > 1000000
@@ -57,13 +57,13 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} spends {{ $value }} ms a second in syncs of its log"
+          summary: "{{ $labels.instance }} spends {{ $value }} ms per second syncing its log"
       - alert: take snapshot time is too long
         expr: rate(snapshottime_sum[5m]) > 100
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} spends {{ $value }} ms a second in snapshots"
+          summary: "{{ $labels.instance }} spends {{ $value }} ms per second taking snapshots"
       - alert: avg latency is too high
         expr: avg_latency > 100
         for: 1m
@@ -75,7 +75,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory it may use"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
 
   - name: mrs
     rules:
@@ -86,7 +86,7 @@ groups:
         for: 1m
         labels: {severity: critical, alarm: "13000"}
         annotations:
-          summary: "Fewer members of {{ $labels.job }} serve than a quorum"
+          summary: "Fewer members of {{ $labels.job }} are serving than a quorum needs"
       - alert: ALM-13001 Available ZooKeeper connections are insufficient
         expr: increase(connection_rejected[5m]) > 0
         labels: {severity: major, alarm: "13001"}
@@ -120,33 +120,33 @@ groups:
         for: 2m
         labels: {severity: major, alarm: "13011"}
         annotations:
-          summary: "Half of the log syncs of {{ $labels.instance }} take longer than {{ $value }} ms: look at the disk of dataLogDir"
+          summary: "Half of the log syncs of {{ $labels.instance }} take longer than {{ $value }} ms: check the disk that holds dataLogDir"
       - alert: ALM-25500 Kerberos logins fail
         expr: sum by (job, instance) (rate(oxkeeper_login_refusals{reason=~"KRB_.*"}[5m])) > 0.2
         for: 5m
         labels: {severity: major, alarm: "25500"}
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value }} Kerberos logins a second; oxkeeper doctor tells why"
+          summary: "{{ $labels.instance }} refuses {{ $value }} Kerberos authentications per second: run oxkeeper doctor to find the cause"
       - alert: ALM-12012 Clocks differ
         expr: abs(oxkeeper_client_clock_skew_ms) > 60000
         labels: {severity: major, alarm: "12012"}
         annotations:
-          summary: "A client's clock is {{ $value }} ms off {{ $labels.instance }}'s: look at NTP before 300 s, when logins fail"
+          summary: "A client's clock is {{ $value }} ms off {{ $labels.instance }}'s: check NTP, because authentication fails at 300 s"
       - alert: ALM-12055 Certificate is about to expire
         expr: oxkeeper_certificate_expiry_seconds < 30 * 86400 and oxkeeper_certificate_expiry_seconds > 0
         labels: {severity: minor, alarm: "12055"}
         annotations:
-          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
       - alert: ALM-12054 Certificate is invalid
         expr: oxkeeper_certificate_expiry_seconds <= 0
         labels: {severity: major, alarm: "12054"}
         annotations:
-          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} has ended"
+          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} has expired"
       - alert: ALM-12200 Password is about to expire
         expr: oxkeeper_keytab_expiry_seconds < 15 * 86400 and oxkeeper_keytab_expiry_seconds > 0
         labels: {severity: minor, alarm: "12200"}
         annotations:
-          summary: "The key of {{ $labels.principal }} at {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The key of {{ $labels.principal }} at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
       - alert: ALM-12206 Password has expired
         expr: oxkeeper_keytab_expiry_seconds <= 0
         labels: {severity: major, alarm: "12206"}
@@ -160,64 +160,64 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No member of {{ $labels.job }} leads"
+          summary: "{{ $labels.job }} has no leader"
       - alert: OxkeeperTwoLeaders
         expr: count by (job) (oxkeeper_mode{mode="leader"}) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} members of {{ $labels.job }} say that they lead: is one of them cut off, or are these two ensembles?"
+          summary: "{{ $value }} members of {{ $labels.job }} claim to be the leader: one may be partitioned, or the job may cover two ensembles"
       - alert: OxkeeperFollowerMissing
         expr: quorum_size - 1 - on (job, instance) synced_followers > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} followers of {{ $labels.job }} are not in step with their leader"
+          summary: "{{ $value }} followers of {{ $labels.job }} are not in sync with their leader"
       - alert: OxkeeperQuorumAtItsEdge
         expr: synced_followers < on (job, instance) (floor(quorum_size / 2) + 0.5) and quorum_size > 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "One more failure takes the quorum of {{ $labels.job }}"
+          summary: "One more failure would break the quorum of {{ $labels.job }}"
       - alert: OxkeeperQuorumSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(oxkeeper_stage_seconds_bucket{stage="quorum"}[5m]))) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One of 100 commits at {{ $labels.instance }} waits {{ $value }} s for followers"
+          summary: "Commits at {{ $labels.instance }} wait {{ $value }} s for followers (99th percentile)"
       - alert: OxkeeperFsyncSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(oxkeeper_stage_seconds_bucket{stage="fsync"}[5m]))) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One of 100 log syncs at {{ $labels.instance }} takes {{ $value }} s"
+          summary: "Log syncs at {{ $labels.instance }} take {{ $value }} s (99th percentile)"
       - alert: OxkeeperQueueLong
         expr: outstanding_requests > 1000
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait at {{ $labels.instance }}"
+          summary: "{{ $value }} requests are queued at {{ $labels.instance }}"
       - alert: OxkeeperSlowOperations
         expr: sum by (job, instance) (increase(oxkeeper_slow_operations[5m])) > 10
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests at {{ $labels.instance }} took longer than slow.operations.thresholdMs; its log names them"
+          summary: "{{ $value }} requests at {{ $labels.instance }} took longer than slow.operations.thresholdMs; its log lists them"
       - alert: OxkeeperDigestMismatch
         expr: increase(digest_mismatches_count[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The tree of {{ $labels.instance }} differed from the ensemble's; it has left its role and learns anew"
+          summary: "The tree of {{ $labels.instance }} differed from the ensemble's; it has left its role and is resynchronizing"
       - alert: OxkeeperStorageFailed
         expr: unrecoverable_error_count > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} can promise nothing any more: its log tells why"
+          summary: "{{ $labels.instance }} can no longer acknowledge writes: see its log for the cause"
       - alert: OxkeeperMemberRelearns
         expr: oxkeeper_relearning > 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no data that it may trust and finds no leader to learn from: look whether a majority of the others serves"
+          summary: "{{ $labels.instance }} has no data that it can trust and no leader to synchronize from: check that a majority of the other members is serving"
       - alert: OxkeeperLeaderRefused
         expr: oxkeeper_leader_refused > 0
         labels: {severity: critical}
@@ -228,12 +228,12 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} does not answer: check the devices of dataDir and dataLogDir"
+          summary: "The disk of {{ $labels.instance }} is not responding: check the devices that hold dataDir and dataLogDir"
       - alert: OxkeeperFilesWereDamaged
         expr: oxkeeper_damaged_sets_kept > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has set damaged files aside and learned them anew: check its disk, then remove version-2.damaged-*"
+          summary: "{{ $labels.instance }} has set damaged files aside and resynchronized: check its disk, then remove version-2.damaged-*"
       - alert: OxkeeperDiskFillsUp
         expr: oxkeeper_disk_free_bytes / oxkeeper_disk_total_bytes < 0.1
         for: 5m
@@ -244,13 +244,13 @@ groups:
         expr: oxkeeper_audit_unwritable > 0 or increase(oxkeeper_audit_lost[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The audit log of {{ $labels.instance }} is not complete"
+          summary: "The audit log of {{ $labels.instance }} is incomplete"
       - alert: OxkeeperLimitRefuses
         expr: increase(oxkeeper_limit_refused[10m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests that are over limit.{{ $labels.limit }}: its log names who"
+          summary: "{{ $labels.instance }} refuses requests that are over limit.{{ $labels.limit }}: its log names the client"
       - alert: OxkeeperLimitDelays
         expr: increase(oxkeeper_limit_delayed[5m]) > 0
         for: 30m
@@ -275,7 +275,7 @@ groups:
         for: 5m
         labels: {severity: major}
         annotations:
-          summary: "{{ $value }} members of the standby site of {{ $labels.job }} do not follow"
+          summary: "{{ $value }} members of the standby site of {{ $labels.job }} are not following the leader"
       - alert: OxkeeperSiteUnconfirmed
         expr: oxkeeper_site_unconfirmed > 0
         labels: {severity: critical}
@@ -286,12 +286,12 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Both sites of {{ $labels.job }} take writes: stop the one with the lower oxkeeper_site_generation"
+          summary: "Both sites of {{ $labels.job }} accept writes: stop the one with the lower oxkeeper_site_generation"
       - alert: OxkeeperLoginsRefused
         expr: sum by (job, instance, reason) (increase(oxkeeper_login_refusals[10m])) > 50
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refused {{ $value }} logins: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} refused {{ $value }} authentication attempts: {{ $labels.reason }}"
       - alert: OxkeeperTlsFilesUnusable
         expr: increase(oxkeeper_tls_reload_failures[10m]) > 0
         labels: {severity: warning}
@@ -302,14 +302,14 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: ACLs are not checked (skipACL), or somebody has all rights (superDigest, rescue)"
+          summary: "{{ $labels.instance }}: ACLs are not checked (skipACL), or super user access is enabled (superDigest, rescue)"
       - alert: OxkeeperSecretsReadable
         expr: oxkeeper_secrets_readable_by_others > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} files with secrets at {{ $labels.instance }} may be read by others"
+          summary: "{{ $value }} files with secrets at {{ $labels.instance }} are readable by other users"
       - alert: OxkeeperPasswordsWithoutTls
         expr: increase(oxkeeper_digest_md5_without_tls[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Clients of {{ $labels.instance }} log in by DIGEST-MD5 without TLS"
+          summary: "Clients of {{ $labels.instance }} authenticate with DIGEST-MD5 without TLS"

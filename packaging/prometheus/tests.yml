@@ -2,7 +2,7 @@
 rule_files: [rules.yml]
 evaluation_interval: 30s
 tests:
-  # A member goes away: the down rule, then the missing follower, and the quorum at its edge.
+  # A member goes down: the alerts for a down server, a missing follower and a quorum with no spare member fire.
   - interval: 30s
     input_series:
       - {series: 'up{job="zk",instance="a"}', values: '1x20'}
@@ -18,18 +18,18 @@ tests:
         alertname: ZooKeeper server is down
       - eval_time: 5m
         alertname: ZooKeeper server is down
-        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: b}, exp_annotations: {summary: b is not scraped, description: No metrics from b of job zk.}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: b}, exp_annotations: {summary: b cannot be scraped, description: No metrics from b of job zk.}}]
       - eval_time: 9m
         alertname: OxkeeperFollowerMissing
-        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: 1 followers of zk are not in step with their leader}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: 1 followers of zk are not in sync with their leader}}]
       - eval_time: 5m
         alertname: OxkeeperQuorumAtItsEdge
-        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: One more failure takes the quorum of zk}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: One more failure would break the quorum of zk}}]
       - eval_time: 9m
         alertname: ALM-13000 ZooKeeper service unavailable
       - eval_time: 9m
         alertname: OxkeeperNoLeader
-  # Nobody leads, too few serve.
+  # There is no leader, and too few members are serving.
   - interval: 30s
     input_series:
       - {series: 'up{job="zk",instance="a"}', values: '1x20'}
@@ -39,11 +39,11 @@ tests:
     alert_rule_test:
       - eval_time: 3m
         alertname: OxkeeperNoLeader
-        exp_alerts: [{exp_labels: {severity: critical, job: zk}, exp_annotations: {summary: No member of zk leads}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk}, exp_annotations: {summary: zk has no leader}}]
       - eval_time: 3m
         alertname: ALM-13000 ZooKeeper service unavailable
-        exp_alerts: [{exp_labels: {severity: critical, alarm: "13000", job: zk}, exp_annotations: {summary: Fewer members of zk serve than a quorum}}]
-  # Certificates and keys that end.
+        exp_alerts: [{exp_labels: {severity: critical, alarm: "13000", job: zk}, exp_annotations: {summary: Fewer members of zk are serving than a quorum needs}}]
+  # Certificates and keys that expire.
   - interval: 1m
     input_series:
       - {series: 'oxkeeper_certificate_expiry_seconds{job="zk",instance="a",port="client"}', values: '5000000 1400000 0x5'}
@@ -53,13 +53,13 @@ tests:
         alertname: ALM-12055 Certificate is about to expire
       - eval_time: 1m
         alertname: ALM-12055 Certificate is about to expire
-        exp_alerts: [{exp_labels: {severity: minor, alarm: "12055", job: zk, instance: a, port: client}, exp_annotations: {summary: "The certificate of the client port of a ends in 16d 4h 53m 20s"}}]
+        exp_alerts: [{exp_labels: {severity: minor, alarm: "12055", job: zk, instance: a, port: client}, exp_annotations: {summary: "The certificate of the client port of a expires in 16d 4h 53m 20s"}}]
       - eval_time: 2m
         alertname: ALM-12054 Certificate is invalid
-        exp_alerts: [{exp_labels: {severity: major, alarm: "12054", job: zk, instance: a, port: client}, exp_annotations: {summary: The certificate of the client port of a has ended}}]
+        exp_alerts: [{exp_labels: {severity: major, alarm: "12054", job: zk, instance: a, port: client}, exp_annotations: {summary: The certificate of the client port of a has expired}}]
       - eval_time: 1m
         alertname: ALM-12200 Password is about to expire
-        exp_alerts: [{exp_labels: {severity: minor, alarm: "12200", job: zk, instance: a, principal: zookeeper/h@R}, exp_annotations: {summary: "The key of zookeeper/h@R at a ends in 1h 0m 0s"}}]
+        exp_alerts: [{exp_labels: {severity: minor, alarm: "12200", job: zk, instance: a, principal: zookeeper/h@R}, exp_annotations: {summary: "The key of zookeeper/h@R at a expires in 1h 0m 0s"}}]
       - eval_time: 3m
         alertname: ALM-12206 Password has expired
         exp_alerts: [{exp_labels: {severity: major, alarm: "12206", job: zk, instance: a, principal: zookeeper/h@R}, exp_annotations: {summary: The key of zookeeper/h@R at a is older than the realm allows}}]
@@ -92,7 +92,7 @@ tests:
       - {eval_time: 2m, alertname: OxkeeperBothSitesLead, exp_alerts: []}
       - eval_time: 5m
         alertname: OxkeeperBothSitesLead
-        exp_alerts: [{exp_labels: {severity: critical, job: zk}, exp_annotations: {summary: "Both sites of zk take writes: stop the one with the lower oxkeeper_site_generation"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk}, exp_annotations: {summary: "Both sites of zk accept writes: stop the one with the lower oxkeeper_site_generation"}}]
       - eval_time: 1m
         alertname: OxkeeperNearMaxBuffer
         exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, path: /rmstore}, exp_annotations: {summary: Data or children of /rmstore take 90% of jute.maxbuffer}}]
@@ -113,10 +113,10 @@ tests:
         exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: a took part in an election}}]
       - eval_time: 5m
         alertname: fsync time is too long
-        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: a spends 200 ms a second in syncs of its log}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: a spends 200 ms per second syncing its log}}]
       - eval_time: 10m
         alertname: JvmMemoryFillingUp
-        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, area: heap}, exp_annotations: {summary: a uses 90% of the memory it may use}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, area: heap}, exp_annotations: {summary: a uses 90% of its memory limit}}]
   # Audit and rights.
   - interval: 30s
     input_series:
@@ -132,22 +132,22 @@ tests:
     alert_rule_test:
       - eval_time: 15m
         alertname: OxkeeperMemberRelearns
-        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: b}, exp_annotations: {summary: "b has no data that it may trust and finds no leader to learn from: look whether a majority of the others serves"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: b}, exp_annotations: {summary: "b has no data that it can trust and no leader to synchronize from: check that a majority of the other members is serving"}}]
       - eval_time: 15m
         alertname: OxkeeperDiskStalled
-        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "The disk of a does not answer: check the devices of dataDir and dataLogDir"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "The disk of a is not responding: check the devices that hold dataDir and dataLogDir"}}]
       - eval_time: 15m
         alertname: OxkeeperLeaderRefused
         exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "a has committed transactions that the leader lacks: its log says how to keep them"}}]
       - eval_time: 15m
         alertname: OxkeeperFilesWereDamaged
-        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: "a has set damaged files aside and learned them anew: check its disk, then remove version-2.damaged-*"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: "a has set damaged files aside and resynchronized: check its disk, then remove version-2.damaged-*"}}]
       - eval_time: 4m
         alertname: OxkeeperAuditFails
-        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: The audit log of a is not complete}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: The audit log of a is incomplete}}]
       - eval_time: 20m
         alertname: OxkeeperRightsSuspended
-        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: "a: ACLs are not checked (skipACL), or somebody has all rights (superDigest, rescue)"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: "a: ACLs are not checked (skipACL), or super user access is enabled (superDigest, rescue)"}}]
       - eval_time: 8m
         alertname: OxkeeperDiskFillsUp
         exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, dir: log}, exp_annotations: {summary: 5% of the log disk of a is free}}]

@@ -3,7 +3,7 @@
 # A payload and digests that rpm 4.11 can read.
 %global _binary_payload w6.xzdio
 %global _binary_filedigest_algorithm 8
-# The same sources give the same bytes.
+# Make the build reproducible.
 %global _buildhost reproducible
 %global use_source_date_epoch_as_buildtime 1
 %global clamp_mtime_to_source_date_epoch 1

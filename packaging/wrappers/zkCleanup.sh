@@ -1,5 +1,5 @@
 #!/bin/bash
-# zkCleanup.sh -n COUNT: removes old snapshots and logs of the directories that zoo.cfg names, by `oxkeeper purge`.
+# zkCleanup.sh -n COUNT: removes old snapshots and logs of the directories that zoo.cfg names, using `oxkeeper purge`.
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/zkEnv.sh"
 read_directories
 if [ -z "$data_dir" ]; then

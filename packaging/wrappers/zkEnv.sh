@@ -65,11 +65,11 @@ ZOO_LOG_DIR=${ZOO_LOG_DIR:-/var/log/oxkeeper}
 export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS OXKEEPER_LOG ZOO_LOG4J_PROP
 
 if [ ! -x "$OXKEEPER" ]; then
-    echo "Error: $OXKEEPER is not there; install the package, or name the binary by OXKEEPER." >&2
+    echo "Error: $OXKEEPER is not there; install the package, or set OXKEEPER to the path of the binary." >&2
     exit 1
 fi
 
-# read_directories: sets data_dir and data_log_dir as the server reads them; both are empty where it cannot.
+# read_directories: sets data_dir and data_log_dir as the server reads them; both are empty if it cannot read them.
 read_directories() {
     data_dir= data_log_dir=
     { IFS= read -r data_dir && IFS= read -r data_log_dir; } < <("$OXKEEPER" check --directories "$ZOOCFG" 2> /dev/null)

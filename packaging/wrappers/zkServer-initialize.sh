@@ -1,5 +1,5 @@
 #!/bin/bash
-# zkServer-initialize.sh: prepares the data directories of a new server, by `oxkeeper init`.
+# zkServer-initialize.sh: prepares the data directories of a new server, using `oxkeeper init`.
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/zkEnv.sh"
 
 usage() {

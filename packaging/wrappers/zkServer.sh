@@ -1,9 +1,9 @@
 #!/bin/bash
-# zkServer.sh: start, stop and ask an Oxkeeper server, with ZooKeeper's arguments, messages and exit codes.
+# zkServer.sh: starts, stops and queries an Oxkeeper server, with ZooKeeper's arguments, messages and exit codes.
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 . "$here/zkEnv.sh"
 
-# The time that a server takes at most to end, and one that was started to fail, seconds.
+# Seconds to wait for a server to stop, and to watch a newly started server for an early failure.
 STOP_LIMIT=15
 START_LOOK=1
 
@@ -13,7 +13,7 @@ fi
 if [ "$(dirname "$ZOOCFG")" != "$ZOOCFGDIR" ]; then
     ZOOCFG=${2:-$ZOOCFG}
 fi
-# It says the lines of the beginning by itself.
+# `oxkeeper status` prints the introductory lines itself.
 if [ "${1:-}" = status ]; then
     exec "$OXKEEPER" status "$ZOOCFG"
 fi
@@ -40,9 +40,9 @@ if [ -n "${ZOO_DATADIR_AUTOCREATE_DISABLE:-}" ]; then
         exit 1
     fi
 fi
-# Empty where no data directory is named: a file in / would be that of another server.
+# Empty if no data directory is configured, because a PID file in / could belong to another server.
 pid_file=${ZOOPIDFILE:-${data_dir:+$data_dir/zookeeper_server.pid}}
-# Whoever has no name in the environment (cron) has one all the same.
+# USER and HOSTNAME may be unset, for example under cron.
 log=zookeeper-${USER:-$(id -un)}-server-${HOSTNAME:-$(uname -n)}
 out=$ZOO_LOG_DIR/$log.out
 command=("$OXKEEPER" serve)
@@ -52,12 +52,12 @@ identity=(--main-class org.apache.zookeeper.server.quorum.QuorumPeerMain "$ZOOCF
 foreground=("${command[@]}" "${identity[@]}")
 command+=(--log-file "$ZOO_LOG_DIR/${ZOO_LOG_FILE:-$log.log}" "${identity[@]}")
 
-# ended_within SECONDS PID: did it end in the time?
+# ended_within SECONDS PID: succeeds if the process exits within that time.
 ended_within() {
     timeout "$1" tail -s 0.05 --pid="$2" -f /dev/null 2> /dev/null
 }
 
-# has_pid_file: is it known which server is meant?
+# has_pid_file: succeeds if the path of the PID file is known, and prints the reason otherwise.
 has_pid_file() {
     [ -z "$pid_file" ] || return 0
     echo "FAILED: no data directory is known"
@@ -82,7 +82,7 @@ start() {
     nohup "${command[@]}" > "$out" 2>&1 < /dev/null &
     pid=$!
     if ! echo -n "$pid" > "$pid_file"; then
-        # Nobody could stop it any more.
+        # Without a PID file, this script could not stop the server later.
         kill "$pid"
         echo FAILED TO WRITE PID
         return 1
@@ -140,7 +140,7 @@ version)
     "$OXKEEPER" --version | tail -n 1
     ;;
 *)
-    # ZooKeeper's ends with 0 here, and so does this.
+    # Exit with status 0, as ZooKeeper's script does here.
     echo "Usage: $0 [--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}" >&2
     ;;
 esac

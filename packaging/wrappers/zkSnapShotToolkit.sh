@@ -1,8 +1,8 @@
 #!/bin/bash
-# zkSnapShotToolkit.sh [-d|-json] FILE: prints a snapshot, by `oxkeeper dump snapshot`.
+# zkSnapShotToolkit.sh [-d|-json] FILE: prints a snapshot, using `oxkeeper dump snapshot`.
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/zkEnv.sh"
 
-# Exit code of a wrong invocation.
+# Exit status for a usage error.
 WRONG=2
 data= json= file=
 while [ $# -gt 0 ]; do

@@ -1,6 +1,6 @@
 "use strict";
 
-// data-left is the time that was left when the page was made, in milliseconds.
+// data-left is the time that remained when the page was rendered, in milliseconds.
 let loaded = performance.now();
 
 const inWords = (ms) => {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Adds a member to the running ensemble or changes its role: sh reconfig.sh server.ID=HOST:2888:3888:ROLE
-# `reconfig -add` demands a client port in the line, which the member would open without TLS. This script therefore
+# `reconfig -add` requires a client port in the line, which the member would open without TLS. This script therefore
 # sends the whole list, on the condition that nobody has changed it in the meantime.
 set -eu
 dir=$(dirname "$0")
