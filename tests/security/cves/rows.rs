@@ -21,7 +21,7 @@ const fn row(name: &'static str, does: &'static str, tests: &'static [&'static s
 pub const ROWS: &[Row] = &[
     row(
         "CVE-2014-0085",
-        "No secret of the configuration or of a client reaches the log, at any level, or an answer.",
+        "No secret from the configuration or from a client appears in a response or in the log, at any log level.",
         &[
             "tests/security/cves/served.rs:no_secret_is_logged_or_told",
             "src/auth/tests.rs:nothing_secret_is_printed",
@@ -30,48 +30,48 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2016-5017",
-        "The command line takes arguments of any length, and ends with an error where one is of no use.",
+        "The command line handles arguments of any length, and exits with an error if an argument is invalid.",
         &["tests/security/cves/served.rs:an_enormous_argument_is_an_error_and_no_crash"],
     ),
     row(
         "CVE-2017-5637",
-        "Four-letter words but srvr (and isro in read-only mode) are refused unless the whitelist names them; expensive ones are bounded in number, rate and size.",
+        "Four-letter words other than srvr (and isro in read-only mode) are refused unless they are on the whitelist; expensive words are limited in concurrency, rate and output size.",
         &[
-            "src/admin/golden/mod.rs:words_outside_the_whitelist_are_refused_in_words",
+            "src/admin/golden/mod.rs:words_outside_the_whitelist_are_refused_with_a_message",
             "src/admin/golden/mod.rs:expensive_words_are_refused_when_asked_too_often_and_cheap_ones_never",
         ],
     ),
     row(
         "CVE-2018-8012",
-        "Where a login between servers is required, a server that wants to join proves who it is before anything else that it says is read; a failed attempt is closed.",
+        "If quorum authentication is required, a joining server must authenticate before any of its other messages are read, and a failed attempt closes the connection.",
         &[
-            "src/kerberos/quorum/tests.rs:who_does_not_try_comes_in_only_where_it_may",
-            "src/kerberos/quorum/tests.rs:a_failed_attempt_is_closed_even_where_none_is_required",
+            "src/kerberos/quorum/tests.rs:unauthenticated_learner_is_admitted_only_if_sasl_is_optional",
+            "src/kerberos/quorum/tests.rs:failed_authentication_is_refused_even_if_not_required",
             "tests/security/cves/served.rs:no_port_is_open_but_those_that_are_asked_for",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],
     ),
     row(
         "CVE-2019-0201",
-        "getACL needs READ or ADMIN, and shows digest hashes to those with ADMIN alone.",
+        "getACL requires READ or ADMIN permission, and shows digest hashes only to clients with ADMIN permission.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "tests/sim/acl/live.rs:java_decides_as_the_model_does",
-            "src/replica/tests/writes.rs:acl_masking_and_any_of",
+            "src/replica/tests/writes.rs:get_acl_masks_digest_hashes_for_other_clients",
         ],
     ),
     row(
         "CVE-2023-44981",
-        "Another server is known by its whole principal: service, host and realm.",
+        "Another server is identified by its full principal: service, host and realm.",
         &[
-            "src/kerberos/quorum/members.rs:the_whole_principal_counts",
+            "src/kerberos/quorum/members.rs:name_host_and_realm_must_all_match",
             "src/kerberos/quorum/members.rs:a_list_is_exact",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],
     ),
     row(
         "CVE-2024-23944",
-        "When a change fires a watch, the event is checked against the znode's ACL, with the rights of that moment.",
+        "When a change triggers a watch, the event is delivered only if the znode's ACL allows the client to read it at that moment.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "src/replica/tests/order.rs:events_are_withheld_from_who_may_not_read",
@@ -79,7 +79,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2024-51504",
-        "A client's address is that of its socket; nothing that it sends changes it.",
+        "A client's address is taken from its socket, and nothing that the client sends can change it.",
         &[
             "tests/security/forged_identities/mod.rs:forged_identities_are_refused_each_for_its_reason",
             "tests/process/admin/bad.rs:forwarding_headers_make_nobody_an_administrator",
@@ -87,7 +87,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2025-58457",
-        "\"One of these rights\" and \"each of these rights\" are two functions; a demand for all fails when any is missing.",
+        "Separate functions check for any one of several permissions and for all of them, and the check for all fails if one is missing.",
         &[
             "tests/security/cves/behaviour.rs:a_demand_for_all_rights_fails_when_one_is_missing",
             "src/auth/acl.rs:any_of_and_all_of_differ",
@@ -96,25 +96,25 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2026-24281",
-        "Certificates are checked against configured names and addresses; no address is ever turned into a name for it.",
+        "Certificates are checked against configured names and addresses, and reverse DNS is never used.",
         &[
             "tests/security/cves/behaviour.rs:no_decision_asks_for_the_name_of_an_address",
-            "src/tls/hosts.rs:names_of_the_list_and_the_own_address_are_for_this_host",
+            "src/tls/hosts.rs:listed_names_and_the_peer_address_are_accepted",
         ],
     ),
     row(
         "CVE-2026-24308",
-        "The values of secret keys and of unknown keys are not logged, because they may be passwords.",
+        "The values of secret settings and of unknown settings are not logged, because they may be passwords.",
         &["tests/security/cves/served.rs:no_secret_is_logged_or_told"],
     ),
     row(
         "ZOOKEEPER-4958",
-        "With ssl.hostnameVerification and ssl.clientHostnameVerification on, no other setting skips the check of a client's host.",
-        &["src/tls/tests.rs:the_host_of_a_client_is_checked_where_that_is_on"],
+        "If ssl.hostnameVerification and ssl.clientHostnameVerification are enabled, no other setting disables the verification of a client's host.",
+        &["src/tls/tests.rs:the_host_of_a_client_is_checked_if_enabled"],
     ),
     row(
         "ZOOKEEPER-5058",
-        "What a peer sends is escaped in log lines: one event is one line.",
+        "Text from a peer is escaped in logs, so each event occupies exactly one line.",
         &[
             "tests/security/cves/served.rs:what_a_peer_sends_stays_one_line",
             "src/audit/layout_tests.rs:a_name_cannot_forge_a_field_or_a_line",
@@ -122,7 +122,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "ZOOKEEPER-4689",
-        "After any snapshot and replay every znode has the ACL that it had; ids of lists are not used again.",
+        "Every znode has its original ACL after recovery from any snapshot and log, and ACL ids are never reused.",
         &[
             "src/tree/model_tests.rs:a_fuzzy_snapshot_and_its_log_give_the_tree_without_the_crash",
             "src/tree/acl.rs:ids_count_up_and_are_not_used_again",
@@ -131,15 +131,15 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "ZOOKEEPER-5059",
-        "Kerberos logins run on a fixed number of threads, and digest logins start none.",
+        "Kerberos authentication runs on a fixed number of threads, and digest authentication starts no threads.",
         &[
             "tests/security/cves/served.rs:logins_leave_no_threads_behind",
             "src/kerberos/pool.rs:jobs_run_until_the_queue_is_full",
         ],
     ),
     row(
-        "Admin commands without identity",
-        "Settings, environment and connections are told on a loopback port without admin.auth keys, or to an identity with the role for it; four-letter words tell what the whitelist names.",
+        "Unauthenticated admin commands",
+        "The admin server shows settings, environment and connections only to users with the required role, unless it is bound to loopback and no admin.auth key is set; four-letter words are restricted by the whitelist.",
         &[
             "src/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
             "tests/process/admin/identity.rs:on_other_addresses_nothing_is_told_without_identity",
@@ -148,7 +148,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2026-33413",
-        "Every op code names its rule, or the server does not compile; every rule is held against a model.",
+        "An op code without a permission rule is a compile error, and every rule is tested against a separate model.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "tests/sim/acl/mod.rs:ops_of_the_server_itself_are_refused_to_everybody",
@@ -156,7 +156,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2026-33343",
-        "Each part of a multi is checked as if it stood alone; a multi in a multi is refused.",
+        "Each operation in a multi is checked like a separate request, and a nested multi is rejected.",
         &[
             "tests/security/cves/behaviour.rs:a_multi_in_a_multi_is_refused",
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
@@ -164,20 +164,20 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2026-73499",
-        "A recursive watch on /a hears of /a and of what lies below it, never of /ab.",
+        "A recursive watch on /a receives events for /a and its descendants, never for /ab.",
         &["tests/security/cves/behaviour.rs:a_watch_on_a_subtree_ends_at_its_name"],
     ),
     row(
         "etcd CVE-2018-16886",
-        "A certificate is an identity only of the connection on which it was proven.",
+        "A certificate provides an identity only to the connection on which it was presented.",
         &[
-            "src/auth/tests.rs:a_certificate_is_proven_by_the_connection_alone",
+            "src/auth/tests.rs:an_x509_identity_comes_only_from_the_connection",
             "tests/security/forged_identities/mod.rs:forged_identities_are_refused_each_for_its_reason",
         ],
     ),
     row(
         "etcd CVE-2023-32082",
-        "getEphemerals tells a session's own znodes, counting children needs READ.",
+        "getEphemerals returns only the session's own znodes, and counting children requires READ permission.",
         &["tests/sim/acl/mod.rs:a_million_decisions_equal_the_models"],
     ),
     row(
@@ -187,7 +187,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2020-15106, -15112 to -15115, -15136",
-        "Damaged logs and snapshots are refused by name and place; no input ends the server by panic.",
+        "Damaged logs and snapshots are rejected with the file name and position, and malformed input does not make the server panic.",
         &[
             "tests/storage/crash/sweep.rs:a_changed_byte_is_found_or_changes_nothing",
             "tests/fuzz/main.rs:every_target_survives_damaged_inputs",
@@ -195,7 +195,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Consul CVE-2021-37219",
-        "Between servers a certificate must be for a host of the ensemble, a listed name or the server's own key; one of the same authority is not enough.",
+        "Another server's certificate must name a host of the ensemble or an allowed name, or have this server's own key; being issued by the same authority is not enough.",
         &[
             "src/tls/tests.rs:servers_are_bound_to_the_hosts_of_the_ensemble",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
@@ -203,7 +203,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Consul CVE-2021-38698",
-        "Operations in a transaction need the rights that they need alone.",
+        "An operation in a multi requires the same permissions as it does on its own.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "tests/sim/acl/live.rs:java_decides_as_the_model_does",
@@ -211,7 +211,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Consul CVE-2020-7219",
-        "Before a login, connections are bounded in number, bytes and time.",
+        "Unauthenticated connections are limited in number, bytes and lifetime.",
         &[
             "tests/security/login/strangers.rs:places_time_and_bytes_of_strangers_are_bounded",
             "tests/process/clients.rs:a_connection_without_a_session_is_closed_after_its_time",
@@ -219,7 +219,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Consul CVE-2022-40716",
-        "A certificate is one identity, its whole subject; alternative names add none.",
+        "A certificate provides exactly one identity, its full subject, and alternative names add no others.",
         &[
             "tests/security/forged_identities/mod.rs:forged_identities_are_refused_each_for_its_reason",
             "src/tls/name.rs:different_values_have_different_texts",
@@ -227,7 +227,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "ClickHouse Keeper, pull request 120265",
-        "A list with world:anyone among others keeps every entry; four-letter words change no state but counters and the trace mask.",
+        "An ACL that contains world:anyone keeps all of its other entries, and four-letter words change no state except counters and the trace mask.",
         &[
             "tests/security/cves/behaviour.rs:a_mixed_list_comes_back_whole",
             "tests/sim/acl/live.rs:java_decides_as_the_model_does",
