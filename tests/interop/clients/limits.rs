@@ -37,7 +37,7 @@ fn check(mut client: Command) -> String {
     let (status, output) = process::run(client, None, Duration::from_secs(120)).unwrap();
     let results: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("result: ")).collect();
     assert!(status.success() && results == EXPECTED, "{output}");
-    slow.logged("limit.hosts: requests have to wait");
+    slow.logged("limit.hosts: a rate limit was reached, so requests are being delayed");
     output
 }
 

@@ -65,7 +65,7 @@ fn check_warns_about_certificates_that_prevent_a_quorum() {
         let mut group = members(case);
         let told = start_and_expect(case.name, &mut group, (!case.forms_quorum).then_some("TLS_"));
         assert_eq!(told.is_empty(), case.forms_quorum && !case.shared, "{}: {told}", case.name);
-        assert!(!case.shared || told.contains("members that do not share its key refuse it"), "{told}");
+        assert!(!case.shared || told.contains("members that do not share its key will reject it"), "{told}");
         if case.name == "other names" {
             let line = "ssl.quorum.allowedNames=zk1.example";
             assert!(told.contains(line), "{told}");

@@ -42,7 +42,7 @@ fn check_predicts_the_identity_of_users_from_each_realm() {
         for (user, id) in USERS.into_iter().zip(ids) {
             let (_, realm) = user.split_once('@').expect("a principal");
             let told = match id {
-                Some(id) => format!("users of {realm} log in: {user} is sasl:{id} in ACLs"),
+                Some(id) => format!("users of {realm} can authenticate: {user} is sasl:{id} in ACLs"),
                 None => format!("users of {realm} are refused"),
             };
             assert!(

@@ -90,14 +90,18 @@ fn ibms_java_with_another_vendors_section() {
     let sun = format!("Client {{ {SUN} KEYTAB principal=\"alice@ZK.TEST\"; }};");
     files.diagnose(&sun, &[]).assert_healthy();
     let told = files.diagnose(&sun, &["--vendor", "ibm"]);
-    told.assert_finding("24", "DOC_JAAS_IBM", "section that doctor prints");
+    told.assert_finding("24", "DOC_JAAS_IBM", "section printed at the end of the doctor report");
     let section = told.json["paste"].to_string();
     for part in ["com.ibm.security.auth.module.Krb5LoginModule", "credsType=both", "alice@ZK.TEST"] {
         assert!(section.contains(part), "{section}");
     }
     let lines: Vec<&str> = told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
     files.diagnose(&lines.join("\n"), &["--vendor", "ibm"]).assert_healthy();
-    files.diagnose(&lines.join("\n"), &[]).assert_finding("24", "DOC_JAAS_SUN", "section that doctor prints");
+    files.diagnose(&lines.join("\n"), &[]).assert_finding(
+        "24",
+        "DOC_JAAS_SUN",
+        "section printed at the end of the doctor report",
+    );
 }
 
 /// Case 19: "No rules applied to user@OTHER.REALM".

@@ -58,7 +58,7 @@ fn a_service_name_that_cannot_log_in_is_not_reported() {
     realm.kadmin(&format!("delprinc -force {SERVICE}")).unwrap();
     let told = diagnose(&realm, &keytab);
     told.assert_healthy();
-    assert!(told.text().contains("a service name of ZK1$@ZK.TEST"), "{}", told.text());
+    assert!(told.text().contains("a service principal name of the account ZK1$@ZK.TEST"), "{}", told.text());
 }
 
 /// Case 5: "KDC has no support for encryption type".

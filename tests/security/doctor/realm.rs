@@ -48,7 +48,7 @@ fn a_kdc_that_cannot_be_found_or_reached() {
     let told = doctor(&env, &["kerberos"]);
     told.assert_finding("9", "DOC_KDC_UNREACHABLE", "firewall");
     let which = told.json["facts"].to_string();
-    assert!(which.contains("KRB5_CONFIG of the environment"), "{which}");
+    assert!(which.contains("set by the environment variable KRB5_CONFIG"), "{which}");
 }
 
 /// Case 10: "Receive timed out".

@@ -37,7 +37,7 @@ fn services_that_are_not_in_the_keytab() {
         "KRB_WRONG_SERVICE",
         "-Dzookeeper.server.principal=zookeeper/hadoop.zk.test@ZK.TEST",
     );
-    told.assert_finding("1", "KRB_WRONG_SERVICE", "hadoop.zk.test (in /etc/hosts");
+    told.assert_finding("1", "KRB_WRONG_SERVICE", "hadoop.zk.test (add to /etc/hosts");
     // Without access to the keytab, doctor must derive the same remedy from the names that the KDC knows.
     let told = doctor(&realm.env(), &["client", &address]);
     told.assert_finding(
@@ -99,7 +99,7 @@ fn the_fencing_acl_of_a_resource_manager() {
     let fenced = "sasl:rm@ZK.TEST:rwa,world:anyone:r,digest:rm1:VGhpcyBpcyBub2JvZHkncyBrZXk=:cd";
     shell(&server, &["create", "/rmstore/fenced", "x", fenced]);
     let told = doctor(&env, &acl_args(&at, "/rmstore/fenced", "rm@ZK.TEST"));
-    told.assert_finding("17", "DOC_FENCING", "never deleteall without a dump");
+    told.assert_finding("17", "DOC_FENCING", "never run deleteall without saving the data first");
 }
 
 /// Case 22: znodes that anyone may change. The commands that doctor prints must restrict all of them.
@@ -136,5 +136,5 @@ fn trees_that_nobody_can_change_any_more() {
     let config: &Path = server.config();
     let look = acl_args(&at, "/locked", "alice@ZK.TEST");
     let told = doctor(&env, &[&look[..], &["--config", config.to_str().unwrap()]].concat());
-    told.assert_finding("23", "DOC_SUPER_SET", "remove it");
+    told.assert_finding("23", "DOC_SUPER_SET", "remove the setting");
 }

@@ -48,7 +48,7 @@ fn expiring_certificates_and_ports_without_tls_are_reported() {
         assert!(told.text().contains(part), "{part}: {}", told.text());
     }
     let plain = server.address();
-    doctor(&[], &["tls", "--server", &plain]).assert_finding("tls", "TLS_HANDSHAKE", "TLS port");
+    doctor(&[], &["tls", "--server", &plain]).assert_finding("tls", "TLS_HANDSHAKE", "this port uses TLS");
 
     let soon = store(&dir, "soon.pem", &["elsewhere"], 10);
     let port = ports::free();
@@ -69,6 +69,6 @@ fn the_quorum_and_metrics_key_stores_are_checked() {
         let store = format!("{prefix}keyStore.location={soon}\n{prefix}keyStore.type=PEM\n");
         let config = dir.write("zoo.cfg", &format!("dataDir=data\nclientPort=2181\n{store}"));
         let told = doctor(&[], &["tls", "--config", &config.display().to_string()]);
-        assert!(told.text().contains(&format!("({prefix}keyStore) ends in")), "{}", told.text());
+        assert!(told.text().contains(&format!("({prefix}keyStore) expires in")), "{}", told.text());
     }
 }

@@ -183,7 +183,8 @@ fn refusals() {
     let elsewhere = login(&mut exchange, LoginOptions::of("zookeeper/elsewhere@ZK.TEST"));
     refused(elsewhere, Reason::KrbWrongService, &["for zookeeper/elsewhere@ZK.TEST", SERVICE]);
     let foreign = login(&mut exchange, LoginOptions::of("HTTP/localhost@ZK.TEST").mutual());
-    let foreign = refused(foreign, Reason::KrbWrongService, &["HTTP/localhost@ZK.TEST", "service zookeeper"]);
+    let foreign =
+        refused(foreign, Reason::KrbWrongService, &["HTTP/localhost@ZK.TEST", "service name is zookeeper"]);
     assert_eq!(foreign.who.as_deref(), Some("alice@ZK.TEST"));
 
     use_tickets(&path_from_parent("AHEAD"));
@@ -196,7 +197,11 @@ fn refusals() {
     );
 
     use_tickets(&path_from_parent("THREE"));
-    let three = refused(login(&mut exchange, options.clone()), Reason::NameShape, &["one or two components"]);
+    let three = refused(
+        login(&mut exchange, options.clone()),
+        Reason::NameShape,
+        &["one or two non-empty components"],
+    );
     assert_eq!(three.who.as_deref(), Some("a/b/c@ZK.TEST"));
     use_tickets(&path_from_parent("STRANGER"));
     let stranger = refused(login(&mut exchange, options.clone().mutual()), Reason::NameRealm, &[]);
@@ -241,7 +246,11 @@ fn broken_tokens(server: &SaslServer, options: LoginOptions) {
     ));
     refused(exchange.step(Some(b"x")), Reason::SaslSequence, &[]);
     assert!(matches!(exchange.step(Some(&Client::new(options.clone()).first())), SaslStep::Challenge(_)));
-    refused(exchange.step(Some(b"x")), Reason::KrbBadToken, &["the last token"]);
+    refused(
+        exchange.step(Some(b"x")),
+        Reason::KrbBadToken,
+        &["choice of a security layer cannot be unwrapped"],
+    );
     corrupted_final_tokens(server, &options);
     logged_in(login(&mut exchange, options));
 }
@@ -400,7 +409,7 @@ fn ended() {
     let behind = refused(server.exchange().step(Some(&long)), Reason::KrbSkew, &[" s behind this server's"]);
     assert_eq!(behind.who.as_deref(), Some("alice@ZK.TEST"));
     let step = server.exchange().step(Some(&short));
-    let refusal = refused(step, Reason::KrbTicketExpired, &["the ticket ended ", " s ago"]);
+    let refusal = refused(step, Reason::KrbTicketExpired, &["the ticket expired ", " s ago"]);
     assert_eq!(refusal.who.as_deref(), Some("alice@ZK.TEST"));
 }
 
@@ -418,9 +427,9 @@ fn an_unusable_keytab_is_reported_at_startup() {
         SaslServer::new(config).err().map(|e| e.to_string()).unwrap_or_default()
     };
     assert!(open(&dir.path().join("none")).contains("none: No such file"));
-    assert!(open(&dir.write("text", "zookeeper")).contains("not a keytab: no version"));
+    assert!(open(&dir.write("text", "zookeeper")).contains("not a keytab: no keytab header"));
     assert!(
         open(&dir.write("empty", "\u{5}\u{2}"))
-            .contains("no key of zookeeper/zk1@ZK.TEST; it has no key at all")
+            .contains("no key for zookeeper/zk1@ZK.TEST; it contains no keys")
     );
 }

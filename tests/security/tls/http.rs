@@ -98,7 +98,9 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
     server.process().signal(Signal::HUP);
     eventually("the invalid file is logged with its port", || {
         let log = server.log();
-        log.lines().any(|l| l.contains("what was in use stays in use") && l.contains("admin"))
+        log.lines().any(|l| {
+            l.contains("the previously loaded keys and certificates remain in use") && l.contains("admin")
+        })
     });
     assert_eq!(served_serial(&pki, ports.admin).as_deref(), Some("serial=02"));
     pki.write("admin.pem", &whole);

@@ -98,7 +98,7 @@ fn revoked_certificates_are_refused_and_the_crl_is_reloaded_while_running() {
     let server = start(&spec.cfg("ssl.crl=true").cfg(&format!("ssl.crlPath={}", list.display())));
     drop(pki.connect("client.pem", port).expect("not revoked yet"));
     pki.write("list.pem", &pki.ca.revoke(7));
-    eventually("the new list is in use", || server.log().contains("are in use for new connections"));
+    eventually("the new list is in use", || server.log().contains("they apply to new connections"));
     expect_refusal(&pki, "client.pem", port);
     wait_for_logged_refusal(&server, "TLS_REVOKED");
 }

@@ -72,7 +72,9 @@ fn a_certificate_is_exchanged_under_load_and_no_operation_fails() {
         }
         // An invalid file is ignored, and the previous certificate stays in use.
         pki.write("server.pem", "not a store");
-        eventually("the broken file is told", || server.log().contains("the invalid file is logged"));
+        eventually("the invalid file is logged", || {
+            server.log().contains("the previously loaded keys and certificates remain in use")
+        });
         let before = sessions.load(Ordering::Relaxed);
         eventually("new sessions go on", || sessions.load(Ordering::Relaxed) > before + 2);
         stop.store(true, Ordering::Relaxed);

@@ -123,7 +123,7 @@ fn ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them() {
             assert!(outcome.starts_with("closed"), "{name} at the {port} port: {outcome}");
             println!("{port}: {name}: outcome {outcome}");
             let line = victim.wait_for_log(log, &[reason, &format!("port=\"{port}\"")]);
-            assert!(line.contains("refused a connection as a server"), "{line}");
+            assert!(line.contains("refused a connection on a port for ensemble members"), "{line}");
             let after = victim.events();
             let expected =
                 if how == "replay" { before.len() + site::FIRST_LOGIN_EVENTS } else { before.len() };
@@ -151,13 +151,16 @@ fn a_false_server_id_or_invalid_data_closes_only_that_connection() {
         // The peer authenticates as the host of server.1 (127.0.0.1), but claims to be server.3 (localhost).
         let outcome = run_peer(&site, "tls", port, INTRUDER_WAIT_MS, &other);
         assert!(outcome.starts_with("closed"), "{outcome}");
-        victim.wait_for_log(log, &["AUTH_REFUSED", "not one of server.3", &format!("port=\"{port}\"")]);
+        victim.wait_for_log(
+            log,
+            &["AUTH_REFUSED", "not one of the hosts of server.3", &format!("port=\"{port}\"")],
+        );
         for how in ["garbage", "length", "version", "own-id", "foreign-id"] {
             let log = victim.process.log().len();
             let outcome =
                 run_peer(&site, how, port, INTRUDER_WAIT_MS, &["server.pem", "zkquorum/localhost@ZK.TEST"]);
             assert!(outcome.starts_with("closed"), "{how} at the {port} port: {outcome}");
-            victim.wait_for_log(log, &["and nothing else", &format!("port=\"{port}\"")]);
+            victim.wait_for_log(log, &["other connections are not affected", &format!("port=\"{port}\"")]);
         }
         let outcome =
             run_peer(&site, "tls", port, MEMBER_WAIT_MS, &["server.pem", "zkquorum/localhost@ZK.TEST"]);

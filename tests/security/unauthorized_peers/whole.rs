@@ -69,7 +69,7 @@ fn ten_intruders_are_refused_without_disturbing_the_ensemble() {
             let outcome = run_peer(&site, how, port, INTRUDER_WAIT_MS, what);
             assert!(outcome.starts_with("closed"), "{name} at the {port} port: {outcome}");
             let line = wait_for_log_line(&leader.process, log, &[reason, &format!("port=\"{port}\"")]);
-            assert!(line.contains("refused a connection as a server"), "{line}");
+            assert!(line.contains("refused a connection on a port for ensemble members"), "{line}");
             println!("{port}: {name}: refused by a whole server, {reason}");
         }
         assert_eq!(leader.role_and_epoch(), before, "after {name}");

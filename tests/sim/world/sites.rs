@@ -151,7 +151,7 @@ impl World {
     pub(super) fn promoted(&mut self, who: MemberIndex, report: &PromotionReport) {
         self.trace(|| format!("{} is asked to promote: {report:?}", id(who)));
         if let (Some(promotion), PromotionVerdict::Refused(why)) = (&mut self.promotion, &report.verdict) {
-            promotion.force |= promotion.outage.is_some() && why.contains("has the votes");
+            promotion.force |= promotion.outage.is_some() && why.contains("may have been promoted since");
         }
     }
 

@@ -135,5 +135,5 @@ fn a_disk_that_is_damaged_a_fourth_time_is_refused() {
         disk.create_dir_all(&dirs().data().join(format!("version-2.damaged-{set}"))).unwrap();
     }
     let refused = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).err().unwrap().to_string();
-    assert!(refused.contains("3 sets of damaged files are kept"), "{refused}");
+    assert!(refused.contains("3 sets of damaged files already exist"), "{refused}");
 }

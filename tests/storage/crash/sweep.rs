@@ -54,7 +54,7 @@ fn check_damage(state: &FsState, what: &str, may_lose: usize, count: &mut Outcom
     edit(&disk);
     match open(&disk, &rules()) {
         Err(e) => {
-            assert!(e.to_string().contains("Cure: "), "{what}: {e}");
+            assert!(e.to_string().contains("Remedy: "), "{what}: {e}");
             count.refused += 1;
         }
         Ok((found, r)) => {

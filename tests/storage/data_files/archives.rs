@@ -132,7 +132,7 @@ fn a_backup_of_another_history_or_another_directory_is_refused() {
     bytes[last..last + 8].copy_from_slice(&u64::from(sum).to_be_bytes());
     fs::write(&log, &bytes).unwrap();
     let (code, said) = take(&backup);
-    assert!(code == 1 && said.contains("history is not that of this backup"), "{said}");
+    assert!(code == 1 && said.contains("history differs from this backup"), "{said}");
     assert_eq!(run(&["backup", "verify", path_str(&backup)]).0, 0, "the existing backup is still intact");
 }
 
@@ -183,13 +183,13 @@ fn restore_does_not_cross_a_gap_left_by_purged_logs() {
     };
     let hole = format!("0x{:x}", logs[1].first.0);
     let (code, said) = restore(&hole, "hole");
-    assert!(code == 1 && said.contains("cannot be reached") && !home.path().join("hole").exists(), "{said}");
+    assert!(code == 1 && said.contains("cannot restore to") && !home.path().join("hole").exists(), "{said}");
     let early = format!("0x{:x}", logs[1].first.0 - 1);
     assert_eq!(restore(&early, "early").0, 0);
     let manifest = open(&disk, &backup).unwrap().manifest;
     let in_the_gap = oxkeeper::types::java::rfc3339(manifest.logs[1].first_time - 1);
     let (code, said) = restore(&in_the_gap, "hole");
-    assert!(code == 1 && said.contains(&format!("Give --at {early} for the last state before")), "{said}");
+    assert!(code == 1 && said.contains(&format!("Use --at {early} for the last state before")), "{said}");
     assert_eq!(restore("end", "end").0, 0);
     let state = crate::data_files::files::state_of(&home.path().join("end"));
     assert_eq!(state, crate::data_files::files::state_of(&all));

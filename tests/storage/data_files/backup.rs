@@ -174,7 +174,7 @@ fn check_backup_and_restore(kind: Kind, part: &str) {
     let story = need!(part, back_up_under_load(kind));
     let backup = story.home.path().join("backup");
     let said = run_ok(&["backup", "verify", path_str(&backup)]);
-    assert!(said.contains("whole"), "{said}");
+    assert!(said.contains("the archive is intact"), "{said}");
     run_ok(&["backup", "verify", path_str(&story.tar)]);
     for (i, point) in story.points.iter().enumerate() {
         let restored = story.home.path().join(format!("restored-{i}"));
@@ -188,7 +188,10 @@ fn check_backup_and_restore(kind: Kind, part: &str) {
             path_str(&restored),
         ]);
         let state = state_of(&restored);
-        assert!(said.contains(&format!("its digest is 0x{:x}", state.digest as u64)), "{said}");
+        assert!(
+            said.contains(&format!("the digest of the restored tree is 0x{:x}", state.digest as u64)),
+            "{said}"
+        );
         if point.at.starts_with("0x") {
             assert_eq!(state.last.to_string(), point.at);
         }
@@ -199,7 +202,7 @@ fn check_backup_and_restore(kind: Kind, part: &str) {
     run_ok(&["restore", "--from", path_str(&story.tar), "--data-dir", path_str(&restored)]);
     check_serves(Kind::Oxkeeper, &restored, &story.points[story.tar_point].seen).unwrap();
     let again = run(&["restore", "--from", path_str(&story.tar), "--data-dir", path_str(&restored)]);
-    assert!(again.0 == 1 && again.1.contains("holds data"), "{}", again.1);
+    assert!(again.0 == 1 && again.1.contains("the data directory already contains"), "{}", again.1);
     let first = earlier_zxid(&story.points[0].at);
     let early = run(&[
         "restore",
@@ -210,7 +213,7 @@ fn check_backup_and_restore(kind: Kind, part: &str) {
         "--data-dir",
         path_str(&story.home.path().join("x")),
     ]);
-    assert!(early.0 == 1 && early.1.contains("cannot be reached"), "the tar file begins later: {}", early.1);
+    assert!(early.0 == 1 && early.1.contains("cannot restore to"), "the tar file begins later: {}", early.1);
     run_ok(&["restore", "--from", path_str(&story.tar), "--data-dir", path_str(&restored), "--force"]);
     assert!(restored.join("version-2.before-restore-1").is_dir());
     check_serves(Kind::Oxkeeper, &restored, &story.points[story.tar_point].seen).unwrap();
@@ -266,9 +269,12 @@ fn a_subtree_is_restored_into_a_running_server_and_acls_are_planned_and_undone()
     zk.wait(zk.client().set("/load/n0", Some(b"changed"), -1)).unwrap();
     zk.wait(zk.client().set_acl("/load/n2", &[Acl::open()], -1)).unwrap();
     let (code, said) = restore(&[]);
-    assert!(code == 1 && said.contains("differs /load/n0") && said.contains("created 1, set 0"), "{said}");
+    assert!(
+        code == 1 && said.contains("differs /load/n0") && said.contains("znodes created: 1, data updated: 0"),
+        "{said}"
+    );
     let (code, said) = restore(&["--overwrite"]);
-    assert!(code == 0 && said.contains("set 1, ACLs set 1"), "{said}");
+    assert!(code == 0 && said.contains("data updated: 1, ACLs updated: 1"), "{said}");
     let now = read_tree(&at);
     for path in ["/load/n0", "/load/n2", "/load/n4/m"] {
         assert_eq!((&now[path].0, &now[path].1), (&before[path].0, &before[path].1), "{path}");
@@ -286,7 +292,10 @@ fn check_acl_commands(home: &Dir, at: &str, zk: &Blocking) {
     let can = |who: &str| run(&["acl", "can", who, "write", "/load/n2", "--server", at]);
     assert_eq!(can("ip:127.0.0.1").0, 0);
     let (code, said) = can("anyone");
-    assert!(code == 1 && said.contains("world:anyone:r matches, and has no w"), "{said}");
+    assert!(
+        code == 1 && said.contains("world:anyone:r matches, but does not include the permission w"),
+        "{said}"
+    );
     let before = read_tree(at);
     let apply = |more: &[&str]| run(&[&["acl", "apply", "--server", at], more].concat());
     let (code, said) = apply(&[path_str(&plan), "--dry-run"]);

@@ -221,7 +221,7 @@ fn an_overlong_acl_is_damage_even_with_a_right_checksum() {
     write_snapshot(home.path(), "snapshot.0.gz", &gzip(&snapshot_of(&[], &[(1, acl)], &[])));
     let cost = measure(home.path(), "fsck data");
     assert!(cost.status != 0 && cost.tail.contains("snapshot.0.gz"), "{cost:?}");
-    assert!(cost.tail.contains("entries, more than"), "{cost:?}");
+    assert!(cost.tail.contains("entries, which exceeds the limit"), "{cost:?}");
 }
 
 #[test]

@@ -41,12 +41,12 @@ fn a_restore_exchanges_data_and_log_directory_together() {
     };
     let (code, said) = restore(&["--force"]);
     assert!(
-        code == 1 && said.contains("another process of oxkeeper uses"),
+        code == 1 && said.contains("another oxkeeper process is using"),
         "restore must refuse while the server runs: {said}"
     );
     server.kill();
     let (code, said) = restore(&[]);
-    assert!(code == 1 && said.contains("holds data"), "{said}");
+    assert!(code == 1 && said.contains("the data directory already contains"), "{said}");
     let (code, said) = restore(&["--at", &point, "--force"]);
     assert_eq!(code, 0, "{said}");
     for (dir, has, has_not) in [(&data, "snapshot.", "log."), (&log, "log.", "snapshot.")] {
@@ -110,7 +110,7 @@ fn acl_commands_work_with_kerberos_principals() {
         run(&["acl", "can", who, what, path, "--server", &at, "--rules", path_str(rules)])
     };
     for (who, what, path, shortened, wanted, why) in [
-        ("hbase/h1.example.com@EXAMPLE.COM", "write", "/hbase", true, 0, "is sasl:hbase"),
+        ("hbase/h1.example.com@EXAMPLE.COM", "write", "/hbase", true, 0, "maps to sasl:hbase"),
         ("hbase/h1.example.com@EXAMPLE.COM", "write", "/hbase", false, 1, "no"),
         (
             "hdfs/nn.example.com@EXAMPLE.COM",

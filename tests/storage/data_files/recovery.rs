@@ -122,7 +122,7 @@ fn a_time_after_the_backup_is_refused_until_the_backup_is_brought_up_to_date() {
     );
     assert_eq!(scene.data("/app"), None);
     let (code, said) = scene.restore(&["--subtree", "/app", "--at", &idle, "--dry-run"]);
-    assert!(code == 0 && said.contains("has no transaction after this point"), "{said}");
+    assert!(code == 0 && said.contains("has no transaction after the requested time"), "{said}");
 
     scene.back_up();
     let (code, said) = scene.restore(&["--subtree", "/app", "--at", &at]);
@@ -142,9 +142,9 @@ fn a_restored_queue_continues_with_its_next_sequence_number() {
     let (code, said) = restore(&["--dry-run"]);
     assert!(code == 0 && said.contains("advance the sequence counter of /copy/busy to 12"), "{said}");
     let (code, said) = restore(&["--sequence-steps", "10"]);
-    assert!(code == 1 && said.contains("/copy/busy stays below 12: that takes 11 steps"), "{said}");
+    assert!(code == 1 && said.contains("/copy/busy to 12: this needs 11 steps"), "{said}");
     let (code, said) = restore(&[]);
-    assert!(code == 0 && said.contains("sequence counters advanced 1"), "{said}");
+    assert!(code == 0 && said.contains("sequence counters advanced: 1"), "{said}");
     let (code, said) = restore(&[]);
     assert!(code == 0 && !said.contains("sequence"), "a second run changes nothing: {said}");
 
@@ -160,7 +160,7 @@ fn a_counter_that_cannot_be_advanced_is_reported() {
     scene.zk.wait(scene.zk.client().set_acl("/queue", &without_delete, -1)).unwrap();
     scene.back_up();
     let (code, said) = scene.restore(&["--subtree", "/queue", "--to", "/copy"]);
-    assert!(code == 1 && said.contains("error: the sequence counter of /copy stays below 3"), "{said}");
+    assert!(code == 1 && said.contains("error: cannot advance the sequence counter of /copy to 3"), "{said}");
     assert_eq!(scene.data("/copy/item-0000000002"), Some(b"old".to_vec()));
 }
 
@@ -181,7 +181,7 @@ fn the_times_and_zxids_of_audit_znode_are_points_for_restore() {
         scene.back_up();
         for row in &rows {
             let (_, said) = scene.restore(&["--subtree", "/", "--at", row[0], "--dry-run"]);
-            assert!(said.contains("the point is 0x"), "{layout}: {said}");
+            assert!(said.contains("restore point: 0x"), "{layout}: {said}");
         }
         let (code, said) = scene.restore(&["--subtree", "/app", "--before", with_zxid[0][5]]);
         assert_eq!((code, scene.data("/app")), (0, Some(b"new".to_vec())), "{layout}: {said}");
@@ -224,7 +224,7 @@ fn a_standalone_server_names_the_command_that_accepts_its_older_snapshot() {
     let command = said.split_once("run oxkeeper ").and_then(|(_, rest)| rest.split_once(" on each"));
     let words: Vec<&str> = command.unwrap_or_else(|| panic!("{said}")).0.split(' ').collect();
     let said = run_ok(&words);
-    assert!(said.contains("accepted the state up to 0x0") && !said.contains("epoch"), "{said}");
+    assert!(said.contains("accepted the state at 0x0") && !said.contains("epoch"), "{said}");
 
     let server = ox::start(&spec).unwrap();
     assert!(!read_tree(&server.address()).contains_key("/given-up"));

@@ -49,7 +49,7 @@ fn a_backup_and_an_audit_log_of_an_earlier_release_pass_verification() {
     let home = Dir::new("released-backup");
     let backup = home.path().join("backup");
     copy_into(&released().join("backup"), &backup).unwrap();
-    assert!(run_ok(&["backup", "verify", path_str(&backup)]).contains("whole"));
+    assert!(run_ok(&["backup", "verify", path_str(&backup)]).contains("the archive is intact"));
     let restored = home.path().join("data");
     run_ok(&["restore", "--from", path_str(&backup), "--data-dir", path_str(&restored)]);
     assert_eq!(state_of(&restored).nodes, state_of(&released().join("data")).nodes);

@@ -68,7 +68,7 @@ fn an_elector_fails_over_during_a_flood_and_reports_a_hard_limit() {
     let dir = Dir::new("zkfc-limits");
     // The flood comes from the electors' address, so they share its allowance.
     let _flood = flood(&server);
-    server.logged("limit.hosts: requests have to wait");
+    server.logged("limit.hosts: a rate limit was reached, so requests are being delayed");
 
     let mut first = elector("nn1", "/hadoop-ha/cluster", &server, &tools, &dir);
     let mut second = elector("nn2", "/hadoop-ha/cluster", &server, &tools, &dir);
