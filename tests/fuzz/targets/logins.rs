@@ -14,7 +14,7 @@ pub mod aprequest {
         assert_eq!(data[0], 0x60);
         assert!(!request.service.is_empty() || data.len() > 40);
         assert!(request.ticket.cipher.len() + request.authenticator.cipher.len() < data.len());
-        assert_eq!(ap_req(&[data, b"x"].concat()), Err("bytes behind the GSSAPI token"));
+        assert_eq!(ap_req(&[data, b"x"].concat()), Err("extra bytes after the GSSAPI token"));
     }
 }
 
