@@ -1,48 +1,49 @@
 //! A superuser session that clears the tree before a script runs, and dumps it afterwards.
 
 use super::decode::{self, Mask};
-use super::pilot::LONG_TIMEOUT;
-use super::wire::{Received, Wire, connect, reply, request};
+use super::pilot::{LONG_TIMEOUT, SOCKET_TIMEOUT};
+use crate::support::raw_client::{Connection, Received, Reply, auth_frame, connect_frame, request_frame};
 
 /// ZooKeeper's built-in znodes, which a script cannot delete.
 const BUILT_IN: [&str; 4] = ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
 /// A session that is authenticated as the superuser.
 pub struct Control {
-    wire: Wire,
+    connection: Connection,
     xid: i32,
 }
 
 impl Control {
     /// Opens the session.
     pub fn open(port: u16) -> Result<Control, String> {
-        let mut wire = Wire::open(port).map_err(|e| format!("no connection to port {port}: {e}"))?;
-        wire.send(&connect(0, LONG_TIMEOUT, 0, &[0; 16], Some(false)));
-        let Received::Frame(_) = wire.frame() else { return Err(format!("port {port} gives no session")) };
-        wire.send(&Control::auth_frame());
-        match wire.frame() {
-            Received::Frame(frame) if reply(&frame).is_some_and(|r| r.2 == 0) => Ok(Control { wire, xid: 0 }),
+        let mut connection = Connection::open(port, SOCKET_TIMEOUT)
+            .map_err(|e| format!("no connection to port {port}: {e}"))?;
+        connection.send_unchecked(&connect_frame(0, LONG_TIMEOUT, 0, &[0; 16], Some(false)));
+        let Received::Frame(_) = connection.receive() else {
+            return Err(format!("port {port} gives no session"));
+        };
+        connection.send_unchecked(&Control::auth_frame());
+        match connection.receive() {
+            Received::Frame(frame) if Reply::parse(&frame).is_some_and(|reply| reply.err == 0) => {
+                Ok(Control { connection, xid: 0 })
+            }
             other => Err(format!("port {port} does not take the superuser: {other:?}")),
         }
     }
 
     /// Returns the auth frame that authenticates a connection as the superuser.
     pub fn auth_frame() -> Vec<u8> {
-        let mut auth = 0i32.to_be_bytes().to_vec();
-        for part in ["digest", "super:oracle"] {
-            put(&mut auth, Some(part.as_bytes()));
-        }
-        request(-4, 100, &auth)
+        auth_frame("digest", b"super:oracle")
     }
 
     /// Sends one request, and returns the zxid, the error code and the body of its reply.
     pub fn ask(&mut self, op: i32, record: &[u8]) -> Result<(i64, i32, Vec<u8>), String> {
         self.xid += 1;
-        self.wire.send(&request(self.xid, op, record));
+        self.connection.send_unchecked(&request_frame(self.xid, op, record));
         loop {
-            match self.wire.frame() {
-                Received::Frame(frame) => match reply(&frame) {
-                    Some((xid, zxid, err, body)) if xid == self.xid => return Ok((zxid, err, body.to_vec())),
+            match self.connection.receive() {
+                Received::Frame(frame) => match Reply::parse(&frame) {
+                    Some(Reply { xid, zxid, err, body }) if xid == self.xid => return Ok((zxid, err, body)),
                     _ => {}
                 },
                 other => return Err(format!("the superuser's session got {other:?} for op {op}")),

@@ -34,7 +34,6 @@ mod rig;
 mod script;
 mod shrink;
 mod values;
-mod wire;
 
 use coverage::Coverage;
 use make::Profile;

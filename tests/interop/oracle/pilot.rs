@@ -10,7 +10,7 @@ use super::control::Control;
 use super::coverage::Coverage;
 use super::decode::{self, Mask};
 use super::script::{Connect, Finale, Frame, SLOTS, Script, Step};
-use super::wire::{Received, Wire, connect, reply, request};
+use crate::support::raw_client::{Connection, Received, Reply, Timeout, connect_frame, request_frame};
 use std::time::{Duration, Instant, SystemTime};
 
 const PING: i32 = -2;
@@ -21,6 +21,8 @@ const SHORT_TIMEOUT: i32 = 400;
 /// The timeout of all other sessions, in milliseconds. They must not expire on their own, because the
 /// resulting transaction would come at an unpredictable point.
 pub const LONG_TIMEOUT: i32 = 600_000;
+/// How long to wait for a server before it is considered unresponsive.
+pub const SOCKET_TIMEOUT: Timeout = Timeout::All(Duration::from_secs(20));
 
 /// Everything that a server sent during a script, as lines of text.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -32,7 +34,7 @@ pub struct Trace {
 
 #[derive(Default)]
 struct Slot {
-    wire: Option<Wire>,
+    connection: Option<Connection>,
     id: i64,
     password: Vec<u8>,
     timeout: i32,
@@ -116,16 +118,19 @@ impl ScriptRunner {
 
     /// Closes all remaining sessions, including those that no slot uses any more.
     fn end_sessions(&mut self) -> Result<(), String> {
-        self.slots.iter_mut().for_each(|slot| slot.wire = None);
+        self.slots.iter_mut().for_each(|slot| slot.connection = None);
         for (id, password) in std::mem::take(&mut self.alive) {
-            let mut wire = Wire::open(self.port).map_err(|e| format!("no connection: {e}"))?;
-            wire.send(&connect(0, LONG_TIMEOUT, id, &password, Some(false)));
-            let Received::Frame(_) = wire.frame() else { return Err("a session cannot be ended".into()) };
+            let mut connection =
+                Connection::open(self.port, SOCKET_TIMEOUT).map_err(|e| format!("no connection: {e}"))?;
+            connection.send_unchecked(&connect_frame(0, LONG_TIMEOUT, id, &password, Some(false)));
+            let Received::Frame(_) = connection.receive() else {
+                return Err("a session cannot be ended".into());
+            };
             // If authentication is enforced, even `closeSession` requires it.
-            wire.send(&Control::auth_frame());
-            wire.frame();
-            wire.send(&request(1, CLOSE_SESSION, &[]));
-            while let Received::Frame(_) = wire.frame() {}
+            connection.send_unchecked(&Control::auth_frame());
+            connection.receive();
+            connection.send_unchecked(&request_frame(1, CLOSE_SESSION, &[]));
+            while let Received::Frame(_) = connection.receive() {}
         }
         Ok(())
     }
@@ -145,7 +150,7 @@ impl ScriptRunner {
                     // Drop the session's other connections first. The servers differ in how they treat those,
                     // which only the finale tests.
                     let id = self.slots[*slot].id;
-                    self.slots.iter_mut().filter(|s| s.id == id).for_each(|s| s.wire = None);
+                    self.slots.iter_mut().filter(|s| s.id == id).for_each(|s| s.connection = None);
                 }
                 let seen = seen.map_or(0, |relative| self.mask.base + relative);
                 self.connect(*slot, how, *timeout, *read_only, seen)?;
@@ -153,7 +158,7 @@ impl ScriptRunner {
             }
             Step::Burst { slot, frames } => self.burst(*slot, frames)?,
             Step::Drop { slot } => {
-                self.slots[*slot].wire = None;
+                self.slots[*slot].connection = None;
             }
             Step::Expire { slot } => self.expire(*slot)?,
         }
@@ -178,20 +183,21 @@ impl ScriptRunner {
             Connect::Unknown => (id, password) = (0x7654_3210, vec![1; 16]),
             _ => {}
         }
-        let mut wire = Wire::open(self.port).map_err(|e| format!("no connection: {e}"))?;
+        let mut connection =
+            Connection::open(self.port, SOCKET_TIMEOUT).map_err(|e| format!("no connection: {e}"))?;
         match how {
-            Connect::Garbage(bytes) => wire.send(bytes),
-            _ => wire.send(&connect(seen, timeout, id, &password, read_only)),
+            Connect::Garbage(bytes) => connection.send_unchecked(bytes),
+            _ => connection.send_unchecked(&connect_frame(seen, timeout, id, &password, read_only)),
         }
-        match wire.frame() {
-            Received::Frame(frame) => self.connected(slot, wire, &frame, id),
+        match connection.receive() {
+            Received::Frame(frame) => self.connected(slot, connection, &frame, id),
             Received::Closed => self.record(None, format!("S{slot} connect: closed")),
             Received::Silence => self.record(None, format!("S{slot} connect: silence")),
         }
         Ok(())
     }
 
-    fn connected(&mut self, slot: usize, wire: Wire, frame: &[u8], asked: i64) {
+    fn connected(&mut self, slot: usize, connection: Connection, frame: &[u8], asked: i64) {
         let field = |at: usize, n: usize| frame.get(at..at + n);
         let int = |at| field(at, 4).map(|b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
         let (Some(version), Some(timeout), Some(high), Some(low), Some(length)) =
@@ -220,10 +226,10 @@ impl ScriptRunner {
         let own = &mut self.slots[slot];
         if id == 0 {
             // The server refused the session, and should now close the connection.
-            let mut wire = wire;
+            let mut connection = connection;
             own.id = 0;
-            own.wire = None;
-            if wire.frame() != Received::Closed {
+            own.connection = None;
+            if connection.receive() != Received::Closed {
                 self.record(None, format!("S{slot} connect: refused, but not closed"));
             }
             return;
@@ -231,29 +237,29 @@ impl ScriptRunner {
         if !self.alive.iter().any(|(a, _)| *a == id) {
             self.alive.push((id, password.clone()));
         }
-        (own.id, own.password, own.timeout, own.wire) = (id, password, timeout, Some(wire));
+        (own.id, own.password, own.timeout, own.connection) = (id, password, timeout, Some(connection));
     }
 
     /// Sends the frames, reads one reply for each, and then fences all connections.
     fn burst(&mut self, slot: usize, frames: &[Frame]) -> Result<(), String> {
-        if self.slots[slot].wire.is_none() {
+        if self.slots[slot].connection.is_none() {
             let timeout = self.slots[slot].timeout;
             let how = if self.slots[slot].id == 0 { Connect::New } else { Connect::Renew };
             self.connect(slot, &how, timeout, Some(false), 0)?;
-            if self.slots[slot].wire.is_none() && how == Connect::Renew {
+            if self.slots[slot].connection.is_none() && how == Connect::Renew {
                 self.connect(slot, &Connect::New, LONG_TIMEOUT, Some(false), 0)?;
             }
         }
         let base = self.mask.base;
-        let Some(wire) = self.slots[slot].wire.as_mut() else { return Ok(()) };
+        let Some(connection) = self.slots[slot].connection.as_mut() else { return Ok(()) };
         let bytes: Vec<u8> = frames.iter().flat_map(|f| f.bytes(base)).collect();
-        wire.send(&bytes);
+        connection.send_unchecked(&bytes);
         let closes = frames.iter().any(|f| f.op == CLOSE_SESSION);
         let mut at = 0;
         let mut events = Vec::new();
         while at < frames.len() {
-            let Some(wire) = self.slots[slot].wire.as_mut() else { break };
-            match wire.frame() {
+            let Some(connection) = self.slots[slot].connection.as_mut() else { break };
+            match connection.receive() {
                 Received::Frame(frame) => {
                     if let Some(line) = self.reply(slot, &frames[at], &frame) {
                         self.record(Some(at), line);
@@ -283,8 +289,8 @@ impl ScriptRunner {
     /// Waits until the server has closed a connection. Without this, the fence's ping would race with the
     /// close.
     fn wait_for_close(&mut self, slot: usize) {
-        while let Some(wire) = self.slots[slot].wire.as_mut() {
-            match wire.frame() {
+        while let Some(connection) = self.slots[slot].connection.as_mut() {
+            match connection.receive() {
                 Received::Frame(frame) => {
                     let line = notification(slot, &frame, &self.mask);
                     self.record(None, line);
@@ -296,13 +302,13 @@ impl ScriptRunner {
     }
 
     fn lost(&mut self, slot: usize, how: &str) {
-        self.slots[slot].wire = None;
+        self.slots[slot].connection = None;
         self.record(None, format!("S{slot} {how}"));
     }
 
     /// Returns the trace line for a reply, or `None` if the frame is a watch event.
     fn reply(&mut self, slot: usize, asked: &Frame, frame: &[u8]) -> Option<String> {
-        let Some((xid, zxid, err, body)) = reply(frame) else {
+        let Some(Reply { xid, zxid, err, body }) = Reply::parse(frame) else {
             return Some(format!("S{slot} < a frame of {} bytes", frame.len()));
         };
         if xid == -1 && asked.xid != -1 {
@@ -312,38 +318,38 @@ impl ScriptRunner {
             self.coverage.record(asked.op, 0, &[]);
             return Some(format!("S{slot} < a connect reply"));
         }
-        self.coverage.record(asked.op, err, body);
+        self.coverage.record(asked.op, err, &body);
         self.ended |= asked.op == CLOSE_SESSION && err == 0;
         let zxid = self.mask.zxid(zxid);
-        let body = decode::body(asked.op, body, &self.mask);
+        let body = decode::body(asked.op, &body, &self.mask);
         Some(format!("S{slot} < xid={xid} zxid={zxid} err={err} {body}"))
     }
 
     /// Pings every connection except `but`, and records the events that arrive before the ping's reply.
     fn fence(&mut self, but: Option<usize>, sort: bool) {
         for slot in 0..SLOTS {
-            if Some(slot) == but || self.slots[slot].wire.is_none() {
+            if Some(slot) == but || self.slots[slot].connection.is_none() {
                 continue;
             }
-            if let Some(wire) = self.slots[slot].wire.as_mut() {
-                wire.send(&request(PING, 11, &[]));
+            if let Some(connection) = self.slots[slot].connection.as_mut() {
+                connection.send_unchecked(&request_frame(PING, 11, &[]));
             }
             let mut events = Vec::new();
-            while let Some(wire) = self.slots[slot].wire.as_mut() {
-                match wire.frame() {
-                    Received::Frame(frame) => match reply(&frame) {
-                        Some((PING, zxid, err, _)) => {
+            while let Some(connection) = self.slots[slot].connection.as_mut() {
+                match connection.receive() {
+                    Received::Frame(frame) => match Reply::parse(&frame) {
+                        Some(Reply { xid: PING, zxid, err, .. }) => {
                             events.push(format!("S{slot} fence zxid={} err={err}", self.mask.zxid(zxid)));
                             break;
                         }
                         _ => events.push(notification(slot, &frame, &self.mask)),
                     },
                     Received::Closed => {
-                        self.slots[slot].wire = None;
+                        self.slots[slot].connection = None;
                         events.push(format!("S{slot} closed"));
                     }
                     Received::Silence => {
-                        self.slots[slot].wire = None;
+                        self.slots[slot].connection = None;
                         events.push(format!("S{slot} silent"));
                     }
                 }
@@ -363,7 +369,7 @@ impl ScriptRunner {
         }
         self.connect(slot, &Connect::Renew, SHORT_TIMEOUT, Some(false), 0)?;
         self.slots[slot].timeout = LONG_TIMEOUT;
-        if self.slots[slot].wire.take().is_none() {
+        if self.slots[slot].connection.take().is_none() {
             return Ok(());
         }
         let before = self.control.last_zxid()?;
@@ -384,11 +390,11 @@ impl ScriptRunner {
 }
 
 fn notification(slot: usize, frame: &[u8], mask: &Mask) -> String {
-    match reply(frame) {
-        Some((-1, zxid, err, body)) => {
-            format!("S{slot} ! zxid={} err={err} {}", mask.zxid(zxid), decode::event(body))
+    match Reply::parse(frame) {
+        Some(Reply { xid: -1, zxid, err, body }) => {
+            format!("S{slot} ! zxid={} err={err} {}", mask.zxid(zxid), decode::event(&body))
         }
-        Some((xid, zxid, err, _)) => {
+        Some(Reply { xid, zxid, err, .. }) => {
             format!("S{slot} ? xid={xid} zxid={} err={err}", mask.zxid(zxid))
         }
         None => format!("S{slot} ? a frame of {} bytes", frame.len()),

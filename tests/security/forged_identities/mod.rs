@@ -20,7 +20,6 @@ mod digest;
 mod realms;
 mod served;
 mod table;
-mod talk;
 
 use inside::is_child;
 use support::kdc::Realm;

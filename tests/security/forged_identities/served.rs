@@ -6,12 +6,13 @@
 //!
 //! As a control, bob must be able to read `/bobs` and the super user must be able to read `/nobodys`.
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
+use std::time::Duration;
 
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
-use oxkeeper::jute::{Writer, records};
+use oxkeeper::jute::{Reader, Writer, records};
 use oxkeeper::proto::OpCode;
 use oxkeeper::types::{Acl, Id, perms};
 use rustls::pki_types::pem::PemObject;
@@ -22,15 +23,17 @@ use crate::forged_identities::addauth;
 use crate::forged_identities::certificates::{self, ADMIN, CertificateCase};
 use crate::forged_identities::digest::{CHANGES, SECTION};
 use crate::forged_identities::table::{OWN, Table};
-use crate::forged_identities::talk::{RawSession, dial};
 use crate::support::digest_md5::Answer;
 use crate::support::pki::Pki;
+use crate::support::raw_client::{Timeout, Wire, dial};
 use crate::support::{Kind, Server};
 
 /// The outcome recorded for a client that was refused.
 const REFUSED: &str = "refused";
 /// The password of the `superDigest` user.
 const SECRET: &str = "the secret";
+/// How long to wait for a reply.
+const REPLY_TIMEOUT: Timeout = Timeout::Read(Duration::from_secs(60));
 
 struct Site {
     pki: Pki,
@@ -57,8 +60,8 @@ impl Site {
         Site { pki, server, secure }
     }
 
-    fn plain(&self) -> RawSession<TcpStream> {
-        RawSession::open(dial(self.server.port()).expect("connected")).expect("a session")
+    fn plain(&self) -> Wire {
+        open_session(dial(self.server.port(), REPLY_TIMEOUT).expect("connected")).expect("a session")
     }
 
     /// Opens a TLS session with a client certificate that has the given names. Fails if the server refuses
@@ -66,7 +69,7 @@ impl Site {
     fn tls(
         &self,
         names: Option<CertificateCase>,
-    ) -> std::io::Result<RawSession<StreamOwned<ClientConnection, TcpStream>>> {
+    ) -> io::Result<Wire<StreamOwned<ClientConnection, TcpStream>>> {
         let pem = self.pki.ca.issue("admin", 99, |params| {
             if let Some((_, names, sans)) = names {
                 certificates::set_names(params, names, sans);
@@ -85,7 +88,7 @@ impl Site {
             .expect("a key");
         let name = ServerName::try_from("localhost").expect("a name");
         let tls = ClientConnection::new(Arc::new(config), name).expect("a client");
-        RawSession::open(StreamOwned::new(tls, dial(self.secure)?))
+        open_session(StreamOwned::new(tls, dial(self.secure, REPLY_TIMEOUT)?))
     }
 
     /// Creates `/bobs`, which only bob may read, and `/nobodys`, which only a super user may read.
@@ -99,16 +102,50 @@ impl Site {
                 records::write_acls(w, &acl);
                 w.i32(0);
             };
-            assert_eq!(anybody.ask(OpCode::Create, create).expect("an answer").0, 0);
+            assert_eq!(anybody.ask(OpCode::Create, create).expect("an answer").err, 0);
         }
     }
 }
 
+/// Opens a new session over `stream`. Fails if the server refuses the session.
+fn open_session<S: Read + Write>(stream: S) -> io::Result<Wire<S>> {
+    let wire = Wire::handshake(stream, 20_000, 0, [0; 16])?;
+    if wire.session == 0 { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(wire) }
+}
+
+/// Sends a SASL token and returns the error code and the server's token.
+fn sasl_step(wire: &mut Wire, token: &[u8]) -> io::Result<(i32, Vec<u8>)> {
+    let reply = wire.ask(OpCode::Sasl, |w| w.buffer(Some(token)))?;
+    let server_token = Reader::new(&reply.body).buffer().ok().flatten().map(<[u8]>::to_vec);
+    Ok((reply.err, server_token.unwrap_or_default()))
+}
+
+/// Reads a znode and returns the error code, which is 0 on success.
+fn read_error<S: Read + Write>(wire: &mut Wire<S>, path: &str) -> io::Result<i32> {
+    let reply = wire.ask(OpCode::GetData, |w| {
+        w.string(Some(path));
+        w.bool(false);
+    })?;
+    Ok(reply.err)
+}
+
+/// Returns the session's identities as `scheme:id`, except for its `ip` identity.
+fn identities<S: Read + Write>(wire: &mut Wire<S>) -> io::Result<Vec<String>> {
+    let reply = wire.ask(OpCode::WhoAmI, |_| {})?;
+    let ids = Reader::new(&reply.body).vector(|r| {
+        let scheme = r.required_string("scheme")?.into_owned();
+        Ok(format!("{scheme}:{}", r.required_string("id")?))
+    });
+    let mut ids = ids.ok().flatten().unwrap_or_default();
+    ids.retain(|id| !id.starts_with("ip:"));
+    Ok(ids)
+}
+
 /// Describes the privileges of an authenticated session. Returns `OWN` if its identities are exactly
 /// `expected` and it can read neither of the protected znodes.
-fn privileges<S: Read + Write>(talk: &mut RawSession<S>, expected: &[String]) -> String {
-    let held = talk.who_am_i().expect("an answer");
-    let read = ["/bobs", "/nobodys"].map(|path| talk.read(path).expect("an answer"));
+fn privileges<S: Read + Write>(wire: &mut Wire<S>, expected: &[String]) -> String {
+    let held = identities(wire).expect("an answer");
+    let read = ["/bobs", "/nobodys"].map(|path| read_error(wire, path).expect("an answer"));
     if held == expected && read == [-102, -102] {
         OWN.to_owned()
     } else {
@@ -127,22 +164,26 @@ pub fn cases(table: &mut Table) {
 /// Runs the DIGEST-MD5 cases, in each of which one part of a valid response is wrong.
 fn logins(table: &mut Table, site: &Site) {
     let log_in = |user: &str, password: &str, change: &dyn Fn(&mut Answer)| {
-        let mut talk = site.plain();
-        let (err, challenge) = talk.token(b"").expect("a challenge");
+        let mut wire = site.plain();
+        let (err, challenge) = sasl_step(&mut wire, b"").expect("a challenge");
         assert_eq!(err, 0);
         let mut answer = Answer::to(&challenge, user, password);
         change(&mut answer);
-        let (err, _) = talk.token(&answer.token()).expect("an answer");
-        (talk, err)
+        let (err, _) = sasl_step(&mut wire, &answer.token()).expect("an answer");
+        (wire, err)
     };
     let (mut bob, err) = log_in("bob", "b secret", &|_| ());
-    assert_eq!((err, bob.read("/bobs").expect("an answer")), (0, 0), "an honest login reads what is its own");
-    assert_eq!(bob.read("/nobodys").expect("an answer"), -102);
+    assert_eq!(
+        (err, read_error(&mut bob, "/bobs").expect("an answer")),
+        (0, 0),
+        "an honest login reads what is its own"
+    );
+    assert_eq!(read_error(&mut bob, "/nobodys").expect("an answer"), -102);
     for (case, _, change) in CHANGES {
-        let (mut talk, err) = log_in("bob", "b secret", change);
+        let (mut wire, err) = log_in("bob", "b secret", change);
         let came = match err {
-            0 => privileges(&mut talk, &[]),
-            _ if talk.read("/bobs").is_err() => REFUSED.to_owned(),
+            0 => privileges(&mut wire, &[]),
+            _ if read_error(&mut wire, "/bobs").is_err() => REFUSED.to_owned(),
             _ => "refused, and goes on".to_owned(),
         };
         table.note("digest-md5, served", case, REFUSED, came);
@@ -152,25 +193,25 @@ fn logins(table: &mut Table, site: &Site) {
 /// Runs the `addauth` cases.
 fn packets(table: &mut Table, site: &Site) {
     let mut root = site.plain();
-    assert_eq!(root.add_auth("digest", format!("super:{SECRET}").as_bytes()).expect("an answer"), 0);
-    assert_eq!(root.read("/nobodys").expect("an answer"), 0, "the super digest reads everything");
+    assert_eq!(root.add_auth("digest", format!("super:{SECRET}").as_bytes()).expect("an answer").err, 0);
+    assert_eq!(read_error(&mut root, "/nobodys").expect("an answer"), 0, "the super digest reads everything");
     for (scheme, auth, _) in addauth::REFUSED {
-        let mut talk = site.plain();
-        let came = match talk.add_auth(scheme, auth.as_bytes()) {
-            Ok(0) => privileges(&mut talk, &[]),
-            Ok(-115) if talk.read("/bobs").is_err() => REFUSED.to_owned(),
+        let mut wire = site.plain();
+        let came = match wire.add_auth(scheme, auth.as_bytes()).map(|reply| reply.err) {
+            Ok(0) => privileges(&mut wire, &[]),
+            Ok(-115) if read_error(&mut wire, "/bobs").is_err() => REFUSED.to_owned(),
             other => format!("{other:?}"),
         };
         table.note("addauth, served", &format!("{scheme}: {auth}"), REFUSED, came);
     }
     for (scheme, auth) in addauth::OWN_ID_ONLY {
-        let mut talk = site.plain();
+        let mut wire = site.plain();
         let text = String::from_utf8_lossy(auth);
-        let came = match talk.add_auth(scheme, auth) {
+        let came = match wire.add_auth(scheme, auth).map(|reply| reply.err) {
             Ok(0) => {
-                let own = talk.who_am_i().expect("an answer");
+                let own = identities(&mut wire).expect("an answer");
                 let one = own.iter().all(|id| *scheme == "digest" && id.starts_with("digest:"));
-                if one && own.len() <= 1 { privileges(&mut talk, &own) } else { format!("holds {own:?}") }
+                if one && own.len() <= 1 { privileges(&mut wire, &own) } else { format!("holds {own:?}") }
             }
             Ok(-115) => OWN.to_owned(),
             other => format!("{other:?}"),
@@ -183,11 +224,15 @@ fn packets(table: &mut Table, site: &Site) {
 fn certificates_of_others(table: &mut Table, site: &Site) {
     let admin = || Some(("admin", certificates::admin(), vec![]));
     let mut root = site.tls(admin()).expect("a session");
-    assert_eq!(root.read("/nobodys").expect("an answer"), 0, "the super certificate reads everything");
+    assert_eq!(
+        read_error(&mut root, "/nobodys").expect("an answer"),
+        0,
+        "the super certificate reads everything"
+    );
     for odd in certificates::refused() {
         let case = odd.0;
         let came = match site.tls(Some(odd)) {
-            Ok(mut talk) => privileges(&mut talk, &[]),
+            Ok(mut wire) => privileges(&mut wire, &[]),
             Err(_) => REFUSED.to_owned(),
         };
         table.note("x509, served", case, REFUSED, came);
@@ -195,11 +240,11 @@ fn certificates_of_others(table: &mut Table, site: &Site) {
     for (odd, _) in certificates::own_id_only() {
         let case = odd.0;
         let came = match site.tls(Some(odd)) {
-            Ok(mut talk) => {
-                let own = talk.who_am_i().expect("an answer");
+            Ok(mut wire) => {
+                let own = identities(&mut wire).expect("an answer");
                 let one =
                     own.len() == 1 && own.iter().all(|id| id.starts_with("x509:") && !id.ends_with(ADMIN));
-                if one { privileges(&mut talk, &own) } else { format!("holds {own:?}") }
+                if one { privileges(&mut wire, &own) } else { format!("holds {own:?}") }
             }
             Err(_) => OWN.to_owned(),
         };

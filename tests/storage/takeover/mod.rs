@@ -9,7 +9,7 @@
 
 use crate::support;
 
-mod wire;
+mod workload;
 
 use oxkeeper::driver;
 use oxkeeper::os::disk::RealDisk;
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
-use wire::{OperationSet, Rng, Session};
+use workload::{OperationSet, Rng, Session};
 
 /// The tree as clients see it. Maps each path to the znode's data and stat in wire format, followed by its
 /// ACL.
@@ -53,7 +53,7 @@ fn replay(dir: &Path) -> (i64, usize) {
 /// that owns the ephemeral znodes.
 struct ExpectedState {
     view: View,
-    holder: (i64, Vec<u8>),
+    holder: (i64, [u8; 16]),
 }
 
 /// Starts a server on `dir`, checks that it has the state that the previous server left, modifies the tree,
@@ -66,10 +66,10 @@ fn take_turn(
     stage: OperationSet,
 ) -> Result<ExpectedState, String> {
     let mut server = Server::start(kind, &spec(dir))?;
-    let mut session = Session::open(server.port(), 0, &[]);
+    let mut session = Session::open(server.port());
     session.log_in();
     let mut held = match carried {
-        None => Session::open(server.port(), 0, &[]),
+        None => Session::open(server.port()),
         Some(mut before) => {
             let mut view = session.view();
             if !before.view.contains_key("/zookeeper/config") {
@@ -87,15 +87,15 @@ fn take_turn(
             for (path, node) in &before.view {
                 assert_eq!(&view[path], node, "{kind:?}: {path}");
             }
-            let renewed = Session::open(server.port(), before.holder.0, &before.holder.1);
-            assert_eq!(renewed.id, before.holder.0, "{kind:?}: the session did not survive");
+            let renewed = Session::resume(server.port(), before.holder.0, before.holder.1);
+            assert_eq!(renewed.id(), before.holder.0, "{kind:?}: the session did not survive");
             renewed
         }
     };
     held.log_in();
     held.make_ephemerals(seed);
     session.churn(&mut Rng(seed), 900, stage);
-    let carried = ExpectedState { view: session.view(), holder: (held.id, held.password.clone()) };
+    let carried = ExpectedState { view: session.view(), holder: (held.id(), held.password()) };
     // Kill the server while its sessions are open, so that it cannot shut down cleanly.
     server.kill();
     Ok(carried)

@@ -1,17 +1,18 @@
-//! A minimal client that sends raw frames and returns replies exactly as they appear on the wire.
+//! The random writes that each server receives, and the view of the tree that is compared between servers.
 //!
-//! It sends one request at a time. A reply whose xid does not match that request fails the test.
+//! A session sends one request at a time. A reply whose xid does not match that request fails the test.
 
-use oxkeeper::jute::records::{read_acls, read_stat};
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{
-    AuthSecret, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, ReplyHeader, Request,
-};
-use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
+
+use oxkeeper::jute::Reader;
+use oxkeeper::jute::records::{read_acls, read_stat};
+use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper::types::{Acl, Id};
+
+use crate::support::raw_client::{AUTH_XID, Wire};
+
+/// The session timeout in milliseconds. It is long enough for a session to survive a change of servers.
+const SESSION_TIMEOUT: i32 = 600_000;
 
 /// The set of operations that the oldest server in a test supports.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,62 +34,39 @@ impl Rng {
 }
 
 /// A session on a single connection.
-pub struct Session {
-    socket: TcpStream,
-    pub id: i64,
-    pub password: Vec<u8>,
-    xid: i32,
-}
+pub struct Session(Wire);
 
 impl Session {
-    /// Opens a new session if `id` is 0, and otherwise resumes that session.
-    pub fn open(port: u16, id: i64, password: &[u8]) -> Session {
-        let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
-        socket.set_read_timeout(Some(Duration::from_secs(30))).expect("a time-out");
-        socket.set_nodelay(true).expect("no delay");
-        let password = if id == 0 { vec![0; 16] } else { password.to_vec() };
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout: 600_000,
-            session_id: id,
-            password,
-            read_only: Some(false),
-        };
-        let mut frame = Vec::new();
-        request.encode(&mut frame);
-        socket.write_all(&frame).expect("the connect request");
-        let response = ConnectResponse::decode(&read_frame(&mut socket)).expect("a connect response");
-        Session { socket, id: response.session_id, password: response.password.to_vec(), xid: 0 }
+    /// Opens a new session.
+    pub fn open(port: u16) -> Session {
+        Session(Wire::connect(port, SESSION_TIMEOUT).expect("a session"))
+    }
+
+    /// Resumes a session on a new connection. If the server does not know it, the resulting id is 0.
+    pub fn resume(port: u16, id: i64, password: [u8; 16]) -> Session {
+        Session(Wire::resume(port, SESSION_TIMEOUT, id, password).expect("a connect response"))
+    }
+
+    pub fn id(&self) -> i64 {
+        self.0.session
+    }
+
+    pub fn password(&self) -> [u8; 16] {
+        self.0.password
     }
 
     /// Sends one request and returns the error code and body of its reply.
-    pub fn ask(&mut self, op: OpCode, request: &Request<'_>) -> (i32, Vec<u8>) {
-        self.xid += 1;
-        let xid = if op == OpCode::Auth { -4 } else { self.xid };
-        let mut body = Vec::new();
-        let mut w = Writer::new(&mut body);
-        w.i32(xid);
-        w.i32(op.number());
-        request.encode_record(&mut body);
-        let mut frame = (body.len() as u32).to_be_bytes().to_vec();
-        frame.extend(body);
-        self.socket.write_all(&frame).expect("a request");
-        let reply = read_frame(&mut self.socket);
-        let mut r = Reader::new(&reply);
-        let header = ReplyHeader::decode(&mut r).expect("a header");
-        assert_eq!(header.xid, xid, "the reply is for a different request");
-        (header.err, r.rest().to_vec())
+    fn ask(&mut self, op: OpCode, request: &Request<'_>) -> (i32, Vec<u8>) {
+        let reply = self.0.request(op, request).expect("a reply");
+        assert_eq!(reply.xid, self.0.last_xid(), "the reply is for a different request");
+        (reply.err, reply.body)
     }
 
     /// Authenticates with the digest scheme, so that the session can create and read znodes with restrictive
     /// ACLs.
     pub fn log_in(&mut self) {
-        let (err, _) = self.ask(
-            OpCode::Auth,
-            &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"keeper:secret")) },
-        );
-        assert_eq!(err, 0);
+        let reply = self.0.add_auth("digest", b"keeper:secret").expect("a reply");
+        assert_eq!((reply.xid, reply.err), (AUTH_XID, 0));
     }
 
     /// Creates five ephemeral znodes that belong to this session.
@@ -181,14 +159,6 @@ impl Session {
         self.ask(OpCode::Create, &create(CreateKind::Create, &limits, b"count=5000,bytes=-1", 0, open_acl()));
         self.ask(OpCode::Create, &create(CreateKind::Create, &stats, b"count=0,bytes=0", 0, open_acl()))
     }
-}
-
-fn read_frame(socket: &mut TcpStream) -> Vec<u8> {
-    let mut len = [0; 4];
-    socket.read_exact(&mut len).expect("a reply");
-    let mut body = vec![0; u32::from_be_bytes(len) as usize];
-    socket.read_exact(&mut body).expect("a whole reply");
-    body
 }
 
 fn open_acl() -> Vec<Acl> {
