@@ -5,8 +5,10 @@
 //! ACLs, sessions and their ephemeral znodes. Between two servers, the files are replayed with the production
 //! recovery code, and every digest that either server wrote is verified.
 //!
-//! If a ZooKeeper version is not available on this machine, its test is recorded as not run.
+//! If a ZooKeeper version is not available on this machine, its test is recorded as not run. A server that
+//! is available but does not start fails the test.
 
+use crate::need;
 use crate::support;
 
 mod workload;
@@ -16,7 +18,9 @@ use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
+use std::process::Command;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
 use workload::{OperationSet, Rng, Session};
@@ -64,8 +68,8 @@ fn take_turn(
     carried: Option<ExpectedState>,
     seed: u64,
     stage: OperationSet,
-) -> Result<ExpectedState, String> {
-    let mut server = Server::start(kind, &spec(dir))?;
+) -> ExpectedState {
+    let mut server = Server::start(kind, &spec(dir)).unwrap_or_else(|why| panic!("{why}"));
     let mut session = Session::open(server.port());
     session.log_in();
     let mut held = match carried {
@@ -98,27 +102,33 @@ fn take_turn(
     let carried = ExpectedState { view: session.view(), holder: (held.id(), held.password()) };
     // Kill the server while its sessions are open, so that it cannot shut down cleanly.
     server.kill();
-    Ok(carried)
+    carried
+}
+
+/// Fails if `kind` is a Java server and this machine lacks its jars or a Java runtime.
+fn check_installed(kind: Kind) -> Result<(), String> {
+    if kind == Kind::Oxkeeper {
+        return Ok(());
+    }
+    support::java::classpath(kind)?;
+    match Command::new("java").arg("-version").output() {
+        Err(e) if e.kind() == ErrorKind::NotFound => Err("java is not installed".to_owned()),
+        // Any other problem with the runtime fails the test when the server is started.
+        _ => Ok(()),
+    }
 }
 
 fn take_turns(first: Kind, kinds: &[Kind], stage: OperationSet) {
     let dir = support::dirs::Dir::new("takeover");
     let data = dir.path().join("data");
     std::fs::create_dir_all(&data).expect("a directory");
-    let mut carried = match take_turn(first, &data, None, 1, stage) {
-        Ok(c) => Some(c),
-        Err(why) => return support::skip::not_run(&format!("takeover from {first:?}"), &why),
-    };
+    need!(&format!("takeover from {first:?}"), check_installed(first));
+    let mut carried = take_turn(first, &data, None, 1, stage);
     for (i, kind) in kinds.iter().enumerate() {
         let (digest, sessions) = replay(&data);
-        println!(
-            "{i}: to {kind:?}: digest {digest:#x}, {sessions} sessions, {} znodes",
-            carried.as_ref().map_or(0, |c| c.view.len())
-        );
-        carried = match take_turn(*kind, &data, carried.take(), 2 + i as u64, stage) {
-            Ok(c) => Some(c),
-            Err(why) => return support::skip::not_run(&format!("takeover by {kind:?}"), &why),
-        };
+        println!("{i}: to {kind:?}: digest {digest:#x}, {sessions} sessions, {} znodes", carried.view.len());
+        need!(&format!("takeover by {kind:?}"), check_installed(*kind));
+        carried = take_turn(*kind, &data, Some(carried), 2 + i as u64, stage);
     }
     replay(&data);
 }
