@@ -51,7 +51,7 @@ macro_rules! gauges {
     ) => {
         /// The values of all gauges at one moment. The fields have the same names as ZooKeeper's metrics.
         #[derive(Debug, Clone, Default, PartialEq)]
-        pub struct Gauges {
+        pub(crate) struct Gauges {
             $(#[doc = $is] pub $name: $type,)*
             $(#[doc = $role_is] pub $role: Option<i64>,)*
             $(#[doc = $set_is] pub $set: GaugeSet,)*
@@ -61,14 +61,14 @@ macro_rules! gauges {
 
         /// The `process_*` metrics, which only the Prometheus provider exports.
         #[derive(Debug, Clone, Copy, Default, PartialEq)]
-        pub struct ProcessGauges {
+        pub(crate) struct ProcessGauges {
             /// Total CPU time used by the process, in seconds.
             pub process_cpu_seconds_total: f64,
             $(#[doc = $process_is] pub $process: f64,)*
         }
 
         /// The name, kind and description of every gauge.
-        pub const GAUGES: &[Row] = &[
+        pub(crate) const GAUGES: &[Row] = &[
             $(Row { name: stringify!($name), kind: Kind::Gauge, meaning: $is },)*
             $(Row { name: stringify!($role), kind: Kind::Gauge, meaning: $role_is },)*
             $(Row { name: stringify!($set), kind: Kind::GaugeSet, meaning: $set_is },)*
@@ -82,7 +82,7 @@ macro_rules! gauges {
 
         impl Gauges {
             /// Returns the gauges that apply to the current role, in the order of the table.
-            pub fn values(&self) -> Vec<(&'static str, Value)> {
+            pub(crate) fn values(&self) -> Vec<(&'static str, Value)> {
                 let always = vec![$((stringify!($name), Some(Value::from(self.$name))),)*];
                 let by_role = vec![$((stringify!($role), self.$role.map(Value::from)),)*];
                 let all = always.into_iter().chain(by_role);
@@ -90,14 +90,14 @@ macro_rules! gauges {
             }
 
             /// Returns the gauges that have one value per key.
-            pub fn sets(&self) -> Vec<(&'static str, &GaugeSet)> {
+            pub(crate) fn sets(&self) -> Vec<(&'static str, &GaugeSet)> {
                 vec![$((stringify!($set), &self.$set),)*]
             }
         }
 
         impl ProcessGauges {
             /// Returns all values except the CPU time, which is exported as a counter.
-            pub fn values(&self) -> Vec<(&'static str, f64)> {
+            pub(crate) fn values(&self) -> Vec<(&'static str, f64)> {
                 vec![$((stringify!($process), self.$process),)*]
             }
         }

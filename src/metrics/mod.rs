@@ -67,7 +67,6 @@ pub(crate) mod tls;
 pub(crate) mod top;
 pub(crate) mod window;
 
-pub(crate) use exposition::exposition;
 pub(crate) use gauges::{Gauges, Value};
 #[cfg(test)]
 pub(crate) use kinds::Detail;

@@ -58,7 +58,7 @@ macro_rules! own {
         }
 
         /// Returns the description of the metric that is exported as `name`.
-        pub fn meaning(name: &str) -> Option<&'static str> {
+        pub(crate) fn meaning(name: &str) -> Option<&'static str> {
             match name.strip_prefix("oxkeeper_")? {
                 $(stringify!($field) => Some($meaning),)*
                 _ => None,

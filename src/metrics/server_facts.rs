@@ -114,7 +114,7 @@ pub(crate) struct OwnRow {
 macro_rules! own_rows {
     ($($name:literal $kind:literal $labels:literal $meaning:literal;)*) => {
         /// The documentation of all Oxkeeper-specific metrics except those in [`super::oxkeeper`].
-        pub const OWN: &[OwnRow] = &[$(OwnRow {
+        pub(crate) const OWN: &[OwnRow] = &[$(OwnRow {
             name: $name,
             #[cfg(test)]
             kind: $kind,

@@ -32,16 +32,16 @@ macro_rules! steps {
     ($($step:ident $name:literal $is:literal;)*) => {
         /// A kind of step.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Step {
+        pub(crate) enum Step {
             $(#[doc = $is] $step,)*
         }
 
         impl Step {
             /// All kinds of step.
-            pub const ALL: &[Step] = &[$(Step::$step,)*];
+            pub(crate) const ALL: &[Step] = &[$(Step::$step,)*];
 
             /// Returns the name that is used in the metric's label and in log messages.
-            pub fn name(self) -> &'static str {
+            pub(crate) fn name(self) -> &'static str {
                 match self {
                     $(Step::$step => $name,)*
                 }

@@ -12,6 +12,7 @@
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::log::index::LogIndex;
 use super::log::iter::{LogIter, LogReader};
+#[cfg(test)]
 use super::log::position::LogPosition;
 use super::log::write::{Appended, LogEntry, LogWriter};
 use super::mark::{MarkSet, SegmentMark};

@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn the_fips_build_offers_nothing_that_is_not_certified() {
         let engine = Engine::of(&side("", ""), "ssl.").unwrap();
-        assert!(engine.is_fips());
+        assert!(engine.provider.fips());
         let names: Vec<String> = engine.provider.cipher_suites.iter().map(java_name).collect();
         assert!(names.iter().all(|name| name.contains("_GCM_")), "{names:?}");
     }

@@ -6,19 +6,19 @@
 use std::fmt;
 
 /// The permission bits of an ACL entry.
-pub mod perms {
+pub(crate) mod perms {
     /// Read data and list children.
-    pub const READ: i32 = 1;
+    pub(crate) const READ: i32 = 1;
     /// Set data.
-    pub const WRITE: i32 = 2;
+    pub(crate) const WRITE: i32 = 2;
     /// Create children.
-    pub const CREATE: i32 = 4;
+    pub(crate) const CREATE: i32 = 4;
     /// Delete children.
-    pub const DELETE: i32 = 8;
+    pub(crate) const DELETE: i32 = 8;
     /// Set the ACL.
-    pub const ADMIN: i32 = 16;
+    pub(crate) const ADMIN: i32 = 16;
     /// All permissions.
-    pub const ALL: i32 = 31;
+    pub(crate) const ALL: i32 = 31;
 }
 
 /// An identity, consisting of an authentication scheme and an ID in that scheme's format.

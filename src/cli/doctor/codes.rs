@@ -14,7 +14,7 @@ macro_rules! codes {
     ($($name:ident $code:literal $cause:literal, $cure:literal;)*) => {
         /// The codes for problems that have no corresponding refusal reason in the server.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-        pub enum Doc {
+        pub(crate) enum Doc {
             $(#[doc = $cause] $name,)*
         }
 
@@ -24,7 +24,7 @@ macro_rules! codes {
             pub const ALL: &[Doc] = &[$(Doc::$name),*];
 
             /// Returns the code, the cause and the remedy.
-            pub const fn text(self) -> (&'static str, &'static str, &'static str) {
+            pub(crate) const fn text(self) -> (&'static str, &'static str, &'static str) {
                 match self {
                     $(Doc::$name => ($code, $cause, $cure),)*
                 }

@@ -27,9 +27,11 @@ use super::transfer::TransferRequest;
 use crate::peer::{Notification, Packet, PeerState};
 use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
+#[cfg(test)]
+use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
 use crate::zab::sites::{SiteStatus, Sites};
-use crate::zab::{CommitWindow, DurableState, Election, Membership};
+use crate::zab::{CommitWindow, Election, Membership};
 use std::sync::Arc;
 
 #[derive(Debug)]
