@@ -41,8 +41,10 @@ const KINDS: &[(&str, &str)] = &[
 ];
 
 /// Variable names that would mean nothing to an operator.
-const VAGUE_NAMES: &[&str] =
-    &["by", "cure", "it", "near", "needs", "odd", "off", "other", "self", "text", "what", "why"];
+const VAGUE_NAMES: &[&str] = &[
+    "by", "cure", "it", "known", "missing", "near", "needs", "odd", "of_zxid", "off", "other", "promised",
+    "self", "text", "usual", "what", "why",
+];
 
 /// Returns the complete page as Markdown.
 fn page() -> String {
@@ -76,7 +78,7 @@ fn page() -> String {
     for reason in Reason::ALL {
         row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.remedy()]);
     }
-    out += "\n## Findings of doctor\n\n| code | cause | remedy |\n|---|---|---|\n";
+    out += "\n## Doctor findings\n\n| code | cause | remedy |\n|---|---|---|\n";
     for doc in Doc::ALL {
         let (code, cause, cure) = doc.text();
         row(&mut out, &[&format!("`{code}`"), cause, cure]);
@@ -84,7 +86,13 @@ fn page() -> String {
     out += "\n## Kinds of messages\n\n| message | remedy |\n|---|---|\n";
     KINDS.iter().for_each(|(message, cure)| row(&mut out, &[message, cure]));
     for (module, messages) in messages() {
-        let _ = write!(out, "\n## Messages of {module}\n\n| message | remedy |\n|---|---|\n");
+        let topic = match module.as_str() {
+            "cli" => "Command-line",
+            "config" => "Configuration",
+            "storage" => "Storage",
+            other => other,
+        };
+        let _ = write!(out, "\n## {topic} messages\n\n| message | remedy |\n|---|---|\n");
         for (message, cure) in messages {
             row(&mut out, &[&message, &cure]);
         }
@@ -159,9 +167,14 @@ fn extract_messages(
     if cure.is_empty() {
         return;
     }
-    for message in told(what).into_iter().filter(|m| m.split_whitespace().count() > 1) {
+    for message in told(what).into_iter().filter(|m| has_own_words(m)) {
         found.entry(message).or_insert_with(|| cure.clone());
     }
+}
+
+/// Whether a message has enough fixed text to be recognized, unlike `<path>: …`.
+fn has_own_words(message: &str) -> bool {
+    message.split_whitespace().filter(|word| word.starts_with(char::is_alphabetic)).count() > 1
 }
 
 /// Returns the length in bytes of the string literal at the start of `text`, including its quotes.
@@ -289,10 +302,13 @@ fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
     // Search only the enclosing function. The same name in another function is a different variable.
     let function = [" fn ", "\nfn "].iter().filter_map(|f| text[..at].rfind(f)).max().unwrap_or(0);
     let before = &text[function..at];
-    let place =
-        [format!("let {name} = "), format!("let {name}: ")].iter().filter_map(|l| before.rfind(l)).max();
-    match place {
-        Some(place) if !name.is_empty() => {
+    let binds_name = |place: &usize| {
+        let pattern = before[*place..].split(['=', ':']).next().unwrap_or_default();
+        pattern.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| word == name)
+    };
+    match before.rmatch_indices("let ").map(|(place, _)| place).find(binds_name) {
+        // A destructuring `let` shadows earlier bindings, but its literals cannot be attributed to one name.
+        Some(place) if !name.is_empty() && before[place..].starts_with(&format!("let {name}")) => {
             let rest = &before[place..];
             // Find the semicolon that ends the statement, skipping any inside string literals.
             let mut i = 0;
@@ -327,6 +343,13 @@ fn messages_and_remedies_are_extracted_from_source_text() {
     extract_messages(code, at, "StorageError::directory(", 0, 1, &mut found);
     assert_eq!(found.into_iter().collect::<Vec<_>>(), [("… is; not <key>".to_owned(), "do this".to_owned())]);
     assert_eq!(arguments(r#"a(b, c), "x, \")", d) rest"#), ["a(b, c)", r#" "x, \")""#, " d"]);
+}
+
+#[test]
+fn a_variable_resolves_to_its_latest_binding() {
+    let code = "let what = \"old\"; let cure = \"old\"; let (what, _) = explain(); let cure =\n \"new\";";
+    assert_eq!(resolve(code, code.len(), "cure"), ["new"]);
+    assert!(resolve(code, code.len(), "what").is_empty());
 }
 
 #[test]

@@ -157,7 +157,7 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
     }
     let key = tls.key_store;
     if side.key_store.location.is_none() {
-        let cure = "set it to the file that holds the server's key and certificate";
+        let cure = "set this key to the file that holds the server's key and certificate";
         findings.error(
             &location_of(given, key),
             key.id(),
@@ -172,7 +172,8 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
         } else {
             "clientAuth=none"
         };
-        let cure = format!("set it to the file that holds the trusted CA certificates, or set {prefix}{off}");
+        let cure =
+            format!("set this key to the file that holds the trusted CA certificates, or set {prefix}{off}");
         findings.error(
             &location_of(given, key),
             key.id(),
