@@ -353,16 +353,17 @@ mod tests {
         for line in [
             "DIR/zoo.cfg:\n",
             "    1  dataDir=/var/lib/zk                         works\n",
-            "    3  nio.numWorkerThreads=4                      no meaning here: connections are tasks",
+            "    3  nio.numWorkerThreads=4                      has no effect: connections run as tasks",
             "    4  snapCount=7                                 overridden by command line\n",
             "    5  tickTme=***                                 unknown; did you mean tickTime?\n",
             "    6  DigestAuthenticationProvider.superDigest=***  works\n",
             "       zookeeper.snapCount=9                       works\n",
             "JAAS:\n    1  Server: DIGEST-MD5, users bob\n",
             "       -Xmx1g  (DIR/java.env:1)\n",
-            "warning: DIR/zoo.cfg:5: tickTme: unknown key",
-            "warning: DIR/jaas.conf: a JAAS file with passwords that others may read (mode 0644) (run chmod go-rwx 'DIR/jaas.conf')\n",
-            "a server starts from this (errors: 0, warnings: 2)\n",
+            "warning: DIR/zoo.cfg:5: tickTme: this key is unknown",
+            "warning: DIR/jaas.conf: a JAAS file with passwords is readable by other users (mode 0644) (run \
+             chmod go-rwx 'DIR/jaas.conf')\n",
+            "a server can start with this configuration (errors: 0, warnings: 2)\n",
         ] {
             assert!(said.contains(line), "{line:?} is not in\n{said}");
         }
@@ -392,8 +393,8 @@ mod tests {
         let report = CheckReport::new(loaded);
         let said = text(&report, folder.path());
         assert!(said.contains("error: DIR/zoo.cfg:4: ssl.keyStore.location: tls: DIR/key.pem: "), "{said}");
-        assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is no directory"), "{said}");
-        assert!(said.contains("no server starts from this (errors: 2"), "{said}");
+        assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is not a directory"), "{said}");
+        assert!(said.contains("a server cannot start with this configuration (errors: 2"), "{said}");
         assert_eq!(report.exit_code(), 2);
     }
 
@@ -404,6 +405,6 @@ mod tests {
         let report = report(folder.path());
         assert_eq!(report.exit_code(), 2);
         let said = text(&report, folder.path());
-        assert!(said.contains("no server starts from this (errors: 1"), "{said}");
+        assert!(said.contains("a server cannot start with this configuration (errors: 1"), "{said}");
     }
 }

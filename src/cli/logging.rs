@@ -118,11 +118,11 @@ mod tests {
     #[test]
     fn errors_are_reported_with_their_line() {
         for (text, why) in [
-            ("level=info\nlevels=x\n", "FILE:2: levels is no key of this file"),
-            ("format=xml\n", "FILE:1: format=xml: give text, journal or json"),
-            ("fileSizeMB=0\n", "FILE:1: fileSizeMB=0: give a number from 1"),
-            ("fileCount=-1\n", "FILE:1: fileCount=-1: give a number"),
-            ("l\0e\0", "FILE: saved as UTF-16; save it as UTF-8"),
+            ("level=info\nlevels=x\n", "FILE:2: unknown key levels"),
+            ("format=xml\n", "FILE:1: format=xml: expected text, journal or json"),
+            ("fileSizeMB=0\n", "FILE:1: fileSizeMB=0: expected a whole number of at least 1"),
+            ("fileCount=-1\n", "FILE:1: fileCount=-1: expected a whole number of 0 or more"),
+            ("l\0e\0", "FILE: the file is encoded as UTF-16; save it as UTF-8"),
         ] {
             let said = of(text).unwrap_err();
             assert!(said.starts_with(why), "{said}");

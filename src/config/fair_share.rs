@@ -292,26 +292,41 @@ mod tests {
     #[test]
     fn invalid_limits_are_reported_with_their_key() {
         for (keys, fault) in [
-            (&[("writes", "5")][..], "limit.writes: it does not say what it sets"),
-            (&[("a.writes", "5")], "limit.a.writes: nobody is named whom it is for"),
-            (&[("a.who", "sasl:x")], "limit.a.who: it limits nothing"),
-            (&[("a.who", "sasl:x"), ("a.path", "/x")], "limit.a.path: a limit has either a who or a path"),
-            (&[("a.who", "sasl:x"), ("a.writes", "0")], "limit.a.writes: \"0\" is no number from 1"),
-            (&[("a.who", "sasl:x"), ("a.writes", "5/s")], "limit.a.writes: \"5/s\" is no number from 1"),
-            (&[("a.who", "sasl:x"), ("a.znodes", "5")], "limit.a.znodes: a limit of clients cannot set it"),
-            (&[("a.path", "/x"), ("a.sessions", "5")], "limit.a.sessions: a limit of a path cannot set it"),
-            (&[("a.who", "sasl:x"), ("a.write", "5")], "limit.a.write: a limit has no such key"),
-            (&[("a.who", "batch"), ("a.reads", "5")], "limit.a.who: \"batch\" names nobody"),
+            (&[("writes", "5")][..], "limit.writes: the key must have the form limit.<name>.<what>"),
+            (
+                &[("a.writes", "5")],
+                "limit.a.writes: the limit does not say which clients or which path it applies to",
+            ),
+            (&[("a.who", "sasl:x")], "limit.a.who: the limit does not restrict anything"),
+            (&[("a.who", "sasl:x"), ("a.path", "/x")], "limit.a.path: a limit cannot have both who and path"),
+            (&[("a.who", "sasl:x"), ("a.writes", "0")], "limit.a.writes: \"0\" is not a positive integer"),
+            (
+                &[("a.who", "sasl:x"), ("a.writes", "5/s")],
+                "limit.a.writes: \"5/s\" is not a positive integer",
+            ),
+            (
+                &[("a.who", "sasl:x"), ("a.znodes", "5")],
+                "limit.a.znodes: this setting is not available in a limit on clients",
+            ),
+            (
+                &[("a.path", "/x"), ("a.sessions", "5")],
+                "limit.a.sessions: this setting is not available in a limit on a path",
+            ),
+            (
+                &[("a.who", "sasl:x"), ("a.write", "5")],
+                "limit.a.write: this is not a known setting of a limit",
+            ),
+            (&[("a.who", "batch"), ("a.reads", "5")], "limit.a.who: \"batch\" is not of the form scheme:id"),
             (
                 &[("a.who", "ip:10.0.0.0/33"), ("a.reads", "5")],
-                "limit.a.who: \"ip:10.0.0.0/33\" is neither an address nor a network",
+                "limit.a.who: \"ip:10.0.0.0/33\" is not a valid IP address or network",
             ),
             (
                 &[("a.who", "super:"), ("a.reads", "5")],
-                "limit.a.who: \"super:\" is of a scheme that tells nobody's name",
+                "limit.a.who: \"super:\" does not use one of the schemes sasl, x509, digest or ip",
             ),
-            (&[("a.path", "x"), ("a.reads", "5")], "limit.a.path: \"x\" is no path of a znode"),
-            (&[("a.path", "/x/"), ("a.reads", "5")], "limit.a.path: \"/x/\" is no path of a znode"),
+            (&[("a.path", "x"), ("a.reads", "5")], "limit.a.path: \"x\" is not a valid znode path"),
+            (&[("a.path", "/x/"), ("a.reads", "5")], "limit.a.path: \"/x/\" is not a valid znode path"),
         ] {
             assert_eq!(parsed(keys), (Vec::new(), vec![fault.to_owned()]));
         }

@@ -309,24 +309,36 @@ mod tests {
     #[test]
     fn common_invalid_values_are_interpreted_as_in_zookeeper() {
         for (id, text, value) in [
-            ("skipACL", "true", "no (\"true\" counts as no, as in ZooKeeper: ACLs are checked)"),
+            ("skipACL", "true", "no (\"true\" is treated as no, as in ZooKeeper: ACLs are checked)"),
             ("skipACL", "yes", "yes"),
-            ("forceSync", "false", "yes (\"false\" counts as yes, as in ZooKeeper: the log is synced)"),
-            ("leaderServes", "true", "yes (\"true\" counts as yes, as in ZooKeeper: a leader takes clients)"),
+            (
+                "forceSync",
+                "false",
+                "yes (\"false\" is treated as yes, as in ZooKeeper: the transaction log is synced to disk)",
+            ),
+            (
+                "leaderServes",
+                "true",
+                "yes (\"true\" is treated as yes, as in ZooKeeper: the leader accepts client connections)",
+            ),
             (
                 "admin.enableServer",
                 "no",
-                "true (\"no\" counts as true, as in ZooKeeper: the admin server runs)",
+                "true (\"no\" is treated as true, as in ZooKeeper: the admin server is enabled)",
             ),
-            ("admin.serverPort", "", "unset (an empty value counts as 8080, as in ZooKeeper)"),
-            ("digest.enabled", "yes", "false (\"yes\" counts as false, as in ZooKeeper)"),
-            ("globalOutstandingLimit", "0", "1 (\"0\" counts as 1)"),
+            (
+                "admin.serverPort",
+                "",
+                "unset (the value is empty, so the default (8080) is used, as in ZooKeeper)",
+            ),
+            ("digest.enabled", "yes", "false (\"yes\" is treated as false, as in ZooKeeper)"),
+            ("globalOutstandingLimit", "0", "1 (\"0\" is out of range, so 1 is used)"),
         ] {
             assert_eq!(taken(id, text), value, "{id}={text}");
         }
         let size = interpret(by_id("preAllocSize").unwrap(), "64M");
-        let what = "\"64M\" is not a decimal number: 65536 is used";
-        let cure = "write a number of KiB without a unit";
+        let what = "\"64M\" is not a decimal number, so the default (65536) is used";
+        let cure = "give the value in KiB, without a unit suffix";
         assert_eq!(size, ValueCheck::Unset(what.to_owned(), cure.to_owned()));
         assert!(taken("clientPortAddress", "").starts_with("127.0.0.1 ("));
     }

@@ -245,7 +245,7 @@ mod tests {
         assert_eq!(what("snapCount", "010"), "8");
         assert_eq!(what("snapCount", "#ff"), "255");
         assert_eq!(what("snapCount", "0x-1"), "\"0x-1\" is not a whole number");
-        assert_eq!(what("snapCount", "1"), "1 is too small; 2 is used");
+        assert_eq!(what("snapCount", "1"), "1 is too small, so 2 is used");
         assert_eq!(what("globalOutstandingLimit", "-1"), "\"-1\" is out of range");
         assert_eq!(what("largeRequestThreshold", "-1"), "-1");
         assert_eq!(what("clientPort", "65536"), "\"65536\" is out of range");
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn words_and_classes_are_known_ones() {
         assert_eq!(checked("peerType", "OBSERVER"), ValueCheck::Valid(ConfigValue::Text("observer".into())));
-        assert_eq!(what("forceSync", "No"), "\"No\" is not a known word");
+        assert_eq!(what("forceSync", "No"), "\"No\" is not one of the allowed values");
         assert_eq!(
             checked("snapshot.compression.method", ""),
             ValueCheck::Valid(ConfigValue::Text(String::new()))
@@ -268,7 +268,7 @@ mod tests {
         assert_eq!(what("reconfigEnabled", "yes"), "\"yes\" is neither true nor false");
         assert_eq!(what("reconfigEnabled", "TRUE"), "true");
         assert_eq!(what("connection_throttle_drop_increase", "NaN"), "\"NaN\" is out of range");
-        assert_eq!(what("dataDir", "C:\temp"), "a path with control characters");
+        assert_eq!(what("dataDir", "C:\temp"), "the path contains control characters");
     }
 
     #[test]

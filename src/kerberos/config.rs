@@ -282,10 +282,10 @@ mod tests {
         assert!(no_keytab.contains(":1: section Server: no keytab; add useKeyTab=true"), "{no_keytab}");
         let other = format!("\nQuorumServer {{ {module}; }};");
         assert_eq!(says(&other, false), "", "a JAAS file for the quorum alone is fine");
-        let wanted =
-            "has no section Server, and logins are demanded; it has QuorumServer (line 2); add a section";
+        let wanted = "authentication is required, but /etc/jaas.conf has no section Server; it contains \
+            QuorumServer (line 2); add a section";
         assert!(says(&other, true).contains(wanted), "{}", says(&other, true));
-        assert!(says("Server { my.Module required; };", false).contains("my.Module is not built in"));
+        assert!(says("Server { my.Module required; };", false).contains("my.Module is not supported"));
         assert!(says("Server { };", false).contains("no login module"));
     }
 }

@@ -278,7 +278,11 @@ mod tests {
         let conf = Krb5Conf::read(&[path]);
         assert_eq!(conf.first(&["realms", "R.A", "kdc"]), Some("a"));
         assert_eq!(conf.problems.len(), 1, "{:?}", conf.problems);
-        assert!(conf.problems[0].ends_with(":9: kdc has neither a value nor a {"), "{:?}", conf.problems);
+        assert!(
+            conf.problems[0].ends_with(":9: kdc is followed by neither a value nor an opening brace {"),
+            "{:?}",
+            conf.problems
+        );
     }
 
     #[test]
@@ -288,9 +292,14 @@ mod tests {
         fs::write(&path, format!("x = 1\n}}\n[open\nnonsense\ninclude {}\n", path.display())).unwrap();
         let conf = Krb5Conf::read(&[dir.path().join("none"), path]);
         let said = conf.problems.join("\n");
-        for part in
-            [":1: a value", ":2: a }", ":3: no closing", ":4: neither", "none: No such file", "not read"]
-        {
+        for part in [
+            ":1: a value",
+            ":2: a }",
+            ":3: the section name has no closing",
+            ":4: the line is neither",
+            "none: No such file",
+            "not read",
+        ] {
             assert!(said.contains(part), "{part} is not in {said}");
         }
     }

@@ -180,7 +180,7 @@ mod tests {
         for end in 0..token.len() {
             assert!(ap_req(&token[..end]).is_err(), "cut at {end}");
         }
-        assert_eq!(ap_req(&[&token[..], b"x"].concat()), Err("bytes behind the GSSAPI token"));
+        assert_eq!(ap_req(&[&token[..], b"x"].concat()), Err("extra bytes after the GSSAPI token"));
     }
 
     #[test]

@@ -327,7 +327,7 @@ mod tests {
         let java: Vec<_> = series(java).into_iter().filter(|line| !empty(line)).collect();
         let text = exposition(&metrics, &gauges);
         assert_eq!(series(&text), java);
-        let help = "# HELP process_open_fds Open file descriptors.";
+        let help = "# HELP process_open_fds Number of open file descriptors.";
         assert!(text.lines().any(|l| l == help));
     }
 

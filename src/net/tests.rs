@@ -340,7 +340,7 @@ async fn a_client_that_never_reads_its_events_is_closed() {
     let rig = TestConnection::connected(1000).await;
     rig.client().outgoing.lock().resize(OUTGOING_HARD + 2000, 0);
     rig.client().wake();
-    assert!(rig.end().await.1.starts_with("the client does not read"));
+    assert!(rig.end().await.1.starts_with("the client is not reading"));
 }
 
 #[tokio::test]

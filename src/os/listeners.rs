@@ -47,9 +47,11 @@ mod tests {
         let opened = TcpStream::connect(("127.0.0.1", port)).unwrap();
         assert!(
             port_in_use_remedy(port, "clientPort")
-                .contains("another process listens there: end it, or change clientPort")
+                .contains("another process is listening on this port; stop it, or change clientPort")
         );
         let outgoing = opened.local_addr().unwrap().port();
-        assert!(port_in_use_remedy(outgoing, "clientPort").starts_with("nobody listens there"));
+        assert!(
+            port_in_use_remedy(outgoing, "clientPort").starts_with("no process is listening on this port")
+        );
     }
 }

@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(panic_text(&*literal, false), "a literal");
         assert!(!panic_text(&*formatted, false).contains("hunter2"));
         assert!(panic_text(&*formatted, true).contains("hunter2"));
-        assert!(panic_text(&7, true).contains("withheld"));
+        assert!(panic_text(&7, true).contains("the message is hidden"));
     }
 
     #[test]

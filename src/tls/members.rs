@@ -218,7 +218,7 @@ mod tests {
         assert!(warned[0].contains("not for 10.0.0.1"), "{warned:?}");
         assert!(warned[0].ends_with("ssl.quorum.allowedNames=zk9,zk1.example"), "{warned:?}");
         let warned = warnings_for("zk1.example", named("The ZooKeeper"), &[]);
-        assert!(warned[0].ends_with("subject alternative name zk1.example"), "{warned:?}");
+        assert!(warned[0].ends_with("subject alternative name for zk1.example"), "{warned:?}");
     }
 
     #[test]
@@ -228,7 +228,7 @@ mod tests {
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         };
         let warned = warnings_for("zk1.example", server_only, &[]);
-        assert!(warned.len() == 1 && warned[0].contains("no quorum forms"), "{warned:?}");
+        assert!(warned.len() == 1 && warned[0].contains("no quorum can form"), "{warned:?}");
         let past = |params: &mut CertificateParams| {
             named("zk1.example")(params);
             params.not_after = rcgen::date_time_ymd(2024, 1, 1);

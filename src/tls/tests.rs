@@ -527,7 +527,7 @@ fn configuration_errors_name_the_setting_or_file() {
     let split = |text: &str| text.split_at(text.find("-----BEGIN PRIVATE").unwrap()).0.to_owned();
     let mixed = split(&two) + &other[other.find("-----BEGIN PRIVATE").unwrap()..];
     bench.write("mixed.pem", &mixed);
-    assert!(why(&bench.side("mixed.pem")).contains("does not belong to its key"));
+    assert!(why(&bench.side("mixed.pem")).contains("does not match its private key"));
     bench.write("certificate.pem", &split(&two));
     assert!(why(&bench.side("certificate.pem")).contains("no private key"));
 }

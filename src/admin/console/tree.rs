@@ -433,7 +433,7 @@ mod tests {
         let three = perms::READ | perms::CREATE | perms::DELETE;
         assert_eq!(
             said("ip", "10.0.0.0/8", three),
-            "whoever comes from 10.0.0.0/8 may read, create children and delete children"
+            "clients from 10.0.0.0/8 may read, create children and delete children"
         );
     }
 

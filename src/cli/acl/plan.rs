@@ -237,8 +237,8 @@ mod tests {
             read(&file).unwrap_err().to_string()
         };
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert!(told(&wide).contains("saved as UTF-16: save it as UTF-8"));
-        assert!(told(b"{\"path\":\"/\xfc\"").contains("line 1: its letters are not in UTF-8"));
+        assert!(told(&wide).contains("the file is encoded as UTF-16: save it as UTF-8"));
+        assert!(told(b"{\"path\":\"/\xfc\"").contains("line 1: the line is not valid UTF-8"));
     }
 
     #[test]

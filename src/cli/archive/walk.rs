@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(all(&d, &[a.clone(), b]).unwrap(), (vec![1, 2, 3, 4, Zxid::new(1, 1).0], None));
         let c = segment(&d, 6, &[(6, 6)], 0);
         let e = all(&d, &[a.clone(), c]).unwrap_err();
-        assert!(e.message.contains("0x6 stands behind 0x3"), "{e}");
+        assert!(e.message.contains("0x6 comes after 0x3"), "{e}");
         let gap = segment(&d, 8, &[(8, 8), (12, 12), (13, 13), (16, 16)], 0);
         for (base, whole) in
             [(0, false), (10, false), (11, false), (12, false), (15, true), (16, true), (40, true)]

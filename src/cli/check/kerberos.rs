@@ -72,8 +72,11 @@ mod tests {
             describe_realm(&NamePolicy::new(auth, Some("OWN")).unwrap(), realm)
         };
         let bare = AuthSettings { kerberos_remove_realm_from_principal: true, ..AuthSettings::default() };
-        assert_eq!(told_of(&bare, "OWN"), "users of OWN log in: alice@OWN is sasl:alice in ACLs");
-        assert_eq!(told_of(&bare, "FAR"), "users of FAR log in: alice@FAR is sasl:alice@FAR in ACLs");
+        assert_eq!(told_of(&bare, "OWN"), "users of OWN can authenticate: alice@OWN is sasl:alice in ACLs");
+        assert_eq!(
+            told_of(&bare, "FAR"),
+            "users of FAR can authenticate: alice@FAR is sasl:alice@FAR in ACLs"
+        );
         let listed =
             AuthSettings { kerberos_allowed_realms: vec!["OWN".to_owned()], ..AuthSettings::default() };
         assert_eq!(told_of(&listed, "FAR"), "users of FAR are refused: kerberos.allowedRealms is OWN");

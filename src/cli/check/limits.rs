@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(remedy(&settings, "batch"), None);
         assert_eq!(remedy(&settings, "batch/host@FAR"), None);
         settings.auth.kerberos_allowed_realms = vec!["OWN".to_owned()];
-        assert_eq!(remedy(&settings, "batch@FAR").unwrap(), "name a principal that can");
+        assert_eq!(remedy(&settings, "batch@FAR").unwrap(), "use a principal that can authenticate");
     }
 
     #[test]

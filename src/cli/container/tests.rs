@@ -345,8 +345,8 @@ fn existing_files_are_kept_and_contradicting_variables_are_reported() {
 #[test]
 fn an_unusable_variable_is_named_and_leaves_no_id_behind() {
     for (given, expected) in [
-        (vec![("ZOO_TICK_TIME", "1\n2")], "ZOO_TICK_TIME has a line break"),
-        (vec![("ZOO_CFG_a", "1\rb=2")], "ZOO_CFG_a has a line break"),
+        (vec![("ZOO_TICK_TIME", "1\n2")], "ZOO_TICK_TIME contains a line break"),
+        (vec![("ZOO_CFG_a", "1\rb=2")], "ZOO_CFG_a contains a line break"),
         (vec![("ZOO_TICK_TIME_FILE", "/none")], "ZOO_TICK_TIME_FILE: /none"),
         (vec![("ZOO_ENABLE_AUTH", "yes"), ("ZOO_SERVER_USERS", "a,b")], "differ in length"),
         (

@@ -176,7 +176,7 @@ mod tests {
         let text = String::from_utf8(out).unwrap();
         assert!(text.starts_with("error    KRB_SKEW      412 s\n"), "{text}");
         assert!(
-            text.contains("         cure:  chronyc makestep\nwarning  DOC_UDP_LOST  KDC?[2J\n"),
+            text.contains("         remedy: chronyc makestep\nwarning  DOC_UDP_LOST  KDC?[2J\n"),
             "{text}"
         );
         assert!(text.ends_with("a          1\nlong name  2\n"), "{text}");

@@ -52,8 +52,8 @@ fn an_intact_directory_is_reported_as_intact() {
     let before = disk.ops();
     let (whole, text) = run_fsck(&disk, None);
     assert!(whole, "{text}");
-    assert!(text.contains("log.1: whole, 3 transactions 0x1 to 0x3"), "{text}");
-    assert!(text.contains("snapshot.0: whole, 4 znodes"), "{text}");
+    assert!(text.contains("log.1: intact, 3 transactions from 0x1 to 0x3"), "{text}");
+    assert!(text.contains("snapshot.0: intact, 4 znodes"), "{text}");
     assert!(text.contains("last zxid 0x6"), "{text}");
     assert_eq!(disk.ops(), before, "a check without --repair must not change anything");
 }
@@ -63,12 +63,12 @@ fn damage_is_reported_and_repair_keeps_a_copy() {
     let (disk, _) = server();
     disk.damage(Path::new("/z/version-2/log.1"), |f| f[120] ^= 1);
     let (whole, text) = run_fsck(&disk, None);
-    assert!(!whole && text.contains("log.1: DAMAGED") && text.contains("refuses to start"), "{text}");
+    assert!(!whole && text.contains("log.1: DAMAGED") && text.contains("would refuse to start"), "{text}");
     assert!(text.contains("offset ") && text.contains("zxid 0x2"), "{text}");
     let (whole, text) = run_fsck(&disk, Some("/backup"));
     assert!(whole, "{text}");
     assert!(
-        text.contains("removing /z/version-2/log.4") && text.contains("cutting /z/version-2/log.1"),
+        text.contains("removing /z/version-2/log.4") && text.contains("truncating /z/version-2/log.1"),
         "{text}"
     );
     assert!(text.contains("last zxid 0x1"), "{text}");
@@ -115,7 +115,7 @@ fn a_backup_is_never_overwritten() {
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let backup = Some(Path::new("/backup"));
     let e = check(&disk, &dirs(), backup, &mut Vec::new(), &mut Progress::silent()).unwrap_err();
-    assert!(matches!(e, FsckError::Storage(e) if e.to_string().contains("exists already")));
+    assert!(matches!(e, FsckError::Storage(e) if e.to_string().contains("already exists")));
 }
 
 #[test]

@@ -90,12 +90,12 @@ fn digest_sections_have_users_or_a_login() {
 #[test]
 fn an_error_names_its_line_and_what_was_expected() {
     let error = |text: &str| read(text).map_err(|e| (e.line, e.expected)).unwrap_err();
-    assert_eq!(error("A {\n x.Y required\n a=1\n}"), (4, "an option or ;".to_owned()));
+    assert_eq!(error("A {\n x.Y required\n a=1\n}"), (4, "an option or ';'".to_owned()));
     assert_eq!(error("A {\n x.Y needed;\n};").0, 2);
     assert_eq!(error("A {\n x.Y required a=\"1\n\"; };").0, 2);
-    assert_eq!(error("A { };\nA { };"), (2, "section A only once".to_owned()));
-    assert_eq!(error("A { x required p=${nope}; };").1, "a value for ${nope}");
-    assert_eq!(error("A { } B"), (1, "a ;".to_owned()));
+    assert_eq!(error("A { };\nA { };"), (2, "section A to appear only once".to_owned()));
+    assert_eq!(error("A { x required p=${nope}; };").1, "the system property in ${nope} to be defined");
+    assert_eq!(error("A { } B"), (1, "';'".to_owned()));
     assert_eq!(error("/* A").1, "the end of a comment");
     assert_eq!(read("").unwrap(), Jaas::default());
 }

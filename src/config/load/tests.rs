@@ -72,15 +72,15 @@ fn a_second_site_is_made_of_observers() {
         load_files(&[("/c/zoo.cfg", &with(&format!("{members}\n{lines}"))), ("/d/myid", "1")], &[], &[])
     };
     let loaded = site("secondSite.servers = 4, 5,\nsecondSite.bandwidth=80");
-    assert!(texts(&loaded, Severity::Warning).concat().contains("do not prove who they are"));
+    assert!(texts(&loaded, Severity::Warning).concat().contains("do not authenticate each other"));
     let quorum = loaded.settings.unwrap().quorum;
     assert_eq!((quorum.second_site, quorum.site_bandwidth), ([4, 5].into(), Some(10_000_000)));
     for (lines, error) in [
-        ("2,4", "server 2 has a vote"),
-        ("4,9", "no line server.9"),
-        ("4:5", "no server's number"),
+        ("2,4", "server 2 is a voter"),
+        ("4,9", "no server.9 line"),
+        ("4:5", "is not a server id"),
         ("4\nreconfigEnabled=true", "reconfigEnabled=false"),
-        ("4\ngroup.1=1:2", "drop the group"),
+        ("4\ngroup.1=1:2", "remove the group"),
         ("4\nsecondSite.bandwidth=1G", "secondSite.bandwidth"),
     ] {
         let said = texts(&site(&format!("secondSite.servers={lines}")), Severity::Error).concat();
@@ -129,7 +129,7 @@ fn the_command_line_beats_the_environment_beats_java_env_beats_the_file() {
     let ignored: Vec<_> = loaded.ignored_flags.iter().map(|f| (f.source.as_str(), f.flag.as_str())).collect();
     assert_eq!(ignored, [("/c/java.env:1", "-Xmx1g"), ("JVMFLAGS", "-agentlib:jdwp=...")]);
     assert_eq!(texts(&loaded, Severity::Warning), Vec::<String>::new());
-    let note = "/c/zoo.cfg:6: flushDelay: overridden by command line".to_owned();
+    let note = "/c/zoo.cfg:6: flushDelay: this setting is overridden by command line".to_owned();
     assert!(texts(&loaded, Severity::Note).contains(&note));
 }
 
@@ -168,20 +168,21 @@ fn a_prefixed_property_overrides_its_fallback_from_any_source() {
 fn an_invalid_value_is_reported_with_line_key_and_remedy() {
     assert_eq!(
         errors(&with("tickTime=fast")),
-        ["/c/zoo.cfg:3: tickTime: \"fast\" is not a whole number (write a number such as 3000)"]
+        ["/c/zoo.cfg:3: tickTime: \"fast\" is not a whole number (use a number such as 3000)"]
     );
     let factory = "serverCnxnFactory=NettyServerCnxnFactory";
     assert!(
-        errors(&with(factory))[0].contains("in full: org.apache.zookeeper.server.NettyServerCnxnFactory")
+        errors(&with(factory))[0]
+            .contains("fully qualified name org.apache.zookeeper.server.NettyServerCnxnFactory")
     );
     let digits = errors(&with("maxClientCnxns=\\uff13\\uff15"));
-    assert!(digits[0].contains("a full-width character stands in it"), "{digits:?}");
+    assert!(digits[0].contains("the text contains a full-width character"), "{digits:?}");
 }
 
 #[test]
 fn a_value_that_zookeeper_replaces_is_replaced_with_one_warning() {
     let loaded = load_text(&with("skipACL=true"));
-    let what = "/c/zoo.cfg:3: skipACL: \"true\" counts as no, as in ZooKeeper: ACLs are checked (write no)";
+    let what = "/c/zoo.cfg:3: skipACL: \"true\" is treated as no, as in ZooKeeper: ACLs are checked (use no)";
     assert_eq!(texts(&loaded, Severity::Warning), [what]);
     assert_eq!(loaded.keys[2].used.as_deref(), Some("no"));
     assert!(!loaded.settings.unwrap().auth.skip_acl);
@@ -220,16 +221,16 @@ fn an_unknown_key_gets_one_warning_with_a_suggestion_and_becomes_a_property() {
     assert_eq!(s.unknown_properties["zookeeper.my.own"].reveal(), "hunter2");
     assert_eq!(s.storage.snap_count, 100_000);
     let unknown = |line, key: &str, cure: &str| {
-        format!("/c/zoo.cfg:{line}: {key}: unknown key, it has no effect ({cure})")
+        format!("/c/zoo.cfg:{line}: {key}: this key is unknown and has no effect ({cure})")
     };
     assert_eq!(
         texts(&loaded, Severity::Warning),
         [
             unknown(3, "tickTme", "did you mean tickTime?"),
             unknown(4, "connectionMaxTokens", "did you mean connection_throttle_tokens?"),
-            unknown(5, "my.own", "drop it"),
+            unknown(5, "my.own", "remove it"),
             unknown(6, "zookeeper.snapCount", "did you mean snapCount?"),
-            unknown(7, "weird", "drop it"),
+            unknown(7, "weird", "remove it"),
         ]
     );
     assert!(!format!("{loaded:?}").contains("hunter2"));
@@ -240,7 +241,7 @@ fn misspelled_properties_are_distinguished_from_jvm_properties() {
     let properties = ["zookeeper.clientPort=1", "jute.maxbufer=1", "java.security.krb5.kdc=k", "a.b"];
     let loaded = load_files(&[("/c/zoo.cfg", BASE)], &[], &properties);
     let unknown = |key: &str, near: &str| {
-        format!("command line: {key}: unknown key, it has no effect (did you mean {near}?)")
+        format!("command line: {key}: this key is unknown and has no effect (did you mean {near}?)")
     };
     assert_eq!(
         texts(&loaded, Severity::Warning),
@@ -255,7 +256,7 @@ fn the_last_duplicate_takes_effect_and_the_other_is_reported() {
     assert_eq!(loaded.settings.as_ref().unwrap().session.tick_time, 2000);
     assert_eq!(
         texts(&loaded, Severity::Warning),
-        ["/c/zoo.cfg:3: tickTime: overridden by /c/zoo.cfg:4 (keep one of them)"]
+        ["/c/zoo.cfg:3: tickTime: this setting is overridden by /c/zoo.cfg:4 (remove one of the two)"]
     );
 }
 
@@ -265,34 +266,40 @@ fn zookeepers_rules_are_errors() {
         let found = errors(text);
         assert!(found.iter().any(|e| e.contains(expected)), "{text:?}: {found:?}");
     };
-    stops("clientPort=2181", "dataDir: not set");
+    stops("clientPort=2181", "dataDir: this required key is not set");
     stops(&with("tickTime=0"), "tickTime: \"0\" is out of range");
     stops(&with("minSessionTimeout=10\nmaxSessionTimeout=5"), "minSessionTimeout 10 is larger than");
-    stops("dataDir=/d\nclientPortAddress=::1", "clientPortAddress: set, but clientPort is not");
+    stops("dataDir=/d\nclientPortAddress=::1", "clientPortAddress: this key is set, but clientPort is not");
     stops(&with("secureClientPortAddress=h"), "set, but secureClientPort is not");
     stops(&with("electionAlg=0"), "electionAlg: \"0\" is out of range");
     stops(&with("quorum.auth.serverRequireSasl=true"), "true, but quorum.auth.enableSasl is not");
-    stops(&with("standaloneEnabled=false"), "there is no voting server");
-    stops(&with("server.1=a:1:2:observer"), "observers without a quorum of voters");
-    stops(&with("server.1=a:1:2\nserver.2=b:1:2\nsyncLimit=5"), "initLimit: not set");
+    stops(&with("standaloneEnabled=false"), "no voting server is configured");
+    stops(&with("server.1=a:1:2:observer"), "observers are configured without an ensemble of voting servers");
+    stops(
+        &with("server.1=a:1:2\nserver.2=b:1:2\nsyncLimit=5"),
+        "initLimit: this key is required in an ensemble, but it is not set",
+    );
     stops(&with("server.1=a:1:2\nserver.2=b:1:2"), "the myid file is missing");
-    stops(&with("server.1=a:1"), "/c/zoo.cfg:3: server.1: a:1 is not a server address");
-    stops(&with("dataLogDir=C:\\temp"), "a path with control characters");
+    stops(&with("server.1=a:1"), "/c/zoo.cfg:3: server.1: a:1 is not a valid server address");
+    stops(&with("dataLogDir=C:\\temp"), "the path contains control characters");
     stops(&with("metricsProvider.className=a.B"), "cannot be loaded");
-    stops(&with("test.allowDiscontinuousProposals=true"), "refused: for ZooKeeper's own tests only");
+    stops(&with("test.allowDiscontinuousProposals=true"), "the key is meant only for ZooKeeper's own tests");
     stops(&with("enforce.auth.enabled=true"), "enforce.auth.schemes is not set");
     stops(
         &with("enforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl"),
-        "no provider for the scheme sasl",
+        "no authentication provider is registered for the scheme sasl",
     );
-    stops(&with("sessionRequireClientSASLAuth=true"), "the server has no login");
+    stops(&with("sessionRequireClientSASLAuth=true"), "the server has no SASL credentials");
     let required = "kerberos.keytab=/k\nenforce.auth.enabled=true\nenforce.auth.schemes=sasl\n";
     for contradiction in ["allowSaslFailedClients=true", "letAnySaslUserDoX=x"] {
-        stops(&with(&format!("{required}{contradiction}")), "contradicts enforce.auth.enabled");
+        stops(&with(&format!("{required}{contradiction}")), "conflicts with enforce.auth.enabled");
     }
     assert_eq!(errors(&with(required)), Vec::<String>::new());
-    stops(&with("secureClientPort=2281"), "ssl.keyStore.location: not set, but TLS is on");
-    stops(&with("a=\\u12"), "a broken \\u escape");
+    stops(
+        &with("secureClientPort=2281"),
+        "ssl.keyStore.location: TLS is enabled, but no key store is configured",
+    );
+    stops(&with("a=\\u12"), "an invalid \\u escape");
 }
 
 #[test]
@@ -303,13 +310,13 @@ fn doubtful_settings_are_warnings() {
         let found = texts(&loaded, Severity::Warning);
         assert!(found.iter().any(|e| e.contains(expected)), "{text:?}: {found:?}");
     };
-    warns("clientPort=1\ndataDir=d", "d is relative");
+    warns("clientPort=1\ndataDir=d", "d is a relative path");
     warns("dataDir=/d", "no client can connect");
-    warns("clientPort=1\ndataDir=C:\\data", "a backslash is an escape here");
-    warns(&with("skipACL=yes"), "no ACL is checked");
-    warns(&with("forceSync=no"), "a power failure loses");
-    warns(&with("autopurge.snapRetainCount=1"), "1 is too small; 3 is used");
-    warns(&with("authProvider.1=my.Own"), "cannot be loaded; it is left out");
+    warns("clientPort=1\ndataDir=C:\\data", "a backslash in the path was read as an escape character");
+    warns(&with("skipACL=yes"), "ACL checks are disabled");
+    warns(&with("forceSync=no"), "a power failure can lose");
+    warns(&with("autopurge.snapRetainCount=1"), "1 is too small, so 3 is used");
+    warns(&with("authProvider.1=my.Own"), "cannot be loaded, so it is ignored");
     warns(&with("DigestAuthenticationProvider.superDigest=abc"), "not of the form user:base64");
 }
 
@@ -340,12 +347,13 @@ fn several_voters_are_read_in_full() {
     assert_eq!((s.quorum.my_id, s.quorum.ensemble.voters()), (Some(1), 3));
     assert_eq!(s.client.client_port, Some(2182));
     assert!(s.quorum.is_distributed());
-    let what = "/d/myid: not the number of a server (write a number such as 1)";
+    let what =
+        "/d/myid: the file does not contain a valid server id (put a number such as 1 on its first line)";
     assert_eq!(texts(&run("one"), Severity::Error), [what]);
     // Files saved on Windows: UTF-8 with a byte order mark is accepted, and UTF-16 is rejected.
     assert_eq!(run("\u{feff}1\r\n").settings.unwrap().quorum.my_id, Some(1));
     let told = texts(&run("1\0\r\0\n\0"), Severity::Error);
-    assert_eq!(told, ["/d/myid: saved as UTF-16 (save it as UTF-8)"]);
+    assert_eq!(told, ["/d/myid: the file is encoded as UTF-16 (save it as UTF-8)"]);
     let single = load_files(&[("/c/zoo.cfg", BASE), ("/d/myid", "replace me")], &[], &[]);
     assert_eq!(texts(&single, Severity::Warning), [what]);
     assert_eq!(single.settings.unwrap().quorum.my_id, None);
@@ -357,7 +365,11 @@ fn a_dynamic_file_without_members_is_an_error() {
     for text in ["", "\n", "# server.1=a:1:2\n"] {
         let loaded = load_files(&[("/c/zoo.cfg", &zoo), ("/c/d", text), ("/d/myid", "1")], &[], &[]);
         let told = texts(&loaded, Severity::Error);
-        assert!(told.len() == 1 && told[0].starts_with("/c/d: no server line stands in it"), "{told:?}");
+        assert!(
+            told.len() == 1
+                && told[0].starts_with("/c/d: the dynamic configuration file has no server lines"),
+            "{told:?}"
+        );
     }
 }
 
@@ -397,9 +409,12 @@ fn the_dynamic_file_holds_members_only() {
     assert_eq!(
         texts(&loaded, Severity::Error),
         [
-            "/c/zoo.cfg:4: server.1: must stand in the dynamic configuration file (move it to /c/zoo.cfg.dynamic.1f)",
-            "/c/zoo.cfg.dynamic.1f:1: version: not allowed in this file (the version stands in the name of the file)",
-            "/c/zoo.cfg.dynamic.1f:2: x: not allowed in this file (only server, group and weight lines stand in this file)",
+            "/c/zoo.cfg:4: server.1: this line belongs in the dynamic configuration file, because \
+             dynamicConfigFile is set (move it to /c/zoo.cfg.dynamic.1f)",
+            "/c/zoo.cfg.dynamic.1f:1: version: a dynamic configuration file must not contain a version line \
+             (remove the line; the version is taken from the file name)",
+            "/c/zoo.cfg.dynamic.1f:2: x: this key is not allowed in a dynamic configuration file (keep only \
+             server, group and weight lines in this file)",
         ]
     );
 }
@@ -412,7 +427,10 @@ fn this_servers_line_determines_its_client_address() {
     assert_eq!(s.client.client_port_address.as_deref(), Some("10.0.0.1"));
     assert_eq!(s.quorum.peer_type, super::super::quorum::MemberKind::Participant);
     let loaded = run("dataDir=/d\nclientPort=2181\nserver.1=h:1:2;2182");
-    assert!(texts(&loaded, Severity::Error)[0].contains("differs from 0.0.0.0:2182 in server.1"));
+    assert!(
+        texts(&loaded, Severity::Error)[0]
+            .contains("differs from the client address 0.0.0.0:2182 in server.1")
+    );
     let starts = |host: &str, listed: &str| {
         let text =
             format!("dataDir=/d\nclientPort=2182\nclientPortAddress={host}\nserver.1=h:1:2;{listed}:2182");
@@ -434,25 +452,26 @@ fn the_jaas_file_is_read_and_checked() {
     let server = &loaded.jaas.as_ref().unwrap().sections[0].modules[0];
     assert_eq!(server.kerberos().unwrap().keytab, Some(PathBuf::from("/etc/zk.keytab")));
     let warned = |jaas: &str| texts(&run(jaas), Severity::Warning).join("\n");
-    assert!(warned("Client { a.B required; };").contains("no section Server"));
-    assert!(warned("Server { a.B required; };").contains("not built in"));
+    assert!(warned("Client { a.B required; };").contains("no Server section"));
+    assert!(warned("Server { a.B required; };").contains("this login module is not supported"));
     assert!(warned(&format!("Server {{ {module}; }};")).contains("no principal"));
     assert_eq!(
         warned(&format!("Server {{ {module} principal=\"zk\"; }};")),
         "",
         "a principal without a host part is valid too"
     );
-    let what = "/c/jaas.conf:1: expected a login module or } (correct the JAAS file)";
+    let what = "/c/jaas.conf:1: the JAAS file is invalid: expected a login module or '}' (correct the JAAS \
+        file at this line)";
     assert_eq!(texts(&run("Server {"), Severity::Error), [what]);
-    assert!(texts(&load_text(&zoo), Severity::Error)[0].contains("there is no file /c/jaas.conf"));
+    assert!(texts(&load_text(&zoo), Severity::Error)[0].contains("the file /c/jaas.conf does not exist"));
 }
 
 #[test]
 fn an_unreadable_file_causes_a_single_error() {
     let missing = load(&LoadRequest::file("/c/zoo.cfg"), &InMemoryFiles::default());
-    let what = "/c/zoo.cfg: there is no such file (give the path of a configuration)";
+    let what = "/c/zoo.cfg: the file does not exist (check the path of the configuration file)";
     assert_eq!(texts(&missing, Severity::Error), [what]);
-    let what = "/c/zoo.cfg: permission denied (make it readable for the user the server runs as)";
+    let what = "/c/zoo.cfg: permission denied (make the file readable by the server's user)";
     assert_eq!(texts(&load_text("unreadable"), Severity::Error), [what]);
     assert_eq!(errors("").len(), 1);
 }

@@ -33,17 +33,20 @@ fn server_lines_are_read_and_written_back_as_zookeeper_does() {
 
 #[test]
 fn invalid_server_lines_are_reported() {
-    assert_eq!(shown("h:1"), "error: h:1 is not a server address");
-    assert_eq!(shown("h:1:2:3:4"), "error: h:1:2:3:4 is not a server address");
-    assert_eq!(shown("h:1:1"), "error: quorum and election port are both 1");
-    assert_eq!(shown("h:1:x"), "error: x is not a port");
-    assert_eq!(shown("h:1:70000"), "error: 70000 is not a port");
-    assert_eq!(shown("h:1:2:voter"), "error: voter is no role");
-    assert_eq!(shown("[::1:1:2"), "error: [::1:1:2 has no matching ]:");
-    assert_eq!(shown("h:1:2;3;4"), "error: h:1:2;3;4 is not a server address");
-    assert_eq!(shown("h:1:2:observer|g:1:2:participant"), "error: addresses with different roles");
+    assert_eq!(shown("h:1"), "error: h:1 is not a valid server address");
+    assert_eq!(shown("h:1:2:3:4"), "error: h:1:2:3:4 is not a valid server address");
+    assert_eq!(shown("h:1:1"), "error: the quorum port and the election port are both 1");
+    assert_eq!(shown("h:1:x"), "error: x is not a valid port");
+    assert_eq!(shown("h:1:70000"), "error: 70000 is not a valid port");
+    assert_eq!(shown("h:1:2:voter"), "error: voter is not a valid role");
+    assert_eq!(shown("[::1:1:2"), "error: [::1:1:2 has no closing bracket followed by a colon");
+    assert_eq!(shown("h:1:2;3;4"), "error: h:1:2;3;4 is not a valid server address");
+    assert_eq!(
+        shown("h:1:2:observer|g:1:2:participant"),
+        "error: the server's addresses have different roles"
+    );
     assert_eq!(shown(":1:2"), "error: :1:2 has no host");
-    assert_eq!(shown(""), "error:  is not a server address");
+    assert_eq!(shown(""), "error:  is not a valid server address");
 }
 
 #[test]
@@ -58,10 +61,10 @@ fn groups_and_weights_are_read_and_checked() {
     assert_eq!(
         errors,
         [
-            "group.2: server 2 is in several groups",
-            "group: server 1 is in no group",
-            "group: server 2 of a group has no server line",
-            "group: server 3 of a group has no server line",
+            "group.2: server 2 is in more than one group",
+            "group: server 1 is not in any group",
+            "group: server 2 is listed in a group but has no server line",
+            "group: server 3 is listed in a group but has no server line",
         ]
     );
     let (_, errors) = read("server.x=a:1:2\ngroups=1\nweight.1=-1\nserver.1=a:1:2|b:1:2", false);

@@ -143,12 +143,12 @@ mod tests {
     fn texts_that_java_refuses_are_refused() {
         let refused = |text: &str| Ensemble::parse(text, false).unwrap_err().message;
         assert_eq!(refused("tickTime=1"), "unrecognised parameter: tickTime");
-        assert_eq!(refused("server.1=a:1:2:observer"), "no participant");
-        assert_eq!(refused(""), "no participant");
-        assert_eq!(refused("server.1=a:1:2\nversion=ffffffffffffffff"), "a version that is no zxid");
-        assert_eq!(refused("server.1=a:1:2\nversion=x"), "not a hexadecimal zxid");
+        assert_eq!(refused("server.1=a:1:2:observer"), "the configuration has no participant");
+        assert_eq!(refused(""), "the configuration has no participant");
+        assert_eq!(refused("server.1=a:1:2\nversion=ffffffffffffffff"), "the version is not a valid zxid");
+        assert_eq!(refused("server.1=a:1:2\nversion=x"), "the version is not a hexadecimal zxid");
         assert!(refused("server.1=a:1:2|b:1:2").contains("several addresses"));
-        assert!(refused("server.1=a:1:2\nserver.2=b:1:2\ngroup.1=1").contains("in no group"));
+        assert!(refused("server.1=a:1:2\nserver.2=b:1:2\ngroup.1=1").contains("not in any group"));
         assert!(Ensemble::parse("server.1=a:1:2|b:1:2", true).is_ok());
     }
 

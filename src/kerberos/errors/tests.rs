@@ -99,9 +99,9 @@ fn codes_have_their_reasons() {
     let text = |minor, stamped| refused(explain(&given(FAILURE, minor, Some(opened(stamped))))).1;
     assert!(text(krb5::SKEW, Some(1_412_000)).starts_with("client clock is 412 s ahead of this server's"));
     assert!(
-        text(krb5::TKT_EXPIRED, None).starts_with("the ticket ended 100 s ago; ticket for zookeeper/zk1@R")
+        text(krb5::TKT_EXPIRED, None).starts_with("the ticket expired 100 s ago; ticket for zookeeper/zk1@R")
     );
-    assert!(text(krb5::TKT_NYV, None).starts_with("the ticket begins in 1000 s"));
+    assert!(text(krb5::TKT_NYV, None).starts_with("the ticket becomes valid in 1000 s"));
 }
 
 #[test]

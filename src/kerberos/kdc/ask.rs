@@ -141,7 +141,10 @@ mod tests {
             stream.write_all(&[0, 0, 0, 1, 9]).unwrap();
         });
         let asked = ask(address, KdcTransport::Tcp, b"?", Duration::from_secs(10));
-        assert_eq!(asked.answer, Err("what answers there is no KDC".to_owned()));
+        assert_eq!(
+            asked.answer,
+            Err("the response is not a Kerberos message, so this is not a KDC".to_owned())
+        );
         talk.join().unwrap();
     }
 }

@@ -69,9 +69,9 @@ fn invalid_keytabs_are_reported_with_the_offset() {
     for end in 3..good.len() {
         assert_eq!(parse(&good[..end]).unwrap_err().at, 2, "cut at {end}");
     }
-    assert_eq!(parse(b"").unwrap_err().what, "no version");
-    assert_eq!(parse(b"\x05\x01rest").unwrap_err().what, "an old format (1)");
-    assert_eq!(parse(b"-----BEGIN").unwrap_err().what, "no version");
+    assert_eq!(parse(b"").unwrap_err().what, "no keytab header");
+    assert_eq!(parse(b"\x05\x01rest").unwrap_err().what, "unsupported format version 1");
+    assert_eq!(parse(b"-----BEGIN").unwrap_err().what, "no keytab header");
     assert_eq!(parse(&VERSION).unwrap(), Keytab::default());
     let mut wrong = good;
     wrong[7] = 200; // the low byte of the component count

@@ -259,8 +259,10 @@ pub(super) mod tests {
             |jaas: &str| server_logins(&settings(jaas)).err().map(|e| e.to_string()).unwrap_or_default();
         assert!(says("Other { };").contains("no section QuorumServer"), "{}", says("Other { };"));
         let module = "com.sun.security.auth.module.Krb5LoginModule required";
-        assert!(says(&format!("QuorumServer {{ {module}; }};")).contains("no principal or no keytab"));
-        assert!(says("QuorumServer { my.Module required; };").contains("not built in"));
+        assert!(
+            says(&format!("QuorumServer {{ {module}; }};")).contains("needs both a principal and a keytab")
+        );
+        assert!(says("QuorumServer { my.Module required; };").contains("not supported"));
     }
 
     #[test]

@@ -205,7 +205,7 @@ mod tests {
     fn warns_about_different_mechanisms() {
         let krb = "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true";
         let mixed = digest("zk", "p").replace("QuorumServer", "Old") + &format!("QuorumServer {{ {krb}; }};");
-        assert!(config_warning(&settings(&mixed)).unwrap().unwrap().contains("another mechanism"));
+        assert!(config_warning(&settings(&mixed)).unwrap().unwrap().contains("different SASL mechanisms"));
         let mut off = settings(&mixed);
         off.quorum.sasl.learner_require = false;
         assert_eq!(config_warning(&off).unwrap(), None);

@@ -128,7 +128,7 @@ mod tests {
         let listener = reserved.listen().unwrap();
         assert!(TcpStream::connect(("127.0.0.1", free)).is_ok());
         let refused = at.reserve().unwrap_err().to_string();
-        assert!(refused.contains("another process listens there"), "{refused}");
+        assert!(refused.contains("another process is listening on this port"), "{refused}");
         drop(listener);
         let elsewhere = PeerAddress { host: Some("192.0.2.1".to_owned()), port: free, stack: IpStack::Dual };
         assert!(elsewhere.reserve().unwrap_err().to_string().contains("quorumListenOnAllIPs"));

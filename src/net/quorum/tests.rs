@@ -292,7 +292,7 @@ async fn a_learner_tries_until_the_leader_opens_its_port() {
     );
     learner.links.dial(LinkId(1), ServerId(1), LinkPort::Quorum);
     learner.links.dial(LinkId(3), ServerId(9), LinkPort::Quorum);
-    assert_eq!(learner.down().await, "no configuration has server.9");
+    assert_eq!(learner.down().await, "server.9 is not in any known configuration");
     leader.links.lead(true).unwrap();
     assert!(matches!(learner.event().await, LinkEvent::Up { link: LinkId(1) }));
     leader.links.lead(false).unwrap();
@@ -447,7 +447,7 @@ async fn invalid_handshakes_never_reach_the_core() {
     other.write_all(&hello(2)).await.unwrap();
     leader.accepted().await;
     other.write_all(&Packet::bare(PacketKind::Snap, Zxid(1)).to_bytes()).await.unwrap();
-    assert_eq!(leader.down().await, "a snapshot from a learner");
+    assert_eq!(leader.down().await, "a learner sent a snapshot, which only a leader may do");
     leader.links.send(down, commit(1));
     assert_eq!(learner.packets().await[0].zxid, Zxid(1));
 }

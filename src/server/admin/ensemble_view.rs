@@ -187,12 +187,12 @@ mod tests {
         let mut reports =
             MemberReports::from([(1, Ok(serving("leader", 9))), (2, Ok(serving("follower", 9)))]);
         let expected = [
-            "one more failure takes the quorum",
+            "the ensemble will lose its quorum if one more voter fails",
             "members 1, 2: the disk is full",
             "member 3: not running, or not reachable",
         ];
         assert_eq!(problems(3, &reports), expected);
-        assert!(problems(5, &reports)[0].starts_with("no quorum"));
+        assert!(problems(5, &reports)[0].starts_with("this member cannot reach a quorum"));
         reports.extend([3, 4].map(|id| (id, Ok(serving("follower", 9)))));
         assert!(problems(5, &reports).iter().all(|what| !what.contains("quorum")));
     }

@@ -145,7 +145,9 @@ mod tests {
         disk.create_dir_all(Path::new("/log/oxkeeper")).expect("a folder");
         let _synced =
             disk.replace(Path::new("/log/oxkeeper/configuration"), b"server.1=:::").expect("written");
-        let why = kept.load_if_newer(&mut Settings::default().quorum).expect_err("no configuration");
+        let why = kept
+            .load_if_newer(&mut Settings::default().quorum)
+            .expect_err("not a valid ensemble configuration");
         assert!(why.contains("/log/oxkeeper/configuration") && why.contains("remove this file"), "{why}");
     }
 }

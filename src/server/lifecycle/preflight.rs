@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(told(&settings), "");
         settings.storage.data_log_dir = path("logs");
         settings.storage.datadir_autocreate = true;
-        assert!(told(&settings).contains("holds transaction logs"));
+        assert!(told(&settings).contains("contains transaction logs"));
         (settings.audit.enable, settings.audit.file) = (true, Some(path("none/audit.log")));
         assert!(missing_audit_directory(&settings).unwrap().text.contains("none/audit.log: No such file"));
     }

@@ -286,8 +286,8 @@ mod tests {
         for (text, at, what) in [
             ("secret\n\n", &path, "around the password"),
             ("secret \n", &path, "around the password"),
-            ("\n", &path, "no password in it"),
-            ("other", &file, "does not open"),
+            ("\n", &path, "contains no password"),
+            ("other", &file, "cannot be opened"),
         ] {
             std::fs::write(&path, text).unwrap();
             let told = load(&store, &file).unwrap_err();

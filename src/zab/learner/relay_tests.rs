@@ -108,31 +108,36 @@ fn observers_older_than_the_window_get_the_log_or_a_snapshot() {
     let whole = ["4< snapshot 0x500000001", "4< NewLeader 0x500000000"];
     assert_eq!(rig.registers(B, 8, Zxid(-1)), whole);
     let more = rig.registers(LinkId(6), 7, Zxid(-1));
-    assert_eq!(more, ["6 closed: 1 observers are being brought up already"]);
+    assert_eq!(more, ["6 closed: too many observers are synchronizing at the same time (the limit is 1)"]);
 }
 
 #[test]
 fn followers_and_invalid_observers_are_rejected() {
     let mut rig = rig();
-    let why = "2 closed: its first packet is FollowerInfo: observers alone are served here";
+    let why = "2 closed: expected OBSERVERINFO as the first packet, but received FollowerInfo: this port \
+        serves only observers";
     assert_eq!(rig.connect_learner(A, PacketKind::FollowerInfo, 3, 0), [why]);
     assert_eq!(
         rig.connect_learner(A, PacketKind::ObserverInfo, 9, 1),
-        ["2 closed: it knows a later configuration"]
+        ["2 closed: the observer has a newer configuration than this member"]
     );
-    let own = "2 closed: it calls itself server.2, as this member does";
+    let own = "2 closed: the observer identifies itself as server.2, which is the id of this member";
     assert_eq!(rig.connect_learner(A, PacketKind::ObserverInfo, 2, 0), [own]);
     // The observer got these commits from a faster follower, and must not be made to truncate them.
-    let ahead = "2 closed: it is at 0x500000009 and ahead of this follower, which is at 0x300000002";
+    let ahead = "2 closed: the observer has zxid 0x500000009 and is ahead of this member, which has \
+        committed only up to 0x300000002";
     assert_eq!(rig.registers(A, 9, z(5, 9)), [ahead]);
     rig.add_observer(A, 9);
     assert_eq!(
         rig.from(A, Packet::bare(PacketKind::Commit, z(5, 1))),
-        ["2 closed: Commit is no observer's to send"]
+        ["2 closed: the observer sent an unexpected Commit packet"]
     );
     rig.add_observer(A, 9);
     let again = rig.connect_learner(B, PacketKind::ObserverInfo, 9, 0);
-    assert_eq!(again, ["2 closed: server.9 connected again", "4< LeaderInfo 0x500000000"]);
+    assert_eq!(
+        again,
+        ["2 closed: server.9 opened a new connection, which replaces this one", "4< LeaderInfo 0x500000000"]
+    );
 }
 
 #[test]
@@ -198,7 +203,7 @@ fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
     assert_eq!(rig.out(), ["2< Ping 0x300000002"]);
     rig.now = rig.now + Duration::from_millis(501);
     rig.learner.timeout(rig.now);
-    assert_eq!(rig.out(), ["2 closed: it is silent"]);
+    assert_eq!(rig.out(), ["2 closed: the observer was silent for too long (see initLimit and syncLimit)"]);
     assert!(rig.learner.poll_timeout() > Some(rig.now + Duration::from_millis(1000)), "nobody to ping");
 }
 

@@ -166,7 +166,10 @@ fn epochs_are_accepted_once_and_durably() {
 
     let mut rig = Rig::new(true);
     assert_eq!(rig.feed(LearnerInput::Linked), ["> ObserverInfo 0x400000000"]);
-    assert_eq!(rig.leader_info(3), ["leave: the leader's epoch 3 is less than 4, which was accepted"]);
+    assert_eq!(
+        rig.leader_info(3),
+        ["leave: the leader proposed epoch 3, but this member has already accepted epoch 4"]
+    );
 }
 
 #[test]
@@ -207,17 +210,24 @@ fn proposals_are_acknowledged_one_by_one_when_durable() {
 #[test]
 fn gaps_and_out_of_order_commits_end_the_role() {
     let mut rig = Rig::serving(false);
-    assert_eq!(rig.proposal(z(5, 2)), ["leave: 0x500000002 does not follow 0x300000002, the last one here"]);
+    assert_eq!(
+        rig.proposal(z(5, 2)),
+        ["leave: the leader sent 0x500000002, which does not directly follow the last local transaction, \
+             0x300000002"]
+    );
     let mut rig = Rig::serving(false);
     rig.proposal(z(5, 1));
     rig.proposal(z(5, 2));
     assert_eq!(
         rig.bare(PacketKind::Commit, z(5, 2)),
-        ["leave: 0x500000002 is to be committed, but 0x500000001 is next"]
+        ["leave: the leader committed 0x500000002, but the next uncommitted transaction here is 0x500000001"]
     );
     let mut rig = Rig::serving(false);
     let foreign = rig.with(PacketKind::Proposal, z(5, 1), entry(z(5, 9)).bytes);
-    assert_eq!(foreign, ["leave: the proposal 0x500000001 carries another zxid"]);
+    assert_eq!(
+        foreign,
+        ["leave: the leader sent proposal 0x500000001, but the transaction in it has a different zxid"]
+    );
     let mut rig = Rig::serving(false);
     rig.proposal(z(5, 1));
     assert!(rig.proposal(z(5, 1))[0].starts_with("leave: "), "a duplicate in service");
@@ -236,7 +246,8 @@ fn after_trunc_packets_wait_until_the_database_is_reloaded() {
     let mut rig = Rig::registered(false);
     rig.bare(PacketKind::Trunc, z(3, 1));
     let elsewhere = LearnerInput::Reloaded { last: durable(z(2, 9)), window: Vec::new() };
-    let why = "leave: the log was to be cut behind 0x300000001 and ends with 0x200000009";
+    let why = "leave: the leader asked to truncate the log to 0x300000001, but after truncation it ends at \
+        0x200000009";
     assert_eq!(rig.feed(elsewhere), [why]);
 
     let mut rig = Rig::registered(false);
@@ -264,11 +275,16 @@ fn transactions_in_the_snapshot_are_not_appended_again() {
 #[test]
 fn data_from_a_later_epoch_than_the_leaders_is_rejected() {
     let mut rig = Rig::serving(false);
-    let why = "leave: 0x600000001 is of a later epoch than the leader's, 5";
+    let why = "leave: the leader sent 0x600000001, which belongs to a later epoch than its own epoch 5";
     assert_eq!(rig.proposal(z(6, 1)), [why]);
     for zxid in [z(6, 0), Zxid(-1)] {
         let mut rig = Rig::registered(false);
-        assert_eq!(rig.bare(PacketKind::Snap, zxid), [format!("leave: a snapshot of {zxid} in epoch 5")]);
+        assert_eq!(
+            rig.bare(PacketKind::Snap, zxid),
+            [format!(
+                "leave: the leader announced a snapshot with zxid {zxid}, which is not valid in epoch 5"
+            )]
+        );
     }
 }
 
@@ -306,7 +322,7 @@ fn the_learner_leaves_a_silent_leader_but_not_during_a_snapshot_transfer() {
     assert_eq!(rig.out(), [""; 0]);
     rig.now = rig.now + Duration::from_millis(1);
     rig.learner.timeout(rig.now);
-    assert_eq!(rig.out(), ["leave: the leader was silent for syncLimit"]);
+    assert_eq!(rig.out(), ["leave: the leader sent nothing within syncLimit"]);
 
     let mut rig = Rig::registered(false);
     rig.bare(PacketKind::Snap, z(4, 2));
@@ -317,5 +333,5 @@ fn the_learner_leaves_a_silent_leader_but_not_during_a_snapshot_transfer() {
     }
     rig.now = rig.now + Duration::from_millis(10_000);
     rig.learner.timeout(rig.now);
-    assert_eq!(rig.out(), ["leave: the leader was silent for initLimit"]);
+    assert_eq!(rig.out(), ["leave: the leader sent nothing within initLimit"]);
 }

@@ -81,13 +81,13 @@ fn a_matching_configuration_fits_a_healthy_ensemble() {
     assert!(fits, "{text}");
     for line in [
         "       b:2181                   leader    zxid 0x200000009, 3.9.5\n",
-        "ok      b:2181 leads\n",
-        "ok      the servers are within 2 transactions\n",
-        "ok      2 of 2 voting members follow the leader in step\n",
-        "ok      3 members with the same addresses and roles\n",
+        "ok      b:2181 is the leader\n",
+        "ok      the servers are within 2 transactions of each other\n",
+        "ok      2 of 2 voting followers are in sync with the leader\n",
+        "ok      all 3 members have the same addresses and roles as in the running ensemble\n",
         "ok      this is server 3, a voter\n",
-        "ok      ticks and time-outs are those of 3 server(s)\n",
-        "this configuration fits the ensemble that runs\n",
+        "ok      tickTime and the timeouts match those of 3 server(s)\n",
+        "this configuration fits the running ensemble\n",
     ] {
         assert!(text.contains(line), "{line:?} is not in\n{text}");
     }
@@ -116,24 +116,34 @@ fn each_difference_is_reported_and_fails_the_check() {
             &good,
             &three_healthy_servers(),
             &config_znode(&MEMBERS[..2]),
-            "server.3=c:2888:3888:participant is not a member there",
+            "server.3=c:2888:3888:participant is not a member of the running ensemble",
         ),
         (
             &good,
             &three_healthy_servers(),
             &config_znode(&MEMBERS[..2]),
-            "myid is 3, which is no member there",
+            "myid is 3, but the running ensemble has no member with that id",
         ),
         (
             &settings(Some(1), &MEMBERS[..2]),
             &three_healthy_servers(),
             &config_znode(&MEMBERS),
-            "is missing here",
+            "is missing from this configuration",
         ),
-        (&other, &three_healthy_servers(), &config_znode(&MEMBERS), "syncLimit is 7 here and 5 at a:2181"),
+        (
+            &other,
+            &three_healthy_servers(),
+            &config_znode(&MEMBERS),
+            "syncLimit is 7 in this configuration but 5 on a:2181",
+        ),
         (&good, &lost, &config_znode(&MEMBERS), "a:2181 does not answer"),
-        (&good, &lagging, &config_znode(&MEMBERS), "1 of 2 voting members"),
-        (&good, &two, &config_znode(&MEMBERS), "several servers lead: a:2181, b:2181"),
+        (&good, &lagging, &config_znode(&MEMBERS), "1 of 2 voting followers"),
+        (
+            &good,
+            &two,
+            &config_znode(&MEMBERS),
+            "more than one server reports being the leader: a:2181, b:2181",
+        ),
         (&good, &three_healthy_servers(), &Err("no login".to_owned()), "members were not compared: no login"),
     ] {
         let (fits, text) = run_check(settings, servers, members);
@@ -174,7 +184,10 @@ fn planned_additions_fit_and_others_do_not() {
         run_check_with_plan(&plan, &settings(Some(4), members), &servers, &config_znode(&MEMBERS))
     };
     let (fits, text) = adding(&[4], &five[..4]);
-    assert!(fits && text.contains("which joins") && !text.contains("separate quorums"), "{text}");
+    assert!(
+        fits && text.contains("which will join the ensemble") && !text.contains("separate quorums"),
+        "{text}"
+    );
     let (fits, text) = adding(&[4, 5], &five);
     assert!(fits && text.contains("separate quorums"), "{text}");
     let (fits, text) = adding(&[4], &five);
@@ -229,7 +242,7 @@ fn a_3_4_ensemble_fits_without_a_member_list() {
     let (fits, text) = run_check(&good, &three_healthy_servers(), &Ok(None));
     assert!(fits && text.contains("note    members were not compared: ZooKeeper 3.4"), "{text}");
     // The expected number of followers comes from the local configuration.
-    assert!(text.contains("ok      2 of 2 voting members follow"), "{text}");
+    assert!(text.contains("ok      2 of 2 voting followers are in sync"), "{text}");
     let mut lagging = three_healthy_servers();
     lagging[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
     assert!(!run_check(&good, &lagging, &Ok(None)).0);

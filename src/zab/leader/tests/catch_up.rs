@@ -125,5 +125,8 @@ fn a_reconfiguration_disconnects_a_lagging_learner() {
     rig.leader.propose(&reconfiguration(z(5, 5), &new), rig.now);
     rig.feed(LeaderInput::Logged(durable(z(5, 5))));
     let out = rig.ack(A, z(5, 5));
-    assert!(out.contains(&"4 closed: the configuration changed while it was behind".to_owned()), "{out:?}");
+    assert!(
+        out.contains(&"4 closed: the configuration changed while the learner was catching up".to_owned()),
+        "{out:?}"
+    );
 }

@@ -248,8 +248,9 @@ fn a_learner_that_is_ahead_is_disconnected_and_not_counted() {
         rig.introduce(link, id, 4);
     }
     rig.feed(LeaderInput::Accepted(durable(5)));
-    let newer = "knows more: 0x300000003 of epoch 3, here 0x300000002 of 3";
-    assert_eq!(rig.ack_epoch(A, 3, z(3, 3)), [format!("2 closed: it {newer}")]);
+    let ahead = "the learner is ahead of this leader: it has zxid 0x300000003 with currentEpoch 3, and the \
+                 leader has zxid 0x300000002 with currentEpoch 3";
+    assert_eq!(rig.ack_epoch(A, 3, z(3, 3)), [format!("2 closed: {ahead}")]);
     assert_eq!(rig.ack_epoch(B, -1, z(3, 2)), [""; 0], "accepted before: not counted");
     assert_eq!(rig.ack_epoch(C, 0, Zxid(-1)), [""; 0], "a database that is not to be trusted");
     rig.introduce(A, 2, 4);
@@ -267,15 +268,21 @@ fn a_learner_that_is_ahead_is_disconnected_and_not_counted() {
 fn invalid_and_duplicate_learners_are_disconnected() {
     let mut rig = Rig::new(&[1, 2, 3]);
     let later = rig.introduce_as(A, PacketKind::FollowerInfo, 2, 4, 0x300000009);
-    assert_eq!(later, ["2 closed: it knows a later configuration"]);
-    assert_eq!(rig.introduce(A, 1, 4), ["2 closed: it calls itself server.1, as this member does"]);
+    assert_eq!(later, ["2 closed: the learner has a newer configuration than this member"]);
+    assert_eq!(
+        rig.introduce(A, 1, 4),
+        ["2 closed: the learner identifies itself as server.1, which is the id of this member"]
+    );
     rig.feed(LeaderInput::Linked { link: B });
     assert_eq!(
         rig.packet(B, Packet::bare(PacketKind::Request, Zxid(-1))),
-        ["4 closed: its first packet is Request"]
+        ["4 closed: expected FOLLOWERINFO or OBSERVERINFO as the first packet, but received Request"]
     );
     assert_eq!(rig.introduce(A, 2, 4), ["accepted 5"]);
-    assert_eq!(rig.introduce(B, 2, 4), ["2 closed: server.2 connected again"]);
+    assert_eq!(
+        rig.introduce(B, 2, 4),
+        ["2 closed: server.2 opened a new connection, which replaces this one"]
+    );
 }
 
 #[test]
@@ -314,7 +321,7 @@ fn commits_need_a_quorum_and_go_in_order() {
         "commit 0x500000002",
         "commits stop at the last zxid that three members have"
     );
-    let beyond = "4 closed: it acknowledges 0x500000004, which was never proposed";
+    let beyond = "4 closed: the learner acknowledged 0x500000004, which was never proposed";
     assert_eq!(rig.ack(B, z(5, 4)), [beyond]);
 }
 
@@ -352,7 +359,7 @@ fn streams_from_disk_and_snapshots() {
     assert_eq!(rig.feed(LeaderInput::Sent { link: B }), ["4< NewLeader 0x500000000"]);
     assert_eq!(
         rig.join(C, PacketKind::ObserverInfo, 9, Zxid(-1)),
-        ["6 closed: 1 learners are being brought up already"],
+        ["6 closed: too many learners are synchronizing at the same time (the limit is 1)"],
         "followers count towards the limit, but only observers are rejected"
     );
 }
@@ -373,7 +380,8 @@ fn a_looking_supporter_deposes_the_leader_only_after_max_epoch_wait() {
     let mut rig = disloyal(Some(500));
     assert_eq!(looks(&mut rig, 2, 500), [""; 0], "the limit has not been exceeded yet");
     assert_eq!(looks(&mut rig, 3, 100), [""; 0], "it did not vote for this member");
-    let why = "down: server.2 voted for this member and looks again (maxTimeToWaitForEpoch)";
+    let why = "down: server.2 voted for this member but has started a new election, and no quorum connected \
+        within maxTimeToWaitForEpoch";
     assert_eq!(looks(&mut rig, 2, 100), [why]);
     assert_eq!(looks(&mut disloyal(None), 2, 9_000), [""; 0], "off by default");
     let mut rig = Rig::serving(&[1, 2, 3]);

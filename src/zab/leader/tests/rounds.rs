@@ -94,7 +94,7 @@ fn only_the_silence_of_oxkeeper_followers_ends_the_leader_early() {
         let mut rig = Rig::with(quorums, |config| config.silence = Some(2 * TICK));
         rig.establish(&[(A, 2)]);
         rig.pong(A, 1, is_native);
-        let down = "down: no quorum of voters was heard within peerSilenceMs".to_owned();
+        let down = "down: no quorum of voters responded within peerSilenceMs".to_owned();
         assert!(!rig.wait(1500).contains(&down));
         assert_eq!(rig.wait(500).contains(&down), is_native);
     }

@@ -74,7 +74,11 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
     assert_eq!(rig.ack(B, z(5, 0)), counted);
     rig.join(C, PacketKind::FollowerInfo, 3, z(3, 2));
     let early = rig.ack(C, z(5, 2));
-    assert_eq!(early, ["6 closed: Ack 0x500000002 instead of the ACK of NEWLEADER"], "never proposed");
+    assert_eq!(
+        early,
+        ["6 closed: expected the ACK of NEWLEADER, but received Ack 0x500000002"],
+        "never proposed"
+    );
 }
 
 #[test]
@@ -91,7 +95,7 @@ fn a_pause_of_the_leader_does_not_count_as_silence_of_its_learners() {
 fn the_counter_never_carries_into_the_epoch() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.leader.proposed = z(5, u32::MAX - 1);
-    let down = ["down: the zxid's counter is used up: a new epoch has to begin"];
+    let down = ["down: the zxid counter of this epoch is exhausted, so a new epoch has to begin"];
     assert_eq!(rig.propose(z(5, u32::MAX)), down);
     assert!(!rig.leader.propose(&entry(z(5, 1)), rig.now), "the leader has stepped down");
 }
@@ -105,8 +109,13 @@ fn silence_ends_connections_and_a_lost_quorum_ends_the_leader() {
     for _ in 0..14 {
         out.extend(rig.pass(500));
     }
-    assert!(out.contains(&"2 closed: it is silent".to_owned()), "{out:?}");
-    assert_eq!(out.last().unwrap(), "down: no quorum of voters was heard of within syncLimit");
+    assert!(
+        out.contains(
+            &"2 closed: the learner was silent for too long (see initLimit and syncLimit)".to_owned()
+        ),
+        "{out:?}"
+    );
+    assert_eq!(out.last().unwrap(), "down: no quorum of voters responded within syncLimit");
 
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
@@ -115,7 +124,7 @@ fn silence_ends_connections_and_a_lost_quorum_ends_the_leader() {
         rig.packet(A, Packet::with(PacketKind::Ping, z(5, 0), Bytes::new()));
     }
     let late = rig.pass(500);
-    assert!(late[0].starts_with("2 closed: 0x500000001 was not acknowledged"), "{late:?}");
+    assert!(late[0].starts_with("2 closed: the learner did not acknowledge 0x500000001"), "{late:?}");
 }
 
 #[test]
@@ -136,7 +145,7 @@ fn stages_time_out_unless_a_sync_stream_makes_progress() {
         rig.feed(LeaderInput::Progress { link: A });
     }
     assert_eq!(rig.wait(39_500), [""; 0], "a snapshot that took 30 s to send may take as long to install");
-    assert!(rig.wait(500).contains(&"down: no quorum was brought up within initLimit".to_owned()));
+    assert!(rig.wait(500).contains(&"down: no quorum finished synchronizing within initLimit".to_owned()));
 }
 
 #[test]
