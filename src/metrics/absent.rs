@@ -6,12 +6,12 @@
 
 /// The reason why the metrics in [`ABSENT`] are missing. In `docs/metrics.md` it completes a sentence that
 /// starts with "Each of these".
-pub const REASON: &str = "describes the Java virtual machine, which Oxkeeper does not use. Memory, CPU time, open files and \
+pub(crate) const REASON: &str = "describes the Java virtual machine, which Oxkeeper does not use. Memory, CPU time, open files and \
      the start time are available as `process_*` metrics. Set `metricsProvider.jvmAliases=true` to \
      export the commonly used `jvm_*` metrics with values taken from the process";
 
 /// The ZooKeeper metrics that Oxkeeper does not export by default.
-pub const ABSENT: &[&str] = &[
+pub(crate) const ABSENT: &[&str] = &[
     "jvm_memory_bytes_used",
     "jvm_memory_bytes_committed",
     "jvm_memory_bytes_max",
@@ -47,7 +47,7 @@ const NO_WORKER_POOL: &str =
     "The core loop applies committed transactions itself, so there is no worker pool to wait for.";
 
 /// The metrics that are exported but always zero, each with the reason.
-pub const ALWAYS_ZERO: &[(&str, &str)] = &[
+pub(crate) const ALWAYS_ZERO: &[(&str, &str)] = &[
     ("add_dead_watcher_stall_time", NO_DEAD_WATCHERS),
     ("dead_watchers_queued", NO_DEAD_WATCHERS),
     ("dead_watchers_cleared", NO_DEAD_WATCHERS),

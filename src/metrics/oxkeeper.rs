@@ -53,7 +53,7 @@ macro_rules! own {
 
         /// Returns the description of each metric, in the same order as [`Own::all`].
 #[cfg(test)]
-        pub fn meanings() -> &'static [&'static str] {
+        pub(crate) fn meanings() -> &'static [&'static str] {
             &[$($meaning,)*]
         }
 

@@ -39,7 +39,7 @@ fn table(out: &mut String, rows: &mut Vec<(String, &str, &str, String)>) {
 }
 
 /// Returns the contents of `docs/metrics.md`.
-pub fn markdown() -> String {
+pub(crate) fn markdown() -> String {
     let mut out = String::new();
     let minutes = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64 / 60;
     let first = stages::BOUNDS.first().copied();

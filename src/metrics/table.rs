@@ -116,7 +116,7 @@ macro_rules! metrics {
 
         /// The name, kind and description of every counter and summary.
 #[cfg(test)]
-        pub const RECORDED: &[Row] = &[
+        pub(crate) const RECORDED: &[Row] = &[
             $(Row { name: stringify!($counter), kind: Kind::Counter, meaning: $counter_is },)*
             $(Row { name: stringify!($counters), kind: Kind::CounterSet, meaning: $counters_are },)*
             $(Row { name: stringify!($basic), kind: Kind::Summary(Detail::Basic), meaning: $basic_is },)*

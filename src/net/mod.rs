@@ -41,6 +41,7 @@ pub(crate) mod throttle;
 pub(crate) mod waker;
 
 #[cfg(test)]
+#[allow(unreachable_pub)] // the test programs share this file
 #[path = "../../tests/support/ports.rs"]
 mod ports;
 #[cfg(test)]

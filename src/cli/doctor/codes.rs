@@ -21,7 +21,7 @@ macro_rules! codes {
         impl Doc {
             /// All codes.
             #[cfg(test)]
-            pub const ALL: &[Doc] = &[$(Doc::$name),*];
+            pub(crate) const ALL: &[Doc] = &[$(Doc::$name),*];
 
             /// Returns the code, the cause and the remedy.
             pub(crate) const fn text(self) -> (&'static str, &'static str, &'static str) {
