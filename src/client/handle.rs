@@ -1,7 +1,7 @@
 //! [`Client`], the application's handle to a session, with a method for each operation of the protocol.
 //!
 //! A method validates its path as the Java client does, prepends the chroot, encodes the request and passes
-//! it to the session task through a queue. Only [`Client::raw`] skips the validation. A parameter named
+//! it to the session task through a queue. A parameter named
 //! `mine` is a client path, which is relative to the chroot.
 //!
 //! # Invariants

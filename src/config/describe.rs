@@ -1,6 +1,6 @@
 //! Renders the key table as plain text for `oxkeeper keys`, and as Markdown for `docs/configuration.md`.
 //!
-//! A test checks that the committed page equals the output of [`markdown`].
+//! A test checks that the committed page equals the output of `markdown`.
 
 use std::fmt::Write as _;
 

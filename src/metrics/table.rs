@@ -7,7 +7,7 @@
 //! # Invariants
 //!
 //! * All names are ZooKeeper's, and each appears in exactly one table: this one, the one in
-//!   [`super::gauges`], or the list of missing metrics in [`super::absent`].
+//!   [`super::gauges`], or the list of missing metrics in the `absent` module.
 //! * The pool has exactly as many cells and histograms as the metrics in the table need.
 
 use std::sync::Arc;

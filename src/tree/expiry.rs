@@ -16,14 +16,7 @@ pub(crate) struct ExpiryScan {
 }
 
 impl Tree {
-    /// Runs a complete scan and returns at most `limit` paths. A childless node is a candidate if it is:
-    ///
-    /// * a container that once had children,
-    /// * a container that never had children and has not been modified for more than `never_used_ms` (0
-    ///   disables this rule), or
-    /// * a TTL node that has not been modified for longer than its TTL.
-    ///
-    /// `wall_ms` is the current wall-clock time.
+    /// Runs a complete scan and returns at most `limit` paths.
     #[cfg(test)]
     pub(crate) fn expiry_candidates(&self, wall_ms: i64, never_used_ms: i64, limit: usize) -> Vec<String> {
         let mut scan = ExpiryScan::default();
@@ -33,8 +26,15 @@ impl Tree {
         found
     }
 
-    /// Examines at most `nodes` further nodes and appends the candidates to `found`, using the rules of
-    /// [`Tree::expiry_candidates`]. Returns `false` when the scan is complete.
+    /// Examines at most `nodes` further nodes and appends the candidates to `found`. Returns `false` when the
+    /// scan is complete. A childless node is a candidate if it is:
+    ///
+    /// * a container that once had children,
+    /// * a container that never had children and has not been modified for more than `never_used_ms` (0
+    ///   disables this rule), or
+    /// * a TTL node that has not been modified for longer than its TTL.
+    ///
+    /// `wall_ms` is the current wall-clock time.
     pub(crate) fn expiry_step(
         &self,
         scan: &mut ExpiryScan,

@@ -127,7 +127,7 @@ impl<'a> NodeView<'a> {
         self.tree.cfg.owner(self.node.owner)
     }
 
-    /// Returns the node's digest ([`super::digest::get_or_create`]), or 0 if it is not part of the tree digest. The
+    /// Returns the node's digest ([`super::digest::of`]), or 0 if it is not part of the tree digest. The
     /// leader uses it to predict the tree digest after a change that has not been applied yet.
     pub(crate) fn digest(&self) -> u32 {
         self.node.digest

@@ -6,7 +6,7 @@
 use std::fmt;
 
 /// The permission bits of an ACL entry.
-pub(crate) mod perms {
+pub mod perms {
     /// Read data and list children.
     pub(crate) const READ: i32 = 1;
     /// Set data.

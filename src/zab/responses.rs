@@ -1,6 +1,6 @@
 //! Tracks which learners have answered pings, and when those pings were sent.
 //!
-//! The leader needs both to distinguish a silent client from a silent learner (see `session::Reports`). The
+//! The leader needs both to distinguish a silent client from a silent learner (see `session::LearnerReports`). The
 //! arrival time of an answer is not enough, because the answer may have been delayed. Its report of active
 //! sessions is only known to cover the time up to when the ping was sent.
 //!

@@ -1,7 +1,7 @@
 //! The codes of `oxkeeper doctor` findings, each with its cause and default remedy.
 //!
 //! If a problem makes the server refuse a client, the finding reuses the server's code
-//! ([`Reason`](crate::auth::reason::Reason)), so that an operator can match log lines with findings. The
+//! ([`Reason`]), so that an operator can match log lines with findings. The
 //! table in this module defines the codes for all other problems.
 //!
 //! # Invariants

@@ -34,7 +34,7 @@ impl Node {
     ///
     /// Every session gets a full timeout, because its client had no server to talk to during the election.
     /// The exception is a session that this node already knew to be inactive when it led the previous epoch
-    /// ([`crate::session::Silence`]).
+    /// ([`crate::session::SessionSilence`]).
     pub(crate) fn lead(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         if held.is_none() {

@@ -1,7 +1,7 @@
 //! The core's handling of sessions: which connection holds each session, and what happens when a session's
 //! transactions are applied.
 //!
-//! Timeouts are tracked separately by the [`Tracker`](crate::session::Tracker), which is shared with the
+//! Timeouts are tracked separately by the [`Tracker`](crate::session::SessionTracker), which is shared with the
 //! connection threads.
 
 pub(crate) mod connect;
