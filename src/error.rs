@@ -182,8 +182,8 @@ impl Code {
                 ("reconfiguration is disabled", "set reconfigEnabled=true on every member")
             }
             Code::SessionClosedRequireSaslAuth => (
-                "the server requires authentication, and the client did not authenticate or failed to; \
-                 the connection is closed",
+                "the server requires authentication, and the client did not attempt it or the attempt \
+                 failed; the connection is closed",
                 "configure the client's authentication, and check it with oxkeeper doctor jaas",
             ),
             Code::QuotaExceeded => (

@@ -35,7 +35,7 @@ const KINDS: &[(&str, &str)] = &[
         "[a damaged member](damaged-members.md) can fetch the data from the leader again; otherwise \
          restore [a backup](backup.md)",
     ),
-    ("`refused:` with `reason=`", "see the remedy for that reason in the table above"),
+    ("`refused:` with `reason=`", "see [Reasons for refusals](#reasons-for-refusals)"),
     ("`bug:`", "report the bug, and include the server's log"),
     ("anything else", "the message itself says what to do, after a colon or a semicolon"),
 ];

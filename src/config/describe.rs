@@ -138,10 +138,10 @@ file next to zoo.cfg. If the property has a different name, that name is shown i
 zoo.cfg key in ZooKeeper, such as `-Djute.maxbuffer`, can also be set in zoo.cfg, without the `-D`.
 
 The command line overrides the environment, the environment overrides `java.env`, and `java.env` overrides zoo.cfg.
-However, `zkServer.sh` runs `java.env` as a shell script, so with that script an assignment in `java.env` replaces the
-environment variable. `zookeeper-env.sh` and Debian's `environment` file are read in the same way as `java.env`, and
-before it. `JAVA_OPTS` is also honoured in `environment`, and in `/etc/default/zookeeper` if zoo.cfg is in
-`/etc/zookeeper/conf`.
+However, `zkServer.sh` runs `java.env` as a shell script, so if you start the server with `zkServer.sh`, a variable that
+`java.env` assigns replaces the environment variable of the same name. `zookeeper-env.sh` and Debian's `environment`
+file are read in the same way as `java.env`, and before it. `JAVA_OPTS` is also honoured in `environment`, and in
+`/etc/default/zookeeper` if zoo.cfg is in `/etc/zookeeper/conf`.
 
 ZooKeeper starts despite many invalid values, such as `skipACL=true`, `preAllocSize=64M` or an empty
 `admin.serverPort=`. In those cases Oxkeeper starts with the value that ZooKeeper would use, and names that value in a
@@ -149,8 +149,9 @@ warning. The last table on this page lists the exceptions. For example, `yes` en
 but leaves it disabled in ZooKeeper.
 
 Most values that ZooKeeper rejects also prevent Oxkeeper from starting, and so do settings that would lose data or
-open up access. The error gives the line and a remedy. An unknown key causes only a warning, as does an invalid or
-refused `ssl.` key that is not in use. `oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
+open up access. The error gives the line and a remedy. An unknown key causes only a warning. So does an `ssl.` key that
+has an invalid value or is marked *refused* below, as long as TLS is not enabled for the connections that it applies to.
+`oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
 ";
 
 /// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/interop/config_values`. Each
@@ -178,7 +179,7 @@ fn differences_table() -> String {
         let [values, used, why] = rest[..] else { continue };
         let values = match values {
             "" => "empty".to_owned(),
-            "*" => "any other value that the two servers interpret differently".to_owned(),
+            "*" => "various; see the reason".to_owned(),
             file if file.starts_with('(') => file.trim_matches(['(', ')']).to_owned(),
             listed => listed.split(',').map(|v| format!("`{v}`")).collect::<Vec<_>>().join(", "),
         };

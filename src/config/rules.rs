@@ -338,7 +338,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     quorum.ensemble.check_groups(&place, findings);
     match voters {
         0 if !quorum.standalone_enabled => {
-            let what = "this key is false, but no voting server is configured";
+            let what = "standaloneEnabled is false, but no voting server is configured";
             findings.error(
                 &location_of(given, keys::STANDALONE_ENABLED),
                 keys::STANDALONE_ENABLED.id(),

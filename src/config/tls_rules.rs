@@ -135,7 +135,7 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
             findings.error(
                 &location_of(given, key),
                 key.id(),
-                "stores in the BCFKS format are not supported",
+                "the store is in the BCFKS format, which is not supported",
                 cure,
             );
         }

@@ -81,22 +81,23 @@ own! {
     secrets_readable_by_others Gauge "Number of files that contain secrets and are readable by users other than their owner.";
     super_digest_enabled Gauge "1 if `superDigest` is set, which gives one user all permissions, otherwise 0.";
     skip_acl_enabled Gauge "1 if ACL checks are disabled by `skipACL`, otherwise 0.";
-    relearning Gauge "1 while this member has no trustworthy data and does not vote until it has resynchronized from \
-         a leader, otherwise 0.";
+    relearning Gauge "1 while this member has no trustworthy data, otherwise 0. Such a member does not vote until it \
+         has resynchronized from a leader.";
     damaged_sets_kept Gauge "Number of sets of damaged files that were moved aside and are still in the data directories \
          (`version-2.damaged-*`).";
-    damaged_tails_kept Gauge "Number of saved log tails (`oxkeeper/cut/damaged.*`) that were cut off at startup although \
-         their transactions may have been acknowledged.";
+    damaged_tails_kept Gauge "Number of `oxkeeper/cut/damaged.*` files. Each holds the damaged end of a transaction log, which \
+         was cut off at startup and may contain acknowledged transactions.";
     disk_stalled Gauge "1 while a disk write has been pending for longer than `peerSilenceMs` and for at least one \
          second, otherwise 0.";
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions, otherwise 0.";
-    connections_held Counter "Number of client connections that were held open when this member lost its role as leader, \
-         follower or observer.";
-    held_connections_closed Counter "Number of held client connections that had to be closed before this member resumed serving.";
+    connections_held Counter "Number of client connections that were kept open (see `electionHoldMs`) when this member lost its \
+         role as leader, follower or observer.";
+    held_connections_closed Counter "Number of client connections that were kept open during an election (see `electionHoldMs`), but \
+         had to be closed before this member resumed serving.";
     output_held Counter "Number of times that output to a client was delayed because this member may have lost contact \
          with the ensemble.";
-    site_generation Gauge "Number of site promotions so far. The first site votes while the number is even, and the \
-         second site votes while it is odd.";
+    site_generation Gauge "Number of site promotions so far. While the number is odd, the voters are the members listed in \
+         `secondSite.servers`. While it is even, the voters are the members of the first site.";
     site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted, otherwise 0.";
     site_lag_seconds Gauge "On a member of the standby site, the time since its copy of the data was last known to be \
          complete, in whole seconds.";

@@ -60,7 +60,8 @@ To serve them over TLS, set `metricsProvider.httpsPort`. That port requires a cl
 `metricsProvider.ssl.need.client.auth=false`. If `httpsPort` is set, the plaintext port is opened only if `httpPort` is set to
 a different port.
 
-The four-letter word `mntr` prints ZooKeeper's metrics from the same data. With the null provider it prints no metrics.
+The four-letter word `mntr` prints ZooKeeper's metrics from the same data. If `metricsProvider.className` selects
+`NullMetricsProvider`, `mntr` prints no metrics.
 
 The quantiles in a Prometheus scrape cover roughly the last {minutes} minutes. Counts, sums and the quantiles in `mntr` cover the
 time since the server started.

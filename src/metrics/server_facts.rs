@@ -132,9 +132,9 @@ own_rows! {
     "oxkeeper_longest_step_seconds" "gauge" "step" "Longest uninterrupted piece of work since startup on a thread that others wait for (the core \
          loop, the disk thread or a link between members), in seconds. Investigate values above 0.01, \
          except for `disk_sync`, which measures the disk itself.";
-    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step has used, in seconds. If it is far below \
-         `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or the file \
-         system.";
+    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step (an uninterrupted piece of work) has used, in seconds. If it \
+         is far below `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or \
+         the file system.";
     "oxkeeper_slow_operations" "counter" "operation, stage" "Number of requests that took longer than `slow.operations.thresholdMs`, by operation and by \
          the stage that took the most time.";
     "oxkeeper_top_principals" "gauge" "principal" "Number of requests from each of the busiest clients, identified by principal, or by \
@@ -159,7 +159,7 @@ own_rows! {
     "oxkeeper_subtree_writes" "counter" "path" "Number of creates, data updates and deletes below each of the largest top-level znodes.";
     "oxkeeper_largest_data_bytes" "gauge" "path" "Data size of the largest znode, in bytes. Znodes smaller than 4 KiB are not tracked, and sizes \
          are compared at a granularity of 4 KiB.";
-    "oxkeeper_longest_list_bytes" "gauge" "path" "Size of the reply that lists the children of the znode with the longest such list, in bytes. \
+    "oxkeeper_longest_list_bytes" "gauge" "path" "Size of the largest list of children of any znode, measured as a getChildren reply, in bytes. \
          Lists smaller than 4 KiB are not tracked, and sizes are compared at a granularity of 4 KiB.";
     "oxkeeper_max_buffer_bytes" "gauge" "" "Value of `jute.maxbuffer`, in bytes. The data of a znode and the list of its children must \
          stay below this size.";

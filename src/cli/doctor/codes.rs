@@ -119,7 +119,7 @@ codes! {
     JaasKinit "DOC_JAAS_KINIT"
         "with useTicketCache=true, a Java client renews its ticket by running kinit -R, and stops renewing \
          permanently if that fails",
-        "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\"";
+        "set useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\"";
     JaasIbm "DOC_JAAS_IBM"
         "IBM Java uses a different login module with different options",
         "use the section printed at the end of the doctor report";
@@ -150,8 +150,8 @@ codes! {
     Fencing "DOC_FENCING"
         "a YARN ResourceManager has fenced this znode: by design, only the digest id of the active \
          ResourceManager may create and delete children",
-        "start the ResourceManager that owns the state store; it rewrites the ACL automatically if it has \
-         the ADMIN permission (a)";
+        "start the ResourceManager that owns the state store; if that ResourceManager has the ADMIN \
+         permission (a), it rewrites the ACL automatically";
     NoAdmin "DOC_NO_ADMIN"
         "no identity has the ADMIN permission on this znode, so its ACL cannot be changed",
         "run as root on the server's host: oxkeeper rescue --session <id> (requires rescue.socket)";

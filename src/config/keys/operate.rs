@@ -61,9 +61,10 @@ table! {
             "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
                  connections, close sessions and transfer leadership.";
         ADMIN_AUTH_RESTORE: Family =
-            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an identity the operate role and also lets it take and restore snapshots. Super \
-                 users can always do this. If no roles are assigned, so can users who have all permissions \
-                 in the ACL of /, unless that ACL lets anyone change it.";
+            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an identity the rights of admin.auth.operate and also lets it take and restore \
+                 snapshots. Super users always have these rights. If no read, operate or restore role is \
+                 assigned to anyone, a user who has all permissions in the ACL of / can also take and \
+                 restore snapshots, unless every client can change that ACL.";
     }
     Area::Metrics => {
         METRICS_PROVIDER_CLASS_NAME: String =
@@ -73,8 +74,8 @@ table! {
         METRICS_PROVIDER_HTTP_HOST: String =
             "metricsProvider.httpHost" "" HOST, "0.0.0.0" "" WORKS, "Address that the metrics listener binds to.";
         METRICS_PROVIDER_HTTP_PORT: i64 =
-            "metricsProvider.httpPort" "" PORT, "7000" "port" WORKS, "Plain HTTP port of the metrics listener. If metricsProvider.httpsPort is set, this port is \
-                 opened only if it is also set explicitly.";
+            "metricsProvider.httpPort" "" PORT, "7000" "port" WORKS, "Plain HTTP port of the metrics listener. If metricsProvider.httpsPort is set, the plain \
+                 HTTP port is opened only if you also set metricsProvider.httpPort.";
         METRICS_PROVIDER_EXPORT_JVM_INFO: bool =
             "metricsProvider.exportJvmInfo" "" BOOL, "true" "" WORKS, "Also export process metrics.";
         METRICS_PROVIDER_JVM_ALIASES: bool =
@@ -84,8 +85,8 @@ table! {
             "slow.operations.thresholdMs" "zookeeper.slow.operations.thresholdMs" from(0), "1000" "ms" WORKS, "Requests that take longer than this are logged with their client and operation, counted, \
                  and listed by the admin server. 0 disables this.";
         KERBEROS_KEYTAB_MAX_AGE_DAYS: i64 =
-            "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, "Age at which the realm expires a key in the keytab. Metrics use it to report the time \
-                 until expiry. 0 means unknown.";
+            "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, "Age at which keys expire under the policy of your Kerberos realm. Metrics use this value \
+                 to report the time until the keys in the keytab expire. 0 means unknown.";
         "metricsProvider.numWorkerThreads" "" ANY_INT, "1" "threads" SUMMARIES, "Number of threads that update ZooKeeper's Prometheus summaries.";
         "metricsProvider.maxQueueSize" "" from(1), "1000000" "tasks" SUMMARIES, "Queue size for updates of ZooKeeper's Prometheus summaries.";
         "metricsProvider.workerShutdownTimeoutMs" "" long(0), "1000" "ms" SUMMARIES, "How long ZooKeeper waits for its summary threads at shutdown.";
@@ -132,16 +133,17 @@ table! {
             "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, "Size at which the audit file is rotated. At most 4096.";
         AUDIT_FILE_MAX_COUNT: i64 =
             "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, "Number of audit files to keep, including the current one. At most 10000. Older files are \
-                 deleted. If one client floods the log, the records of other clients are preserved in \
-                 additional files, up to half this number plus one.";
+                 deleted. If one client floods the log, the records of other clients are copied to \
+                 additional files before the oldest file is deleted. The maximum number of additional \
+                 files is half of this value, plus one.";
         AUDIT_WHEN_FULL: String =
             "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "What happens when too many audit records are waiting to be written. `block` makes requests \
                  wait, and `drop` discards records and counts them. With audit.required, requests always \
                  wait.";
         AUDIT_REQUIRED: bool =
-            "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "Start writes and administrative actions, and send replies, only after their audit records \
-                 are on disk. The server serves no requests while the audit file cannot be written, and \
-                 must be restarted after a failed sync. Requires audit.enable and audit.file.";
+            "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "Do not execute a write or an administrative action, or send a reply, until its audit \
+                 record is on disk. The server serves no requests while the audit file cannot be written, \
+                 and must be restarted after a failed sync. Requires audit.enable and audit.file.";
         SECRETS_STRICT_PERMISSIONS: bool =
             "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a \
                  key store) is world-readable, or if it is group-readable and owned by the server's user.";
@@ -190,9 +192,9 @@ table! {
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end-entity certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";
-        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration files. The default shown applies to the start scripts; in \
-             the tarball, they use the conf directory next to bin. oxkeeper init defaults to conf, and \
-             oxkeeper status looks there first.";
+        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration files. The default shown applies to the start scripts; in the \
+             tarball, they use the conf directory next to bin. If the variable is unset, oxkeeper init \
+             uses ./conf, and oxkeeper status tries ./conf before the default directories.";
         "" "env:ZOOCFG" ENV, "zoo.cfg" "" WORKS, "Name of the configuration file.";
         "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" WORKS, "Directory of the log files. In the tarball, the default is the logs directory next to bin.";
         "" "env:ZOO_LOG_FILE" ENV, "= derived from the user and host names" "" WORKS, "Name of the log file.";

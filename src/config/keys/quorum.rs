@@ -54,10 +54,10 @@ table! {
                  to a quarter of each connection's session timeout. With 0 they are closed immediately, as \
                  in ZooKeeper.";
         PEER_SILENCE_MS: i64 =
-            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "How long an Oxkeeper leader, or its quorum, may be silent before a new election starts. \
-                 The effective minimum is 400. This also limits how long an elected leader's disk may \
-                 stall. With 0, only syncLimit and initLimit apply, as is always the case for members that \
-                 run ZooKeeper.";
+            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "A new election starts if the followers hear nothing from an Oxkeeper leader for this \
+                 long, or if the leader does not hear from a quorum for this long. The effective minimum \
+                 is 400. This also limits how long an elected leader's disk may stall. With 0, only \
+                 syncLimit and initLimit apply, as is always the case for members that run ZooKeeper.";
         EMPTY_MEMBER_WAIT: i64 =
             "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, "How long a member without data waits for unresponsive voters before it votes to form a \
                  new, empty ensemble. -1 means initLimit ticks. The member does not wait if all voters \
@@ -115,7 +115,7 @@ table! {
                  list must be the same on all servers. See second-site.md.";
         SECOND_SITE_BANDWIDTH: i64 =
             "secondSite.bandwidth" "zookeeper.secondSite.bandwidth" from(0), "0" "Mbit/s" WORKS, "Oxkeeper only. Maximum combined rate at which the leader sends data to the members of the \
-                 standby site. 0 means unlimited.";
+                 standby site (the site that is not currently voting). 0 means unlimited.";
         SYNC_ENABLED: bool =
             "syncEnabled" "zookeeper.observer.syncEnabled" BOOL, "true" "" no_effect("an observer always writes its data to disk, so that it does not have to fetch everything \
                  again after a restart"), "Make observers write a transaction log and snapshots.";
@@ -138,9 +138,9 @@ table! {
                  an ensemble of one.";
         RECONFIG_ENABLED: bool =
             "reconfigEnabled" "" BOOL, "false" "" WORKS, "Allow the reconfig command.";
-        "version" "" TEXT, "" "zxid" WORKS, "Version of the ensemble configuration, in hexadecimal. The .dynamic.next file contains \
-             this key. The file named by dynamicConfigFile must not, because its version is part of its \
-             name.";
+        "version" "" TEXT, "" "zxid" WORKS, "Version of the ensemble configuration, in hexadecimal. The .dynamic.next file contains this \
+             key. The file named by dynamicConfigFile must not contain it, because that file's version is \
+             part of its name.";
     }
     Area::SaslQuorum => {
         QUORUM_AUTH_ENABLE_SASL: bool =

@@ -32,13 +32,14 @@ table! {
         DATADIR_AUTOCREATE: bool =
             "datadir.autocreate" "zookeeper.datadir.autocreate" BOOL, "true" "" WORKS, "Create missing version-2 directories.";
         DB_AUTOCREATE: bool =
-            "db.autocreate" "zookeeper.db.autocreate" BOOL, "true" "" WORKS, "Treat an empty data directory as a valid, empty database. With false, this applies only if \
-                 a file named initialize exists.";
+            "db.autocreate" "zookeeper.db.autocreate" BOOL, "true" "" WORKS, "Treat an empty data directory as a valid, empty database. With false, an empty data \
+                 directory is valid only if a file named initialize exists.";
         SELF_REPAIR: bool =
             "selfRepair" "zookeeper.selfRepair" BOOL, "true" "" WORKS, "If an ensemble member's files are damaged or lost, the member fetches all data again from \
-                 the leader and does not vote until it has finished. This requires that the other members \
-                 form a quorum without it. If they do not, or if this key is false, the member refuses to \
-                 start with damaged files, and treats an emptied disk as valid, as ZooKeeper does.";
+                 the leader and does not vote until it has finished. This repair requires that the other \
+                 members form a quorum without it. If they do not, or if this key is false, there is no \
+                 repair. As in ZooKeeper, a member with damaged files then refuses to start, and a member \
+                 whose disk was emptied starts with an empty database.";
         DIGEST_ENABLED: bool =
             "digest.enabled" "zookeeper.digest.enabled" BOOL, "true" "" WORKS, "Maintain a digest of the data tree, record it in transactions and snapshots, and verify it \
                  during replay.";

@@ -240,10 +240,10 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Additional DNS names and IP addresses to accept in the certificate of a connecting \
-                 peer when clientHostnameVerification is enabled. A client's own address, or between \
-                 servers a host from the server lines, is always accepted. Between servers, the list \
-                 applies to the certificates of both ends."
+                "Additional DNS names and IP addresses to accept in the certificate of a connecting peer \
+                 when clientHostnameVerification is enabled. A client's certificate may always name the \
+                 client's own address, and a server's certificate may always name a host from the server \
+                 lines. Between servers, the list applies to the certificates of both ends."
             ),
             allow_reverse_dns_lookup: row!(
                 $area,
@@ -359,8 +359,9 @@ mod single {
                 "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Authentication scheme for identities from client certificates. Only x509 is supported.";
             "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" no_effect("Oxkeeper has a single, built-in TLS implementation"), "Selects the TLS implementation of ZooKeeper's Netty layer.";
             FIPS_MODE: bool =
-                "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "Setting this to true explicitly disables DIGEST-MD5, whereas the default does not. A \
-                     FIPS build always disables DIGEST-MD5.";
+                "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "If you set this key to true, DIGEST-MD5 is disabled. If you leave it unset, \
+                     DIGEST-MD5 stays available, even though the default is true. A FIPS build always \
+                     disables DIGEST-MD5.";
         }
         Area::TlsQuorum => {
             SSL_QUORUM: bool =

@@ -46,7 +46,8 @@ pub(crate) fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<
         let what = format!("{} has no complete snapshot", dirs.snap().display());
         return Err(StorageError::directory(
             what,
-            "copy the snapshot into that directory first, and name it snapshot.<zxid in hex>",
+            "copy the snapshot that you want to restore into that directory, name it \
+             snapshot.<zxid in hex>, and run the command again",
         ));
     }
     let Some(marks) = MarkFiles::load(disk, dirs) else { return Ok(None) };
