@@ -6,9 +6,9 @@
 //! applies. A step that takes far too long is logged, with a separate rate limit for each kind.
 //!
 //! Measuring a short step costs only a few comparisons. Reading a thread's CPU time needs a system call, so
-//! it is read at most once per millisecond when steps start, and at the end of a step only if the step took
-//! longer than that. The reported CPU time can therefore be up to a millisecond too high, but it is never too
-//! low.
+//! the start of a step reuses a reading that is up to a millisecond old. At the end of a step, the CPU time
+//! is read only if the step took longer than a millisecond. The reported CPU time can therefore be up to a
+//! millisecond too high, but it is never too low.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -8,7 +8,8 @@
 //!
 //! * All names are ZooKeeper's, and each appears in exactly one table: this one, the one in
 //!   [`super::gauges`], or the list of missing metrics in [`super::absent`].
-//! * The pool has exactly as many cells and histograms as the metrics in the table need.
+//! * The [`Pool`] that stores the values has exactly as many 64-bit cells and histograms as the metrics in
+//!   the table need.
 
 use std::sync::Arc;
 
@@ -270,7 +271,8 @@ metrics! {
         read_commit_proc_req_queued: "Number of reads and syncs that were waiting at the start of each apply round.",
         node_deleted_watch_count: "Number of watchers notified by each NodeDeleted event.",
         startup_txns_load_time: "Time to replay the transaction log at startup, in milliseconds.",
-        sync_processor_queue_size: "Number of transactions in each log batch that had been queued for the disk thread.",
+        sync_processor_queue_size: "Number of transactions in each log batch that waited in the disk thread's queue. It is 0 \
+             for a batch that the core loop wrote itself.",
         follower_sync_time: "Time from the end of an election until this follower had synchronized with the leader and \
              was serving, in milliseconds.",
         prep_processor_queue_size: "Number of messages in each batch that the core loop processed, on a leader or standalone \
@@ -357,7 +359,8 @@ metrics! {
         learner_handler_qp_size: "Number of packets that remained in a learner's send queue after each send, by server ID.",
     }
     advanced_sets {
-        learner_handler_qp_time_ms: "Time that a sample of packets waited in a learner's send queue, in milliseconds, by server ID.",
+        learner_handler_qp_time_ms: "Time that a packet waited in a learner's send queue, in milliseconds, by server ID. Only a \
+             sample of the packets is measured.",
         ack_latency: "Time from the creation of a transaction until the leader received a member's \
              acknowledgement, in milliseconds, by server ID. Only a sample is recorded \
              (`leader.ackLoggingFrequency`).",

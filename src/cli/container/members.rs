@@ -32,7 +32,8 @@ pub(crate) fn server_lines(
     }
     let mut servers = BTreeMap::new();
     for (position, entry) in (1..).zip(entries) {
-        // An IPv6 address can also contain `::`, but there the rest of the entry is never just a number.
+        // A `::` inside an IPv6 address is not mistaken for `::id`, because it is followed by the ports and
+        // never by just a number.
         let with_id = entry.rsplit_once("::").and_then(|(address, id)| Some((address, id.parse().ok()?)));
         let (address, id) = with_id.unwrap_or((entry, position));
         if address.matches(':').count() < 2 {

@@ -8,7 +8,8 @@
 //! * The old data is not touched before the exchange.
 //! * The new epoch is higher than every epoch in the archive, in the old directory and in `--epoch`. A member
 //!   that was left out of the restore therefore cannot bring the old history back.
-//! * The durable marks of the old history are moved aside together with it.
+//! * The old durable marks, which record how much of each log segment was synced, are moved aside together
+//!   with the old data.
 
 use super::RestoreArgs;
 use super::directory::{
@@ -85,8 +86,8 @@ fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Opti
         println!("the digest of the restored tree is 0x{:x}", digest.digest as u64);
     }
     if let Some(epoch) = epochs {
-        // The restored epoch is one above `--epoch`, so passing the previous epoch gives the other members
-        // the same one.
+        // A restore uses the highest known epoch plus one, and `--epoch` counts as a known epoch. Passing
+        // `epoch - 1` therefore makes the other members use `epoch` too.
         println!(
             "epoch {epoch}: pass --epoch {} when you restore the other members",
             epoch.saturating_sub(1)
@@ -222,8 +223,8 @@ fn copy_member(
 /// Replaces the `version-2` directories with the staging directories, and returns the new name of the old
 /// ones.
 ///
-/// The snapshot directory is replaced first. Until the log directory has been replaced too, the old logs
-/// still lead to the end of the old history.
+/// The snapshot directory is replaced first. Until the log directory has been replaced too, it still holds
+/// the old logs, whose transactions continue up to the end of the old history.
 fn exchange(dirs: &Dirs) -> Result<String, CommandError> {
     let aside = unused_suffix(dirs);
     move_records_aside(dirs, &aside)?;

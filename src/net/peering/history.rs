@@ -1,11 +1,13 @@
 //! Remembers which addresses of a member are *silent*: they accepted a connection but then sent nothing.
 //!
-//! A proxy without a backend still completes the TCP handshake, so it could win every race between a member's
-//! addresses. A silent address is therefore tried last in later dials. It is never excluded, because the
-//! cause may have been the member itself and not the address.
+//! When a member has several addresses, a dial uses the one that connects first. A proxy without a backend
+//! still completes the TCP handshake, so it could win that race every time. A silent address is therefore
+//! tried last in later dials. It is never excluded, because the cause may have been the member itself and not
+//! the address.
 //!
-//! A connection counts as silent from the moment it is established until the member responds. This covers
-//! every way in which the connection can end, including the cancellation of its task.
+//! A connection counts as silent from the moment it is established until the member responds. If the member
+//! never responds, the address therefore stays marked as silent however the connection ends, even if its task
+//! is cancelled.
 
 use std::net::SocketAddr;
 use std::time::Duration;

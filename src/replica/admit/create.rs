@@ -2,8 +2,8 @@
 //!
 //! The op code determines whether the znode is a container or a TTL znode, and the flags determine whether it
 //! is sequential or ephemeral. As in ZooKeeper, a plain `create` with the container flag therefore creates an
-//! ordinary znode. The digest must be computed from the znode that is actually created, not from the flags
-//! alone.
+//! ordinary znode. The new znode's contribution to the tree digest must be computed from the znode that is
+//! actually created, not from the flags alone.
 
 use super::changes::{ChangeSlot, NodeState, Savepoint};
 use super::{Admission, AdmissionError, parent_of, share_data, validate_path};

@@ -1,7 +1,7 @@
 //! Answers `getEphemerals` and multi-reads, whose replies can be arbitrarily large.
 //!
-//! A short reply is built in one go. A long reply is built by the core, one piece per step. The core applies
-//! no transaction between those steps, so all pieces show the same state of the tree.
+//! A short reply is built in one go. A long reply is built by the core loop, one piece per step. The loop
+//! applies no transaction between those steps, so all pieces show the same state of the tree.
 //!
 //! The parts of a multi-read are independent: a part that fails gets an error result, and the other parts
 //! still run. Watch flags on the parts are ignored. A multi-read whose reply grows beyond [`OUTGOING_HARD`]
@@ -19,8 +19,8 @@ use crate::tree::NodeId;
 use crate::types::Zxid;
 use bytes::Bytes;
 
-/// Returns the size limit of one piece, in units. A part of a multi-read, a name, and 512 bytes of data each
-/// count as one unit.
+/// Returns the size limit of one piece, in units of work. Each of these counts as one unit: a part (one
+/// operation) of a multi-read, a child name or path in a listing, and 512 bytes of data.
 fn piece_size(shared: &Shared) -> usize {
     READS_PER_PART * shared.config.batch_size("long-read-at-once")
 }
@@ -127,8 +127,8 @@ impl LongAnswer {
         Ok(complete)
     }
 
-    /// Appends the part of the body that precedes the pieces. For `getEphemerals` this is the number of
-    /// paths, which is known only after the last piece.
+    /// Appends the start of the reply body, which precedes the pieces. For `getEphemerals` this is the number
+    /// of paths, which is known only after the last piece.
     pub(crate) fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
         if op == OpCode::GetEphemerals {
             Writer::new(out).length(self.paths);

@@ -20,7 +20,8 @@
 //!   their logs in parallel.
 //! * Disk operations are executed in the order in which the state machine produced them.
 //! * The loop blocks on the disk only on the core thread of a standalone server, and only if the disk thread
-//!   has nothing left to write. No request could make progress without the disk in that case.
+//!   has nothing left to write. Blocking delays nothing there, because every request that reaches a
+//!   standalone server's loop depends on the disk anyway.
 //! * After a storage failure nothing is served. All connections are closed, and writes that were not durable
 //!   get no reply.
 
@@ -84,7 +85,8 @@ pub(crate) struct CoreLoop<M, D: Disk> {
     /// Reusable buffer for passing `ops` to the disk thread.
     work: Vec<DiskWork<D>>,
     /// Number of transactions that were passed to the disk and are not written yet. Meaningful only on a
-    /// standalone server, because a member also issues other operations, and its disk may abandon appends.
+    /// standalone server, because on an ensemble member this also counts disk operations other than appends,
+    /// and appends that are waiting for disk space may be dropped without being written.
     unwritten: u64,
     /// Connections that have new output and have not been woken yet.
     dirty_conns: Vec<Arc<Conn>>,
@@ -131,7 +133,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         let mut messages = batch.drain(..);
         if self.backlog.is_empty() {
             // Common case: with no backlog, handle the messages in arrival order without sorting them into
-            // lanes.
+            // the backlog's two lanes (one for other members and the disk, one for clients).
             let budget = TimeSlice::new(now.mono);
             while let Some(message) = messages.next() {
                 self.handle(message, &budget, now);
@@ -142,8 +144,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             messages.for_each(|message| self.backlog.push(message));
         } else {
-            // New messages must not overtake the backlog. Each lane gets half of the time, the ensemble
-            // first.
+            // New messages must not overtake the backlog. Each lane gets half of the time slice, and the
+            // ensemble lane goes first.
             messages.for_each(|message| self.backlog.push(message));
             handled += self.process_lane(now, Backlog::pop_ensemble);
             handled += self.process_lane(clock::now(), Backlog::pop_client);
@@ -175,8 +177,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
                 let mut packets = packets.into_iter();
                 machine.handle_packets(link, &mut packets, budget, now);
                 if packets.len() > 0 {
-                    // The time slice ran out. The remaining packets keep the `charge`, so the link cannot
-                    // read further ahead.
+                    // The time slice ran out. The remaining packets keep `charge`, the permit for the buffer
+                    // space that they occupy, so the link cannot read further ahead.
                     let packets = packets.collect();
                     self.backlog.put_back(CoreMessage::Packets { link, packets, charge });
                 }
@@ -234,8 +236,9 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
 
     /// Dispatches the state machine's output to other members, to the disk and to client connections.
     fn flush_outputs(&mut self, caller: LoopThread) {
-        // An inline append makes room in the throttle, which can admit more writes. Repeat until there are no
-        // operations left or they have to go to the disk thread.
+        // If this thread writes the log itself (`append_now`), the completed writes make room in the
+        // throttle, which can then admit more writes. Repeat until there are no operations left or they have
+        // to go to the disk thread.
         loop {
             if let Err(why) = self.core.machine.take_disk_ops(&mut self.ops) {
                 // Dropping the operations ensures that they are never acknowledged.
@@ -366,7 +369,8 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
     }
 
     fn is_finished(&self) -> bool {
-        // Requests in flight cannot complete after a failure or without a role, so do not wait for them.
+        // Requests in flight cannot complete after a failure, or while this member has no role in which it
+        // can serve clients, so do not wait for them.
         let over = self.is_idle() || self.failed || !self.core.state.has_role();
         self.dirty_conns.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
     }

@@ -38,7 +38,7 @@ pub(crate) enum SurveyOutcome {
 /// What a member without data has learned about the data of the other voters.
 #[derive(Debug)]
 pub(crate) struct VoterSurvey {
-    /// The latest claim of each reachable voter.
+    /// The claim of each reachable voter: what its latest notification revealed about the data it has.
     claims: BTreeMap<ServerId, ElectionClaim>,
     /// The end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
@@ -92,10 +92,10 @@ impl VoterSurvey {
             ElectionClaim::For(vote) if vote.zxid.epoch() == 0 && mutant::on("standalone-data-ignored") => {
                 ElectionClaim::Empty
             }
-            // A vote for this member does not reveal what data the sender has. If it matches the vote that
-            // this member would cast now, the sender has nothing more recent. Otherwise the vote dates from
-            // before this member lost its disk. The ensemble had data at that time, and the sender may still
-            // have it.
+            // A vote for this member describes this member's data, not the sender's, so the sender's data has
+            // to be inferred. If the vote matches the one that this member would cast now, the sender has
+            // nothing more recent than this member. Otherwise the vote dates from before this member lost its
+            // disk. The ensemble had data at that time, and the sender may still have it.
             ElectionClaim::For(vote) if vote.leader == me => {
                 let is_echo = note.state == PeerState::Looking && (vote.peer_epoch, vote.zxid) == (0, last);
                 if is_echo { ElectionClaim::Empty } else { ElectionClaim::Withheld }
@@ -112,7 +112,8 @@ impl VoterSurvey {
         self.claims.remove(&peer);
     }
 
-    /// Forgets all claims when a role ends, because the voters' data may have changed during that role.
+    /// Forgets all claims when this member's role (such as follower) ends, because the voters' data may have
+    /// changed during that role.
     pub(crate) fn restart(&mut self) {
         self.claims.clear();
         self.outcome = SurveyOutcome::Waiting;
