@@ -59,7 +59,7 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
     data.put("synced_observers", rows.len());
     let rows = rows.into_iter().map(|row| {
         let address = row.address.map(|a| format!("/{}", super::answers::host_and_port(a)));
-        let fields = JsonObject::new()
+        JsonObject::new()
             .with("remote_socket_address", address.unwrap_or_default())
             .with("sid", row.server.0)
             .with("established", row.established_ms)
@@ -70,8 +70,7 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
             .with("packets_received", row.received)
             .with("packets_sent", row.sent)
             .with("requests", row.received)
-            .with("last_zxid", row.last_zxid.0);
-        fields
+            .with("last_zxid", row.last_zxid.0)
     });
     data.put("observers", rows.collect::<Vec<_>>());
 }

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use super::absent::{ABSENT, ALWAYS_ZERO, REASON};
 use super::gauges::GAUGES;
 use super::kinds::Detail;
-use super::oxkeeper::{Own, meanings};
+use super::oxkeeper::{OxkeeperMetrics, meanings};
 use super::server_facts::OWN;
 use super::stages;
 use super::table::{Kind, RECORDED, Row};
@@ -60,7 +60,8 @@ To serve them over TLS, set `metricsProvider.httpsPort`. That port requires a cl
 `metricsProvider.ssl.need.client.auth=false`. If `httpsPort` is set, the plaintext port is opened only if `httpPort` is set to
 a different port.
 
-The four-letter word `mntr` prints ZooKeeper's metrics from the same data. With the null provider it prints no metrics.
+The four-letter word `mntr` prints ZooKeeper's metrics from the same data. If `metricsProvider.className` selects
+`NullMetricsProvider`, `mntr` prints no metrics.
 
 The quantiles in a Prometheus scrape cover roughly the last {minutes} minutes. Counts, sums and the quantiles in `mntr` cover the
 time since the server started.
@@ -112,7 +113,7 @@ Label values that come from clients, such as principals and paths, are limited i
     );
     rows.extend(OWN.iter().map(|row| (row.name.to_owned(), row.kind, row.labels, row.meaning.to_owned())));
     rows.extend(
-        Own::default()
+        OxkeeperMetrics::default()
             .all()
             .into_iter()
             .zip(meanings())

@@ -99,7 +99,7 @@ pub(crate) struct JvmAliasFigures {
 }
 
 /// The documentation of one Oxkeeper-specific metric, used for its help text and for `docs/metrics.md`.
-pub(crate) struct OwnRow {
+pub(crate) struct MetricDoc {
     pub name: &'static str,
     /// The Prometheus metric type.
     #[cfg(test)]
@@ -114,7 +114,7 @@ pub(crate) struct OwnRow {
 macro_rules! own_rows {
     ($($name:literal $kind:literal $labels:literal $meaning:literal;)*) => {
         /// The documentation of all Oxkeeper-specific metrics except those in [`super::oxkeeper`].
-        pub(crate) const OWN: &[OwnRow] = &[$(OwnRow {
+        pub(crate) const OWN: &[MetricDoc] = &[$(MetricDoc {
             name: $name,
             #[cfg(test)]
             kind: $kind,
@@ -132,9 +132,9 @@ own_rows! {
     "oxkeeper_longest_step_seconds" "gauge" "step" "Longest uninterrupted piece of work since startup on a thread that others wait for (the core \
          loop, the disk thread or a link between members), in seconds. Investigate values above 0.01, \
          except for `disk_sync`, which measures the disk itself.";
-    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step has used, in seconds. If it is far below \
-         `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or the file \
-         system.";
+    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step (an uninterrupted piece of work) has used, in seconds. If it \
+         is far below `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or \
+         the file system.";
     "oxkeeper_slow_operations" "counter" "operation, stage" "Number of requests that took longer than `slow.operations.thresholdMs`, by operation and by \
          the stage that took the most time.";
     "oxkeeper_top_principals" "gauge" "principal" "Number of requests from each of the busiest clients, identified by principal, or by \
@@ -159,7 +159,7 @@ own_rows! {
     "oxkeeper_subtree_writes" "counter" "path" "Number of creates, data updates and deletes below each of the largest top-level znodes.";
     "oxkeeper_largest_data_bytes" "gauge" "path" "Data size of the largest znode, in bytes. Znodes smaller than 4 KiB are not tracked, and sizes \
          are compared at a granularity of 4 KiB.";
-    "oxkeeper_longest_list_bytes" "gauge" "path" "Size of the reply that lists the children of the znode with the longest such list, in bytes. \
+    "oxkeeper_longest_list_bytes" "gauge" "path" "Size of the largest list of children of any znode, measured as a getChildren reply, in bytes. \
          Lists smaller than 4 KiB are not tracked, and sizes are compared at a granularity of 4 KiB.";
     "oxkeeper_max_buffer_bytes" "gauge" "" "Value of `jute.maxbuffer`, in bytes. The data of a znode and the list of its children must \
          stay below this size.";
@@ -357,7 +357,7 @@ fn jvm_alias_families(machine: &JvmAliasFigures) -> Vec<MetricFamily> {
 #[cfg(test)]
 mod tests {
     use super::super::exposition::to_text;
-    use super::super::oxkeeper::Own;
+    use super::super::oxkeeper::OxkeeperMetrics;
     use super::super::table::Provider;
     use super::*;
     use crate::types::Usage;
@@ -462,7 +462,7 @@ mod tests {
     fn every_metric_is_documented() {
         let rows: BTreeSet<&str> = OWN.iter().map(|row| row.name).collect();
         assert_eq!(rows.len(), OWN.len());
-        let numbers: BTreeSet<&str> = Own::default().all().into_iter().map(|(name, _, _)| name).collect();
+        let numbers: BTreeSet<&str> = OxkeeperMetrics::default().all().into_iter().map(|(name, _, _)| name).collect();
         for family in families(&metrics(), &sample_facts()) {
             let name = family.name();
             let known = name.starts_with("jvm_") || rows.contains(name) || numbers.contains(name);

@@ -8,7 +8,8 @@
 //!
 //! * All names are ZooKeeper's, and each appears in exactly one table: this one, the one in
 //!   [`super::gauges`], or the list of missing metrics in the `absent` module.
-//! * The pool has exactly as many cells and histograms as the metrics in the table need.
+//! * The [`Pool`] that stores the values has exactly as many 64-bit cells and histograms as the metrics in
+//!   the table need.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use super::decisions::DecisionCounts;
 use super::history::History;
 use super::kinds::{Counter, Detail, SUMMARY_CELLS, Summary};
 use super::logins::LoginCounts;
-use super::oxkeeper::Own;
+use super::oxkeeper::OxkeeperMetrics;
 use super::sets::{CounterSet, SummarySet};
 use super::slots::Pool;
 use super::slow::SlowOperations;
@@ -97,7 +98,7 @@ macro_rules! metrics {
             /// Refused TLS handshakes and certificate reloads.
             pub tls: TlsCounts,
             /// Counters and gauges without labels that only Oxkeeper has.
-            pub own: Own,
+            pub own: OxkeeperMetrics,
             /// The time that requests spend in each processing stage.
             pub stages: Stages,
             /// The longest step of each kind on latency-critical threads.
@@ -145,7 +146,7 @@ macro_rules! metrics {
                     decisions: DecisionCounts::default(),
                     logins: LoginCounts::default(),
                     tls: TlsCounts::default(),
-                    own: Own::default(),
+                    own: OxkeeperMetrics::default(),
                     stages: Stages::default(),
                     steps: Steps::default(),
                     slow: SlowOperations::default(),
@@ -270,7 +271,8 @@ metrics! {
         read_commit_proc_req_queued: "Number of reads and syncs that were waiting at the start of each apply round.",
         node_deleted_watch_count: "Number of watchers notified by each NodeDeleted event.",
         startup_txns_load_time: "Time to replay the transaction log at startup, in milliseconds.",
-        sync_processor_queue_size: "Number of transactions in each log batch that had been queued for the disk thread.",
+        sync_processor_queue_size: "Number of transactions in each log batch that waited in the disk thread's queue. It is 0 \
+             for a batch that the core loop wrote itself.",
         follower_sync_time: "Time from the end of an election until this follower had synchronized with the leader and \
              was serving, in milliseconds.",
         prep_processor_queue_size: "Number of messages in each batch that the core loop processed, on a leader or standalone \
@@ -287,12 +289,13 @@ metrics! {
         startup_txns_loaded: "Number of transactions that were replayed from the log at startup.",
         reads_after_write_in_session_queue: "Number of reads that were waiting for a write of the same session and were answered right \
              after it, on a learner.",
-        requests_in_session_queue: "Number of requests in a session's queue when one of its writes was applied, on a learner.",
+        requests_in_session_queue: "Number of requests in a session's queue, sampled on a learner whenever it applies a \
+             write of that session.",
         write_commit_proc_issued: "Number of transactions that were applied in each apply round.",
         prep_process_time: "Time to validate a request and turn it into a transaction, in milliseconds. The time of a \
              batch is divided among its transactions.",
-        pending_session_queue_size: "Number of sessions with queued requests when a write from one of this server's clients was \
-             applied, on a learner.",
+        pending_session_queue_size: "Number of sessions with queued requests, sampled on a learner whenever it applies a \
+             write from one of its own clients.",
         time_waiting_empty_pool_in_commit_processor_read_ms: "Time spent waiting for the commit processor's worker pool to drain, in milliseconds.",
         commit_process_time: "Duration of each apply round, in milliseconds.",
         dbinittime: "Time to load the database at startup, in milliseconds.",
@@ -357,7 +360,8 @@ metrics! {
         learner_handler_qp_size: "Number of packets that remained in a learner's send queue after each send, by server ID.",
     }
     advanced_sets {
-        learner_handler_qp_time_ms: "Time that a sample of packets waited in a learner's send queue, in milliseconds, by server ID.",
+        learner_handler_qp_time_ms: "Time that a packet waited in a learner's send queue, in milliseconds, by server ID. Only a \
+             sample of the packets is measured.",
         ack_latency: "Time from the creation of a transaction until the leader received a member's \
              acknowledgement, in milliseconds, by server ID. Only a sample is recorded \
              (`leader.ackLoggingFrequency`).",

@@ -8,17 +8,17 @@ use std::fmt;
 /// The permission bits of an ACL entry.
 pub mod perms {
     /// Read data and list children.
-    pub(crate) const READ: i32 = 1;
+    pub const READ: i32 = 1;
     /// Set data.
-    pub(crate) const WRITE: i32 = 2;
+    pub const WRITE: i32 = 2;
     /// Create children.
-    pub(crate) const CREATE: i32 = 4;
+    pub const CREATE: i32 = 4;
     /// Delete children.
-    pub(crate) const DELETE: i32 = 8;
+    pub const DELETE: i32 = 8;
     /// Set the ACL.
-    pub(crate) const ADMIN: i32 = 16;
+    pub const ADMIN: i32 = 16;
     /// All permissions.
-    pub(crate) const ALL: i32 = 31;
+    pub const ALL: i32 = 31;
 }
 
 /// An identity, consisting of an authentication scheme and an ID in that scheme's format.

@@ -26,7 +26,7 @@ pub(crate) mod usage;
 pub(crate) mod version;
 pub(crate) mod zxid;
 
-pub(crate) use acl::perms;
+pub use acl::perms;
 pub use acl::{Acl, Id};
 pub use generation::Generation;
 pub use ids::{ConnId, LinkId, ServerId, SessionId};
