@@ -21,7 +21,8 @@ fn checked_out_commit() -> Option<String> {
     if !Path::new(".git").exists() {
         return None;
     }
-    // Git appends to the reflog whenever HEAD moves. A file that is missing would make Cargo rebuild every time.
+    // Git appends to the reflog whenever HEAD moves. A file that is missing would make Cargo rebuild every
+    // time.
     for name in ["HEAD", "logs/HEAD"] {
         let path = output("git", &["rev-parse", "--git-path", name])?;
         if Path::new(&path).exists() {
@@ -33,7 +34,8 @@ fn checked_out_commit() -> Option<String> {
     Some(if changes.is_empty() { commit } else { format!("{commit}.modified") })
 }
 
-/// The date in the format of ZooKeeper's version line. Reproducible builds set it through `SOURCE_DATE_EPOCH`.
+/// The date in the format of ZooKeeper's version line. Reproducible builds set it through
+/// `SOURCE_DATE_EPOCH`.
 fn build_date() -> String {
     let when =
         env::var("SOURCE_DATE_EPOCH").map_or_else(|_| "now".to_owned(), |seconds| format!("@{seconds}"));

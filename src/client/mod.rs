@@ -6,8 +6,8 @@
 //! poll several of their futures at once. [`Blocking`] wraps the client for callers that have no tokio
 //! runtime.
 //!
-//! TLS and SASL plug in through the [`Connector`] and [`SaslClient`](stream::SaslClient) traits, so the session logic is the same
-//! with or without them.
+//! TLS and SASL plug in through the [`Connector`] and [`SaslClient`](stream::SaslClient) traits, so the
+//! session logic is the same with or without them.
 //!
 //! ```no_run
 //! # async fn tour() -> Result<(), oxkeeper::client::ClientError> {

@@ -154,9 +154,9 @@ has an invalid value or is marked *refused* below, as long as TLS is not enabled
 `oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
 ";
 
-/// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/interop/config_values`. Each
-/// line has four tab-separated fields: the key, the values concerned, the value that Oxkeeper uses, and the
-/// reason.
+/// The known differences from ZooKeeper in how values are interpreted, as verified by
+/// `tests/interop/config_values`. Each line has four tab-separated fields: the key, the values concerned, the
+/// value that Oxkeeper uses, and the reason.
 #[cfg(test)]
 const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");
 

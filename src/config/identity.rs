@@ -1,4 +1,5 @@
-//! Identities in the configuration (`admin.auth.<role>.<n>`, `limit.<name>.who`), which may contain a password hash.
+//! Identities in the configuration (`admin.auth.<role>.<n>`, `limit.<name>.who`), which may contain a
+//! password hash.
 
 use std::borrow::Cow;
 use std::fmt;

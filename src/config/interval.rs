@@ -4,8 +4,8 @@ use std::time::Duration;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// Parses a whole number with an optional unit: `ms`, `s`, `m`, `h` or `d`, in lower or upper case. A number without
-/// a unit means hours. A negative interval is returned as zero, because both mean "off".
+/// Parses a whole number with an optional unit: `ms`, `s`, `m`, `h` or `d`, in lower or upper case. A number
+/// without a unit means hours. A negative interval is returned as zero, because both mean "off".
 pub(super) fn parse(text: &str) -> Option<Duration> {
     let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit_ms = match &text[number.len()..] {

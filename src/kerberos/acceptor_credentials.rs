@@ -62,7 +62,8 @@ impl AcceptorCredentials {
                 format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
             KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
         })?;
-        // The library may look up this host's name in DNS here. Do it now, so that the first client does not wait.
+        // The library may look up this host's name in DNS here. Do it now, so that the first client does not
+        // wait.
         credentials.host_based(service, Some(keytab));
         Ok(credentials)
     }

@@ -1,7 +1,7 @@
 //! Passes authentication failures through rsasl.
 //!
-//! A mechanism reports a failure by wrapping a [`AuthRefusal`] in rsasl's `SessionError`. The code that drives
-//! the session extracts it again with the functions in this module.
+//! A mechanism reports a failure by wrapping a [`AuthRefusal`] in rsasl's `SessionError`. The code that
+//! drives the session extracts it again with the functions in this module.
 //!
 //! # Invariants
 //!

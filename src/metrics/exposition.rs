@@ -334,7 +334,9 @@ mod tests {
 
     #[test]
     fn oxkeepers_own_metrics_have_a_description() {
-        for (metric, meaning) in oxkeeper::OxkeeperMetrics::default().all().into_iter().zip(oxkeeper::meanings()) {
+        for (metric, meaning) in
+            oxkeeper::OxkeeperMetrics::default().all().into_iter().zip(oxkeeper::meanings())
+        {
             assert_eq!(own_family(metric).help(), *meaning);
         }
     }

@@ -462,7 +462,8 @@ mod tests {
     fn every_metric_is_documented() {
         let rows: BTreeSet<&str> = OWN.iter().map(|row| row.name).collect();
         assert_eq!(rows.len(), OWN.len());
-        let numbers: BTreeSet<&str> = OxkeeperMetrics::default().all().into_iter().map(|(name, _, _)| name).collect();
+        let numbers: BTreeSet<&str> =
+            OxkeeperMetrics::default().all().into_iter().map(|(name, _, _)| name).collect();
         for family in families(&metrics(), &sample_facts()) {
             let name = family.name();
             let known = name.starts_with("jvm_") || rows.contains(name) || numbers.contains(name);

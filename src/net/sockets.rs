@@ -1,7 +1,7 @@
 //! Listening sockets for a host that may have several addresses.
 //!
-//! A ZooKeeper member connects to one address of a name, and clients pick any. A server cannot know which, so it listens
-//! on every address of the name that belongs to this machine.
+//! A ZooKeeper member connects to one address of a name, and clients pick any. A server cannot know which, so
+//! it listens on every address of the name that belongs to this machine.
 
 use std::future::poll_fn;
 use std::io;

@@ -6,7 +6,8 @@
 
 use crate::error::Code;
 
-/// The set of error codes that clients receive. The transaction log, the audit log and metrics keep the original code.
+/// The set of error codes that clients receive. The transaction log, the audit log and metrics keep the
+/// original code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ErrorCodes {
     /// The codes of ZooKeeper 3.9.

@@ -8,8 +8,8 @@
 //! The member's *confirmed* time is the last moment at which the leader is known to have heard from the
 //! member and to have had a quorum. No leader expires the session of a live client earlier than `T` after
 //! that moment: a later leader starts every timeout after it, and the current leader waits for a learner that
-//! has gone silent ([`crate::session::LearnerReports`]). The member therefore sends only until `T/4` after the
-//! confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and the
+//! has gone silent ([`crate::session::LearnerReports`]). The member therefore sends only until `T/4` after
+//! the confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and the
 //! remaining `T/12` allows for clock drift and for the network delay of the last bytes.
 //!
 //! The lease is checked against the current time whenever bytes are taken from a connection's queue. It

@@ -42,8 +42,8 @@ impl SnapshotTask {
 }
 
 impl Shared {
-    /// Begins a snapshot, which copies the session table but not the tree. Returns `None` while a long transaction is
-    /// partly applied; the caller should try again.
+    /// Begins a snapshot, which copies the session table but not the tree. Returns `None` while a long
+    /// transaction is partly applied; the caller should try again.
     pub(crate) fn begin_snapshot(&self) -> Option<SnapshotTask> {
         let mut store = self.store_mut();
         if !store.tree.is_at_txn_boundary() {

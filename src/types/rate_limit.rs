@@ -1,8 +1,8 @@
 //! Two rate limiters: [`IntervalLimiter`] drops events that are too frequent, and [`TokenBucket`] paces work.
 //!
 //! Neither reads a clock or sleeps. Both hold only their state and take the limit as an argument, so they can
-//! be created with `Default`, and a table of them does not store the limit once per entry. Pass the same limit
-//! to every call on one limiter.
+//! be created with `Default`, and a table of them does not store the limit once per entry. Pass the same
+//! limit to every call on one limiter.
 //!
 //! Threads may read the clock in one order and reach a limiter in another. A time that is earlier than a
 //! previous one is harmless, and never grants additional allowance.

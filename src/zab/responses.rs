@@ -1,8 +1,8 @@
 //! Tracks which learners have answered pings, and when those pings were sent.
 //!
-//! The leader needs both to distinguish a silent client from a silent learner (see `session::LearnerReports`). The
-//! arrival time of an answer is not enough, because the answer may have been delayed. Its report of active
-//! sessions is only known to cover the time up to when the ping was sent.
+//! The leader needs both to distinguish a silent client from a silent learner (see
+//! `session::LearnerReports`). The arrival time of an answer is not enough, because the answer may have been
+//! delayed. Its report of active sessions is only known to cover the time up to when the ping was sent.
 //!
 //! A relay collects the same information about its observers, and appends it to the list of sessions in its
 //! own answers. Such an entry has the observer's id in place of the session id, and a negative timeout whose

@@ -1,10 +1,10 @@
 //! The echo floor: the smallest server that the rows can be run against.
 //!
-//! It splits the input into frames, looks at each operation code and sends a canned reply of the right size. It has no
-//! tree, sessions or checks, so its cost is that of sockets and syncs on this machine.
+//! It splits the input into frames, looks at each operation code and sends a canned reply of the right size.
+//! It has no tree, sessions or checks, so its cost is that of sockets and syncs on this machine.
 //!
-//! To be a lower bound it must use every saving that Oxkeeper uses. So it writes its log through Oxkeeper's disk code,
-//! and does everything on one thread, which avoids all handoffs between threads.
+//! To be a lower bound it must use every saving that Oxkeeper uses. So it writes its log through Oxkeeper's
+//! disk code, and does everything on one thread, which avoids all handoffs between threads.
 //!
 //! # Invariants
 //!
@@ -191,7 +191,8 @@ async fn answer_requests(
 async fn finish(stream: &Rc<OwnedWriteHalf>, shared: &Shared, round: &mut Round) -> io::Result<()> {
     if !round.log.is_empty() {
         shared.log.borrow_mut().pending.append(&mut round.log);
-        // Group commit: let other connections add their writes. The first task to continue syncs for all of them.
+        // Group commit: let other connections add their writes. The first task to continue syncs for all of
+        // them.
         if shared.connections.get() > 1 {
             tokio::task::yield_now().await;
         }

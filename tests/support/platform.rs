@@ -34,8 +34,8 @@ fn has_argument(command: &Command, argument: &str) -> bool {
     command.get_args().any(|word| word == argument)
 }
 
-/// A command that runs `program` without privileges. The process id is the program's, because `setpriv` executes it
-/// in place. Start the command through [`super::process`].
+/// A command that runs `program` without privileges. The process id is the program's, because `setpriv`
+/// executes it in place. Start the command through [`super::process`].
 pub fn as_ordinary_user(program: &Path) -> Command {
     if !is_root() {
         return Command::new(program);
@@ -54,14 +54,14 @@ pub fn spawn(command: &mut Command) -> io::Result<Child> {
         scratch_directories(command).iter().for_each(|directory| give_to_server(directory));
     }
     let runs_binary = changes_user || command.get_program() == ox::binary();
-    // `doctor tls` needs OpenSSL's random numbers. Without the getrandom call, OpenSSL reads /dev/urandom only if
-    // uname reports a kernel before 4.8, which a filter cannot arrange.
+    // `doctor tls` needs OpenSSL's random numbers. Without the getrandom call, OpenSSL reads /dev/urandom
+    // only if uname reports a kernel before 4.8, which a filter cannot arrange.
     let needs_real_kernel = has_argument(command, "doctor") && has_argument(command, "tls");
     if !cfg!(target_arch = "x86_64") || !runs_binary || needs_real_kernel {
         return command.spawn();
     }
-    // A filter applies to the thread that installs it and to the processes that this thread starts, and cannot be
-    // removed. It therefore gets a thread of its own.
+    // A filter applies to the thread that installs it and to the processes that this thread starts, and
+    // cannot be removed. It therefore gets a thread of its own.
     thread::scope(|scope| {
         let filtered = scope.spawn(|| {
             seccompiler::apply_filter(&linux_3_10()).map_err(io::Error::other)?;
@@ -71,8 +71,8 @@ pub fn spawn(command: &mut Command) -> io::Result<Child> {
     })
 }
 
-/// Makes the servers' user the owner of `path` and everything below it. A test calls this for a private file that it
-/// creates after the server has started.
+/// Makes the servers' user the owner of `path` and everything below it. A test calls this for a private file
+/// that it creates after the server has started.
 pub fn give_to_server(path: &Path) {
     // Ignore errors, because a running server may remove files concurrently. If an error matters, the server
     // will fail.

@@ -39,7 +39,8 @@ const FAILED: i32 = 2;
   oxkeeper diff /backup/zk /var/lib/oxkeeper
   oxkeeper diff zk1:2281 zk2:2281 --numbers --config /etc/oxkeeper/zoo.cfg")]
 pub(crate) struct DiffArgs {
-    /// A dataDir, a backup (directory or tar file), or the connection string of an ensemble, with an optional chroot
+    /// A dataDir, a backup (directory or tar file), or the connection string of an ensemble, with an optional
+    /// chroot
     pub a: String,
     /// The tree to compare with A, in any of the same forms
     pub b: String,

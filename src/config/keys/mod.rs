@@ -5,8 +5,8 @@
 //! `docs/configuration.md` all use this table. The entries are split by topic over the submodules.
 //!
 //! An entry that the code refers to starts with a name and a type, as in `TICK_TIME: i64 = ...`. This defines
-//! the constant [`TICK_TIME`], a [`TypedKey`], which is the only way to read the key's value. To add a setting,
-//! add such an entry and read it in `settings`, for example with `given.number(keys::TICK_TIME)`.
+//! the constant [`TICK_TIME`], a [`TypedKey`], which is the only way to read the key's value. To add a
+//! setting, add such an entry and read it in `settings`, for example with `given.number(keys::TICK_TIME)`.
 //!
 //! # Invariants
 //!

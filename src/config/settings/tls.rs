@@ -82,8 +82,8 @@ pub struct TlsSide {
 }
 
 impl TlsSide {
-    /// Builds a client's TLS configuration from the system properties `zookeeper.ssl.*`. `property` looks up a
-    /// property by its full name.
+    /// Builds a client's TLS configuration from the system properties `zookeeper.ssl.*`. `property` looks up
+    /// a property by its full name.
     ///
     /// # Errors
     ///

@@ -125,7 +125,8 @@ impl PeerTable {
         });
     }
 
-    /// Returns true if the caller must start a task that polls [`PeerTable::poll_dial`] until the channel is idle.
+    /// Returns true if the caller must start a task that polls [`PeerTable::poll_dial`] until the channel is
+    /// idle.
     pub(crate) fn claim_dialling(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.is_dialling() && !std::mem::replace(&mut peer.has_dialler, true))
     }
@@ -161,7 +162,8 @@ impl PeerTable {
         self.with(to, |peer| peer.channel.greeted());
     }
 
-    /// Records a failed dial. Returns the number of failures in a row, or `None` if the dial was no longer needed.
+    /// Records a failed dial. Returns the number of failures in a row, or `None` if the dial was no longer
+    /// needed.
     pub(crate) fn failed(&self, to: ServerId) -> Option<u32> {
         self.with(to, |peer| {
             peer.channel.failed(self.clock.now()).then(|| {

@@ -35,7 +35,8 @@
 //!   are all applied to the tree. If the node keeps its clients connected through the election, the
 //!   transactions that are not known to be committed wait in its pipeline instead.
 //! * Votes and acknowledgements are built only from the durable epochs and the durable end of the log
-//!   ([`DurableState`](crate::zab::DurableState)). These values change only when the disk reports a completed sync.
+//!   ([`DurableState`](crate::zab::DurableState)). These values change only when the disk reports a completed
+//!   sync.
 //! * A member neither votes nor acknowledges while its storage has failed or there is no disk space for its
 //!   log.
 //! * A member whose tree has diverged from the ensemble's replaces the tree before it votes again.

@@ -132,8 +132,8 @@ impl LeaderState {
         }
         self.reported.insert(server, now);
         for touch in touches {
-            // A touch never shortens the timeout. It may describe an earlier connection of a client that has since resumed
-            // its session with a longer timeout, and now relies on that.
+            // A touch never shortens the timeout. It may describe an earlier connection of a client that has
+            // since resumed its session with a longer timeout, and now relies on that.
             let current = sessions.get(touch.session).filter(|_| !mutant::on("stale-touch-shortens"));
             let timeout_ms = requested_timeout(touch).max(current.map_or(0, |session| session.timeout_ms));
             renew(sessions, touch.session, timeout_ms, now);

@@ -1,8 +1,8 @@
 //! The core's handling of sessions: which connection holds each session, and what happens when a session's
 //! transactions are applied.
 //!
-//! Timeouts are tracked separately by the [`Tracker`](crate::session::SessionTracker), which is shared with the
-//! connection threads.
+//! Timeouts are tracked separately by the [`Tracker`](crate::session::SessionTracker), which is shared with
+//! the connection threads.
 
 pub(crate) mod connect;
 mod expiry;

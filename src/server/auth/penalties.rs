@@ -1,9 +1,9 @@
 //! Tracks the addresses whose authentication attempts fail repeatedly.
 //!
-//! Each address has a token bucket that holds [`REFUSALS_IN_A_ROW`] tokens and gains [`REFUSALS_FORGIVEN`] per
-//! second. Every failure takes one. While the bucket is empty, authentication attempts from that address are
-//! processed in the slow lane of the thread pool. This bounds the cost of a flood of failing attempts, while
-//! valid credentials from the same address are still accepted.
+//! Each address has a token bucket that holds [`REFUSALS_IN_A_ROW`] tokens and gains [`REFUSALS_FORGIVEN`]
+//! per second. Every failure takes one. While the bucket is empty, authentication attempts from that address
+//! are processed in the slow lane of the thread pool. This bounds the cost of a flood of failing attempts,
+//! while valid credentials from the same address are still accepted.
 //!
 //! The table holds at most [`REFUSAL_SOURCES`] addresses. An address that is evicted starts again with a full
 //! bucket.
@@ -34,8 +34,8 @@ impl Penalties {
         }
         let bucket = buckets.entry(source).or_default();
         bucket.take(1, RATE, now);
-        // Allow one second of debt. Without any, the bucket of a steady flood would gain a fraction of a token
-        // between two attempts, and the address would return to the normal lane.
+        // Allow one second of debt. Without any, the bucket of a steady flood would gain a fraction of a
+        // token between two attempts, and the address would return to the normal lane.
         bucket.cap_debt(Duration::from_secs(1), RATE, now);
     }
 

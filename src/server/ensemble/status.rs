@@ -130,7 +130,8 @@ impl EnsembleStatus {
 
     /// Sends the result of a leadership transfer to the caller that requested it.
     pub(crate) fn finish_transfer(&self, outcome: TransferResult) {
-        // While the oldest request is in progress, the member rejects later ones in the order of their arrival.
+        // While the oldest request is in progress, the member rejects later ones in the order of their
+        // arrival.
         let position = match outcome {
             Err(TransferError::EarlierRequestPending) => 1,
             _ => 0,

@@ -150,8 +150,8 @@ impl RunningServer {
         }
     }
 
-    /// Transfers the leadership and waits until this member serves in the next epoch. The election then happens before
-    /// the clients move, instead of while they authenticate at the other members.
+    /// Transfers the leadership and waits until this member serves in the next epoch. The election then
+    /// happens before the clients move, instead of while they authenticate at the other members.
     fn become_follower(&self, status: &EnsembleStatus, limit: Duration) {
         let begun = clock::mono();
         let epoch = status.role().epoch;

@@ -137,10 +137,12 @@ impl Auditor {
         recorded
     }
 
-    /// Records the result of an administrative action. With `audit.required`, blocks until the record is on disk.
+    /// Records the result of an administrative action. With `audit.required`, blocks until the record is on
+    /// disk.
     pub(crate) fn end(&self, action: &Decision<'_>) {
         if let (Some(hold), Some(place)) = (&self.hold, self.record(None, action)) {
-            // If this fails the operator still gets the result: the action has happened, and `begin` has recorded it.
+            // If this fails the operator still gets the result: the action has happened, and `begin` has
+            // recorded it.
             let _ = hold.wait_until_safe(place, Duration::from_millis(AUDIT_WAIT_MS));
         }
     }

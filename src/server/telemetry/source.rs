@@ -1,4 +1,5 @@
-//! Implements [`StatusSource`] for a running server. It supplies the data for four-letter words and admin commands.
+//! Implements [`StatusSource`] for a running server. It supplies the data for four-letter words and admin
+//! commands.
 //!
 //! # Invariants
 //!

@@ -2,8 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * Messages reach the core in the order in which they were submitted. One queue serves all connections, so a read
-//!   cannot overtake its connection's write, and a resumed session cannot overtake its previous connection.
+//! * Messages reach the core in the order in which they were submitted. One queue serves all connections, so
+//!   a read cannot overtake its connection's write, and a resumed session cannot overtake its previous
+//!   connection.
 //! * Waiting requests count as outstanding, so `globalOutstandingLimit` bounds the queue.
 
 use std::collections::VecDeque;

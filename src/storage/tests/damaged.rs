@@ -1,5 +1,5 @@
-//! Tests that a damaged snapshot is recognized, and that recovery does not fall back to an older one when that
-//! would lose transactions.
+//! Tests that a damaged snapshot is recognized, and that recovery does not fall back to an older one when
+//! that would lose transactions.
 
 use super::super::error::StorageErrorKind;
 use super::super::install::SnapshotTrailers;

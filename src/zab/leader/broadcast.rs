@@ -144,10 +144,10 @@ impl Leader {
 
     /// Commits the outstanding proposals that a quorum has synced to disk, oldest first.
     ///
-    /// This is ZAB's commit rule. Any two quorums share a member, and a new leader must have the most recent history of
-    /// a quorum. A transaction that is durable on a quorum is therefore in the history of every later leader, and may be
-    /// shown to clients. Every outstanding proposal is of this leader's epoch: earlier ones were committed as a whole
-    /// when a quorum acknowledged NEWLEADER.
+    /// This is ZAB's commit rule. Any two quorums share a member, and a new leader must have the most recent
+    /// history of a quorum. A transaction that is durable on a quorum is therefore in the history of every
+    /// later leader, and may be shown to clients. Every outstanding proposal is of this leader's epoch:
+    /// earlier ones were committed as a whole when a quorum acknowledged NEWLEADER.
     pub(super) fn commit_ready(&mut self) {
         let before = self.window.end();
         let mut leads_on = true;
@@ -173,8 +173,8 @@ impl Leader {
                 self.answer_syncs_before(next.proposal.zxid);
                 leads_on = self.commit(next);
                 self.answer_revalidations();
-                // One acknowledgement often commits several proposals. A sync that was admitted between two of them
-                // must be answered between their commits.
+                // One acknowledgement often commits several proposals. A sync that was admitted between two
+                // of them must be answered between their commits.
                 if !mutant::on("sync-after-later-commits") {
                     self.answer_syncs();
                 }

@@ -1,8 +1,8 @@
 //! Runs the rows that have an equivalent in etcd: plain reads, plain writes and the loss of a leader.
 //!
-//! A get is a serializable range request for one key, which the member answers from its own state as a ZooKeeper
-//! server does. A set is a put. Each row keeps as many requests in flight, on as many connections, as it does for the
-//! other servers.
+//! A get is a serializable range request for one key, which the member answers from its own state as a
+//! ZooKeeper server does. A set is a put. Each row keeps as many requests in flight, on as many connections,
+//! as it does for the other servers.
 
 mod client;
 mod cluster;
@@ -37,7 +37,8 @@ const READ_BYTES: usize = 1024;
 const WRITE_BYTES: usize = 100;
 /// Number of times that the leader is killed or stopped.
 const LEADER_LOSSES: usize = 5;
-/// Time after which the client gives up on a write and tries the next member, as it does for the other servers.
+/// Time after which the client gives up on a write and tries the next member, as it does for the other
+/// servers.
 const ATTEMPT: Duration = Duration::from_millis(200);
 const LONGEST_OUTAGE: Duration = Duration::from_secs(60);
 

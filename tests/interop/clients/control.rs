@@ -1,8 +1,8 @@
 //! Provides the results of Java ZooKeeper, which serve as the control for Oxkeeper's.
 //!
 //! With `OXKEEPER_CLIENTS=full`, the Java servers run in parallel with Oxkeeper. Otherwise, as in
-//! `make test`, their results are read from `tests/interop/clients/recorded`. Set `OXKEEPER_RECORD=1` to run the Java
-//! servers and regenerate those files.
+//! `make test`, their results are read from `tests/interop/clients/recorded`. Set `OXKEEPER_RECORD=1` to run
+//! the Java servers and regenerate those files.
 
 use std::fs;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Runs Curator's upstream tests, unmodified, against Java ZooKeeper and Oxkeeper.
 //!
 //! The control runs the tests the way Curator does, with ZooKeeper 3.9.6 inside the test's JVM. For Oxkeeper,
-//! a class in `tests/interop/clients/curator/external` replaces Curator's `TestingServer` and starts the binary. The
-//! tests, the client and the recipes all come from Curator's jars, so only the server differs.
+//! a class in `tests/interop/clients/curator/external` replaces Curator's `TestingServer` and starts the
+//! binary. The tests, the client and the recipes all come from Curator's jars, so only the server differs.
 //!
 //! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output
 //! lists the retries.

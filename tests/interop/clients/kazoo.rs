@@ -1,8 +1,9 @@
 //! Runs kazoo's upstream tests, unmodified, against Java ZooKeeper and Oxkeeper. The servers are either
 //! standalone, or three-member ensembles whose members authenticate to each other with Kerberos over TLS.
 //!
-//! kazoo's harness starts `java` from the `PATH`. The script `tests/interop/clients/kazoo/java` is placed first in
-//! the `PATH` and starts the server under test, with the same flags and configuration for both kinds.
+//! kazoo's harness starts `java` from the `PATH`. The script `tests/interop/clients/kazoo/java` is placed
+//! first in the `PATH` and starts the server under test, with the same flags and configuration for both
+//! kinds.
 //!
 //! `make test` runs the whole suite on a standalone server, and uses ensembles only for the tests that need
 //! them. `make hadoop` and `make clients` also run the whole suite on ensembles.

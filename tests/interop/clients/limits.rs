@@ -1,7 +1,8 @@
 //! Old and current clients keep their sessions when they reach a limit.
 //!
-//! Each client first exceeds a rate on a server with the default error codes, for longer than its session timeout and
-//! with more data than the server queues. It then exceeds hard limits on a server with `compatibleErrorCodes=true`.
+//! Each client first exceeds a rate on a server with the default error codes, for longer than its session
+//! timeout and with more data than the server queues. It then exceeds hard limits on a server with
+//! `compatibleErrorCodes=true`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -210,8 +210,8 @@ fn run_kazoo(given: &Credentials, servers: &BTreeMap<&str, Server>) -> Result<Ou
     Ok(parse(&output))
 }
 
-/// Runs a client program that authenticates once per invocation. Both `tests/interop/clients/sasl/login.c` and
-/// `rust/login.rs` take the same arguments, and get the ticket cache and the keytab from libkrb5's
+/// Runs a client program that authenticates once per invocation. Both `tests/interop/clients/sasl/login.c`
+/// and `rust/login.rs` take the same arguments, and get the ticket cache and the keytab from libkrb5's
 /// environment variables.
 fn run_login(
     login: &Path,

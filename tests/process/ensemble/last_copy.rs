@@ -234,7 +234,8 @@ impl Round {
                 }
                 written
             });
-            // The request is refused until the joiners are in sync, and a change of leader can lose its reply.
+            // The request is refused until the joiners are in sync, and a change of leader can lose its
+            // reply.
             let outcome = retry(|| admin.wait(admin.client().reconfig(None, None, Some(&members), -1)));
             let outcome = outcome.and_then(|_| retry(|| create(&admin)));
             done.store(true, Ordering::Relaxed);

@@ -261,7 +261,8 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
     assert!(level >> 32 > seen >> 32, "no zxid is used twice: 0x{level:x}");
 }
 
-/// Writes to `/kept` until the first member has a snapshot with that znode, and copies the snapshot into `to`.
+/// Writes to `/kept` until the first member has a snapshot with that znode, and copies the snapshot into
+/// `to`.
 fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::path::PathBuf {
     let created = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     let folder = group.member(1).data_dir().join("version-2");

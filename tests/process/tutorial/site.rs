@@ -1,8 +1,8 @@
 //! The hosts of the tutorial: an administration host with the KDC, a NameNode, and the members.
 //!
-//! Each host has its own network, mount, UTS and PID namespaces, so the manual's commands run with their real paths,
-//! ports and host names and change nothing on this machine. The scripts in `bin` stand in for `systemctl`, `scp` and
-//! `hdfs`.
+//! Each host has its own network, mount, UTS and PID namespaces, so the manual's commands run with their real
+//! paths, ports and host names and change nothing on this machine. The scripts in `bin` stand in for
+//! `systemctl`, `scp` and `hdfs`.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,8 +1,8 @@
 //! The client side of SASL GSSAPI (RFC 4752) for tests. It is built on MIT Kerberos and lets a test vary each
 //! choice that the protocol leaves to the client.
 //!
-//! Tokens can be passed directly to an [`SaslExchange`] or sent through a callback. The sent tokens are returned,
-//! so that a test can replay them.
+//! Tokens can be passed directly to an [`SaslExchange`] or sent through a callback. The sent tokens are
+//! returned, so that a test can replay them.
 
 use std::time::Duration;
 

@@ -133,7 +133,8 @@ impl Sessions {
             if let Txn::CreateSession { timeout } = known.record.txn
                 && timeout != EXPIRED_TIMEOUT
             {
-                // The leader logs the creation of a live session again when it is resumed with a longer timeout.
+                // The leader logs the creation of a live session again when it is resumed with a longer
+                // timeout.
                 let is_closed = view.history.closed.get(&session).is_some_and(|at| *at < header.zxid.0);
                 if self.opened.get(&session).is_some_and(|first| is_closed || timeout <= *first) {
                     return Err(format!("session {session:x} is opened twice, again at {}", header.zxid));

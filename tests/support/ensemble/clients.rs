@@ -250,8 +250,9 @@ impl Worker {
         let mut op = Op { value, ..self.op(Act::Cas, key, session) };
         let answer = client.set(&op.key, Some(op.value.as_bytes()), read.version).await;
         set_outcome(&mut op, answer.map(|stat| (stat.mzxid, stat.version)));
-        // The reply carries the stat that this write produced, so neither a stale read nor a concurrent writer
-        // can explain any other version. The panic fails the load's process, which `Load::stop` reports.
+        // The reply carries the stat that this write produced, so neither a stale read nor a concurrent
+        // writer can explain any other version. The panic fails the load's process, which `Load::stop`
+        // reports.
         assert!(
             !op.done() || op.version == read.version + 1,
             "a write that required version {} succeeded on another version: {op:?}",

@@ -57,8 +57,8 @@ pub struct Member {
 
 impl Member {
     /// Allocates ports and a directory for a member, without starting it. Its host is the address of
-    /// `namespace` if there is one, a loopback address of its own if `allow_peer_address` is set, and `localhost`
-    /// otherwise.
+    /// `namespace` if there is one, a loopback address of its own if `allow_peer_address` is set, and
+    /// `localhost` otherwise.
     pub fn new(
         id: u64,
         kind: Kind,

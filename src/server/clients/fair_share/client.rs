@@ -28,7 +28,8 @@ use crate::limits::{
 use crate::proto::OpCode;
 use crate::types::Instant;
 
-/// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's overhead.
+/// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's
+/// overhead.
 const OVERHEAD_BYTES: usize = 48;
 
 /// The limit-related state of one connection. The atomic fields can be accessed while `state` is locked.

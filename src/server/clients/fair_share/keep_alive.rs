@@ -94,7 +94,8 @@ impl KeepAlive {
         }
         let interval = Self::interval(session_timeout);
         let may_have_pinged = self.missed_input && now.since(self.pinged) >= interval;
-        // Three intervals are longer than a client's own ping period, so an idle client never gets an extra reply.
+        // Three intervals are longer than a client's own ping period, so an idle client never gets an extra
+        // reply.
         if !may_have_pinged && now.since(self.replied) < 3 * interval {
             return Liveness::Alive;
         }
