@@ -11,8 +11,7 @@
 use super::config::ClientConfig;
 use super::error::ClientError;
 use super::event::WatchedEvent;
-use super::reply;
-use super::results::DataAndStat;
+use super::reply::{self, DataAndStat};
 use super::session::{Control, LastConnectError, SessionCommand, SessionState, SessionTask};
 use super::watches::WatchEffect;
 use super::wire::Reply;

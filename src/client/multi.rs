@@ -6,8 +6,7 @@
 
 use super::error::ClientError;
 use super::handle::{Client, CreateOptions};
-use super::reply;
-use super::results::OpResult;
+use super::reply::{self, OpResult};
 use super::watches::WatchEffect;
 use crate::proto::{MultiOp, OpCode, Request};
 use crate::types::Acl;

@@ -1,10 +1,9 @@
-//! Decodes the bodies of successful replies.
+//! The results of successful requests, and the functions that decode them from the bodies of replies.
 //!
 //! The caller must check the error code in the reply header first. The functions return server paths, from
 //! which the handle removes the chroot.
 
 use super::error::ClientError;
-use super::results::{DataAndStat, OpResult, ReadResult};
 use crate::error::Code;
 use crate::jute::records::{read_acls, read_stat};
 use crate::jute::{JuteError, Reader};
@@ -12,6 +11,35 @@ use crate::limits::{MULTI_AT_ONCE, MULTI_OPS};
 use crate::proto::{MULTI_END, MultiHeader, OpCode};
 use crate::types::{Acl, Stat};
 use bytes::Bytes;
+
+/// The data and stat of a znode. The data is `None` if it is null, which ZooKeeper distinguishes from empty
+/// data.
+pub(crate) type DataAndStat = (Option<Bytes>, Stat);
+
+/// The result of one operation in a successful multi.
+#[derive(Clone, PartialEq, Debug)]
+pub enum OpResult {
+    /// A znode was created with this path.
+    Created(String),
+    /// A znode was created with this path and stat. The server returns this form for containers and TTL
+    /// znodes.
+    Created2(String, Stat),
+    Deleted,
+    Set(Stat),
+    /// The znode has the expected version.
+    Checked,
+}
+
+/// The result of one read in a `multiRead`.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ReadResult {
+    /// The data and stat of the znode.
+    Data(DataAndStat),
+    /// The names of the znode's children.
+    Children(Vec<String>),
+    /// The read failed with this error code.
+    Refused(Code),
+}
 
 /// Decodes the path in a reply to `create` or `sync`.
 pub fn path(body: &[u8]) -> Result<String, ClientError> {

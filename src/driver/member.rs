@@ -21,7 +21,6 @@
 //!   member's vote, so the other members have every committed transaction. The files are then moved aside
 //!   before anything is written.
 
-use super::background::BackgroundWork;
 use super::branch::HistoryLock;
 use super::exact::ExactFrom;
 use super::load::DiskLoader;
@@ -36,6 +35,32 @@ use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
+
+/// Work whose duration depends on the size of the log or the tree. The disk thread hands it to a background
+/// thread so that it does not delay log writes.
+pub(crate) enum BackgroundWork<D: Disk> {
+    /// Look up a learner's last zxid in the log.
+    Search(LogSearch<D>),
+    /// Free a received snapshot that is no longer needed.
+    Free(Box<StagedSnapshot<D>>),
+}
+
+impl<D: Disk> BackgroundWork<D> {
+    /// Runs the task. Returns the completion to pass to the member, if there is one, and the error if a
+    /// search failed.
+    pub(crate) fn run(self) -> (Option<DiskDone>, Option<StorageError>) {
+        match self {
+            BackgroundWork::Search(search) => {
+                let (found, failure) = search.run();
+                (Some(found), failure)
+            }
+            BackgroundWork::Free(staged) => {
+                drop(staged);
+                (None, None)
+            }
+        }
+    }
+}
 
 /// The settings that a [`MemberWorker`] needs.
 #[derive(Clone, Copy, PartialEq, Debug)]

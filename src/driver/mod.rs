@@ -15,7 +15,6 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
-mod background;
 mod branch;
 mod exact;
 mod load;
@@ -30,10 +29,10 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use background::BackgroundWork;
 pub use branch::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};
+pub(crate) use member::BackgroundWork;
 pub use member::{MemberWorker, MemberWorkerConfig};
 pub use policy::{SnapshotPolicy, SplitMix64};
 pub(crate) use receive::StagedSnapshot;

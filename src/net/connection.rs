@@ -5,8 +5,8 @@
 //!
 //! # Buffers
 //!
-//! The future is written by hand so that it can borrow the buffers of the worker thread (see the `scratch`
-//! module) for the duration of one poll. Bytes are read into the thread's input buffer and frames are parsed
+//! The future is written by hand so that it can borrow the buffers of the worker thread ([`Scratch`])
+//! for the duration of one poll. Bytes are read into the thread's input buffer and frames are parsed
 //! in place. The thread's output buffer is lent to the service to collect the replies. Bytes stay with the
 //! connection only if they must outlive the poll: an incomplete frame, frames that cannot be processed yet,
 //! or output that the socket did not accept. An idle connection therefore owns no buffer.
@@ -54,6 +54,7 @@
 //! * Output is written in the order in which it was queued.
 //! * [`Service::closed`] is called exactly once, even if the task is dropped before it completes.
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -63,16 +64,15 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tracing::{debug, warn};
 
 use super::budget::LargeBudget;
 use super::direct::{DirectSend, DirectWriter, PlainStream};
 use super::frame::{FrameStatus, Leftover, peek_frame};
 use super::registry::Registration;
-use super::scratch::{SCRATCH, Scratch};
-use super::service::{CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, Service};
-use super::stage::{ConnectionStage, WordDetection};
-use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READS_PER_POLL};
+use super::service::{CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, Service, WordAnswer};
+use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READ_BUFFER, READS_PER_POLL, SCRATCH_OUT_KEPT};
 use crate::types::Now;
 
 /// Limits on request sizes, shared by all connections of a listener.
@@ -82,6 +82,62 @@ pub(crate) struct ConnectionLimits {
     pub max_frame: usize,
     /// The budget for large requests (`largeRequestThreshold`, `largeRequestMaxBytes`), if one is configured.
     pub large: Option<Arc<LargeBudget>>,
+}
+
+/// The stage of a client connection, which determines how its next bytes are interpreted.
+///
+/// A ZooKeeper client goes through `Initial`, `Connect` and `Open`. A connection that sends a four-letter
+/// word goes through `Initial`, `Word` and `Answered`. A connection never returns to an earlier stage.
+enum ConnectionStage {
+    /// Waiting for the first bytes, which are either a four-letter word or the length of the connect request.
+    Initial,
+    /// Waiting for the rest of the connect request.
+    Connect,
+    /// The connect request has been passed to the service. All further frames are ordinary requests.
+    Open,
+    /// The answer to a four-letter word is being computed on a blocking thread.
+    Word(JoinHandle<WordAnswer>),
+    /// The answer is being sent. The field only keeps [`WordAnswer::guard`] alive until the connection is
+    /// dropped.
+    Answered(#[allow(dead_code)] Option<Box<dyn Send>>),
+}
+
+/// The result of checking the start of a stream for a four-letter word.
+enum WordDetection {
+    /// More bytes are needed, either for the first four or for the word's argument.
+    Partial,
+    /// The stream starts with a frame length.
+    Length,
+    /// The stream starts with a four-letter word, which is now being answered.
+    Word,
+}
+
+/// The I/O buffers of one worker thread, shared by all connections that run on it.
+struct Scratch {
+    /// The destination of socket reads.
+    input: Box<[u8]>,
+    /// An empty buffer with spare capacity. It is lent to the service to collect the replies for the
+    /// connection being polled.
+    output: Vec<u8>,
+}
+
+thread_local! {
+    /// The current thread's buffers.
+    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch {
+        input: vec![0; READ_BUFFER].into_boxed_slice(),
+        output: Vec::with_capacity(READ_BUFFER),
+    });
+}
+
+impl Scratch {
+    /// Recycles `buffer` as the output buffer if it is larger than the current one but no larger than
+    /// `SCRATCH_OUT_KEPT`. Otherwise the buffer is freed.
+    fn recycle(&mut self, mut buffer: Vec<u8>) {
+        if buffer.capacity() > self.output.capacity() && buffer.capacity() <= SCRATCH_OUT_KEPT {
+            buffer.clear();
+            self.output = buffer;
+        }
+    }
 }
 
 /// A future that serves one client connection and completes when the connection is closed. The module
