@@ -45,8 +45,8 @@ pub fn any_of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> bool {
         return entries.any(|entry| caller.identities.iter().any(|held| matches(held, entry, caller)));
     }
     // A client can add hundreds of digest identities, so comparing each with every entry would take quadratic
-    // time. `digest` and `x509` identities match only an identical ID, so they can be sorted and binary
-    // searched.
+    // time. `digest` and `x509` identities match only an identical ID, so they can be sorted once and then
+    // looked up by binary search.
     let is_exact = |held: &&Id| matches!(held.scheme.as_str(), "digest" | "x509");
     let others: Vec<&Id> = caller.identities.iter().filter(|held| !is_exact(held)).collect();
     let mut exact: Vec<_> = caller.identities.iter().filter(is_exact).map(search_key).collect();
@@ -63,8 +63,8 @@ fn search_key(id: &Id) -> (u64, &Id) {
     (id.id.as_bytes().last_chunk().map_or(0, |tail| u64::from_le_bytes(*tail)), id)
 }
 
-/// Returns the worst-case cost of [`any_of`] in work units. The cost is 0 for ACLs and identity lists of
-/// typical size.
+/// Returns the worst-case cost of [`any_of`] in work units, which the server counts to decide when to yield.
+/// The cost is 0 for ACLs and identity lists of typical size.
 fn check_cost(list: &[Acl], caller: AclCaller<'_>) -> u64 {
     if caller.providers.skip_acl {
         return 0;
@@ -91,8 +91,9 @@ impl CheckOutcome {
 
 /// Tracks the permission checks of one request.
 ///
-/// It adds up their cost, so that the caller can yield when its work budget is used up. It also caches the
-/// results of expensive checks, because the operations in a multi often check the same ACL many times.
+/// This type adds up the cost of the checks, so that the code that serves the request can yield when its work
+/// budget is used up. It also caches the results of expensive checks, because the operations in a multi often
+/// check the same ACL many times.
 #[derive(Debug, Default)]
 pub(crate) struct AclChecks {
     /// The cached results, keyed by the memory address of the ACL and the permission bits.
@@ -135,7 +136,7 @@ impl AclChecks {
         is_allowed
     }
 
-    /// Discards the cached results. Must be called before checking the request of a different caller.
+    /// Discards the cached results. Must be called before checking a request from a different client.
     #[inline]
     pub(crate) fn clear_cache(&self) {
         let mut verdicts = self.verdicts.borrow_mut();
@@ -170,8 +171,8 @@ fn matches(held: &Id, entry: &Acl, caller: AclCaller<'_>) -> bool {
 pub(crate) type Fixup = Result<Vec<Acl>, InvalidAcl>;
 
 /// The error for an ACL that is empty, or that has an entry with an unknown scheme or an invalid ID. An
-/// `auth` entry is also invalid if the caller has no authenticated identity, or if its expansion would be too
-/// large.
+/// `auth` entry is also invalid if the caller has no authenticated identity, or if the entries that replace
+/// it would be too large.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct InvalidAcl;
 

@@ -50,8 +50,9 @@ pub(crate) fn configuration_error(auth: &AuthSettings, names: &NamePolicy) -> Op
                 .to_owned(),
         );
     }
-    // Short-name comparison treats an ID without a realm as belonging to the default realm. That is wrong if
-    // the realm has been removed from the IDs of another realm's users.
+    // Short-name comparison treats an ID without a realm as belonging to the default realm. If
+    // `kerberos.removeRealmFromPrincipal` also removes the realm from the IDs of another realm's users, those
+    // users would be mistaken for users of the default realm.
     let foreign = |realm: &&String| names.default_realm() != Some(realm.as_str());
     if auth.compare_short_name
         && auth.kerberos_remove_realm_from_principal

@@ -1,10 +1,10 @@
 //! Authentication schemes and ACL checks.
 //!
-//! Each connection has a list of identities, each of which is a scheme and an ID. They come from the client's
-//! address, its TLS certificate, SASL authentication and auth packets (`addauth`). [`Providers`] implements
-//! the schemes, like ZooKeeper's authentication providers. [`any_of`] and [`all_of`] check a connection's
-//! identities against an ACL. The first requires at least one of the given permission bits, and the second
-//! requires all of them.
+//! Each connection has a list of identities. An identity consists of a scheme and an ID. The identities come
+//! from the client's address, its TLS certificate, SASL authentication and auth packets (`addauth`).
+//! [`Providers`] implements the schemes, like ZooKeeper's authentication providers. [`any_of`] and [`all_of`]
+//! check a connection's identities against an ACL. The first requires at least one of the given permission
+//! bits, and the second requires all of them.
 //!
 //! # Invariants
 //!
@@ -63,14 +63,14 @@ pub struct Providers {
     /// The default realm from krb5.conf. Used when `short_names` is set.
     pub default_realm: Option<String>,
     /// The names that the `ensemble` scheme accepts. `None` means that the scheme is not registered.
-    /// `Some(None)` means that it accepts any name, because `ensembleAuthName` is not set.
+    /// `Some(None)` means that the scheme accepts any name, because `ensembleAuthName` is not set.
     pub ensemble: Option<Option<Vec<String>>>,
 }
 
 /// The result of processing an auth packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AuthOutcome {
-    /// Authentication succeeded. The connection gains these identities, of which there may be none.
+    /// Authentication succeeded. The connection gains these identities. The list may be empty.
     Added(Vec<Id>),
     /// Authentication failed. The server replies with `AUTHFAILED` and closes the connection.
     Failed(AuthRefusal),

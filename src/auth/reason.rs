@@ -89,7 +89,7 @@ pub enum Reason {
     AuthScheme,
     /// The credentials were not accepted.
     AuthRefused,
-    /// Authentication is required, and a request arrived before it.
+    /// Authentication is required, but the client sent a request without authenticating first.
     AuthRequired,
     /// Authentication did not complete in time.
     AuthTimeout,
@@ -102,7 +102,6 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// All reasons.
     pub(crate) const ALL: [Reason; 43] = [
         Reason::KrbSkew,
         Reason::KrbReplay,

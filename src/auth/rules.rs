@@ -135,8 +135,9 @@ pub(crate) const fn part_of(op: OpCode) -> PartOf {
 
 /// Returns the permission that a watcher must have, at the time of the change, to receive an event.
 ///
-/// It is checked against the ACL of the new znode for a creation, the ACL that the znode had for a deletion
-/// or a data change, and the parent's ACL for a change of children.
+/// For a creation, the permission is checked against the ACL of the new znode. For a deletion or a data
+/// change, it is checked against the ACL that the znode had at that time. For a change of children, it is
+/// checked against the parent's ACL.
 pub(crate) const fn event_bits(kind: EventKind) -> i32 {
     match kind {
         EventKind::Created | EventKind::Deleted | EventKind::DataChanged | EventKind::ChildrenChanged => {
@@ -157,14 +158,14 @@ pub(crate) enum WordRule {
     ListedAndLimited,
 }
 
-/// A level of access to the admin server. Each role includes the roles before it.
+/// A level of access to the admin server. Each role includes the rights of the roles listed before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AdminRole {
     /// May run read-only commands and view the console.
     Read,
     /// May also reset statistics, set the trace mask and shed connections.
     Operate,
-    /// May also download all data as a snapshot, and replace it by restoring one.
+    /// May also download all data as a snapshot, and replace all data by restoring a snapshot.
     Restore,
 }
 

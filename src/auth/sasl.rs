@@ -1,13 +1,13 @@
 //! The types that describe the progress and the result of SASL authentication.
 //!
-//! The exchange itself is implemented in the `kerberos` module and runs on separate threads. The node passes
-//! it each token from the client and receives a [`SaslStep`] in return.
+//! The exchange itself is implemented in the `kerberos` module and runs on separate threads. The server
+//! passes each token from the client to that module and receives a [`SaslStep`] in return.
 //!
 //! # Invariants
 //!
 //! * A [`SaslLogin`] is created only for a name that has been mapped to an ID and is allowed, so code that
-//!   receives one does not need to check it again. That decision is made before the client's last token is
-//!   answered.
+//!   receives one does not need to check it again. The name is checked before the server answers the client's
+//!   last token.
 
 use super::reason::Reason;
 

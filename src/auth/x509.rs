@@ -11,7 +11,8 @@ use crate::types::Id;
 /// Returns the identities of a client whose certificate has the subject `name`, in Java's RFC 2253 format.
 ///
 /// The client always gets `x509:<name>`. If `name` equals `super_user`
-/// (`X509AuthenticationProvider.superUser`), a `super` identity precedes it.
+/// (`X509AuthenticationProvider.superUser`), the client also gets a `super` identity, which comes first in
+/// the list.
 pub fn identities(name: &str, super_user: Option<&str>) -> Vec<Id> {
     let mut ids = Vec::with_capacity(2);
     if super_user == Some(name) {
@@ -49,7 +50,7 @@ const KEYWORDS: [&str; 21] = [
 /// The characters that a backslash may escape. A backslash may also be followed by two hexadecimal digits.
 const ESCAPED: &str = ",+<>#;\"\\= ";
 
-/// Returns whether Java's `X500Principal` accepts `id`, which is the condition for using it in an ACL.
+/// Returns whether `id` may be used in an ACL, which is the case if Java's `X500Principal` accepts it.
 ///
 /// A name is a list of `keyword=value` attributes separated by `,`, `;` or `+`. A keyword is either one that
 /// Java knows or a numeric OID. Special characters in a value must be escaped or quoted.

@@ -1,7 +1,7 @@
 //! The names of the system properties that ZooKeeper's Java client reads to authenticate.
 //!
-//! A client takes its properties as given, without the validation that the key table applies to a server's
-//! settings. Where a server reads the same property, the name comes from that table.
+//! A client uses these properties without validating them, whereas a server's settings are checked against
+//! the key table in `keys`. If a server reads the same property, its name is taken from that table.
 
 use super::keys;
 

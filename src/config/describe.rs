@@ -211,8 +211,8 @@ pub(crate) fn markdown() -> String {
                 describe_default(key),
                 key.doc,
             );
-            // Escape the bars inside cells. The column separators are swapped for a control character
-            // meanwhile, so that they stay unescaped.
+            // Escape the bars inside cells. To keep the column separators unescaped, replace them temporarily
+            // with a control character.
             let _ = writeln!(
                 out,
                 "| {} |",

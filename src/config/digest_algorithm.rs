@@ -26,7 +26,7 @@ pub enum DigestAlgorithm {
     Shake256,
 }
 
-/// Each algorithm with its object identifier and its names, the standard name first.
+/// Each algorithm with its object identifier and its names. The first name is the standard one.
 const NAMES: [(DigestAlgorithm, &str, &[&str]); 15] = [
     (DigestAlgorithm::Md2, "1.2.840.113549.2.2", &["MD2"]),
     (DigestAlgorithm::Md5, "1.2.840.113549.2.5", &["MD5"]),

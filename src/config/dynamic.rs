@@ -20,8 +20,8 @@ pub(crate) fn next_path(config: &Path) -> PathBuf {
     with_suffix(config, ".dynamic.next")
 }
 
-/// Returns the path of the backup that is made of zoo.cfg before its server lines move to a dynamic
-/// configuration file.
+/// Returns the path of the backup copy of zoo.cfg. The copy is made before the server lines are moved to a
+/// dynamic configuration file.
 pub(crate) fn backup_path(config: &Path) -> PathBuf {
     with_suffix(config, ".bak")
 }

@@ -5,7 +5,7 @@
 //!
 //! # Invariants
 //!
-//! * A [`Limit`] has exactly one subject and sets at least one value. Every value that is set is at least 1.
+//! * A [`Limit`] has exactly one subject and sets at least one value. No value is less than 1.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,7 +27,6 @@ pub struct Limit {
     pub name: String,
     /// The clients or the subtree that the limit applies to.
     pub subject: LimitSubject,
-    /// The amounts allowed.
     pub allowances: LimitAllowances,
 }
 
@@ -62,8 +61,8 @@ pub struct LimitAllowances {
 }
 
 impl LimitAllowances {
-    /// Looks up a field by the last part of its key. Returns the field, whether it is valid in a client
-    /// limit, and whether it is valid in a path limit.
+    /// Looks up a field by the `<what>` part of its key. Returns the field and two flags: whether a limit on
+    /// clients may set it, and whether a limit on a path may set it.
     fn field_mut(&mut self, name: &str) -> Option<(&mut Option<u64>, bool, bool)> {
         Some(match name {
             "reads" => (&mut self.reads, true, true),
@@ -221,7 +220,7 @@ fn parse_who(text: &str) -> Result<LimitSubject, (String, &'static str)> {
     }
 }
 
-/// Prepares an invalid value for an error message by masking any password hash and truncating it.
+/// Prepares an invalid value for an error message by masking any password hash and truncating the result.
 fn quoted(text: &str) -> String {
     clip(&without_hash(text))
 }

@@ -30,7 +30,6 @@ pub enum Severity {
 /// `source:line: key: message (remedy)`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// How serious the finding is.
     pub severity: Severity,
     /// Where the setting came from: a file name, `command line` or the name of an environment variable.
     pub source: String,
@@ -116,7 +115,6 @@ impl Findings {
         });
     }
 
-    /// Adds an error.
     pub(crate) fn error(
         &mut self,
         at: &ConfigLocation,
@@ -127,7 +125,6 @@ impl Findings {
         self.add(Severity::Error, at, key, what, cure);
     }
 
-    /// Adds a warning.
     pub(crate) fn warn(
         &mut self,
         at: &ConfigLocation,
@@ -138,7 +135,6 @@ impl Findings {
         self.add(Severity::Warning, at, key, what, cure);
     }
 
-    /// Adds a note.
     pub(crate) fn note(
         &mut self,
         at: &ConfigLocation,

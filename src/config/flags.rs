@@ -59,8 +59,8 @@ fn parse_flag(word: &str) -> JvmFlag {
 
 fn split_words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
-    // `None` between words. An empty pair of quotes starts a word too, which an empty `String` alone could
-    // not express.
+    // `None` between words. An `Option` is needed because an empty pair of quotes is an empty word, which
+    // must be distinguished from no word at all.
     let mut word: Option<String> = None;
     let mut quote: Option<char> = None;
     let mut chars = text.chars().peekable();

@@ -8,9 +8,9 @@
 //! };
 //! ```
 //!
-//! Comments are written as `//`, `/* */`, or `#` after whitespace. As in Java's `ConfigFile`, `${name}` in a
-//! value expands to a system property. The options of Sun's and IBM's Kerberos modules (see
-//! [`LoginModule::kerberos`]) and of ZooKeeper's digest module are understood.
+//! A comment starts with `//`, or with a `#` that follows whitespace, or is enclosed in `/* */`. As in Java's
+//! `ConfigFile`, `${name}` in a value expands to a system property. The options of Sun's and IBM's Kerberos
+//! modules (see [`LoginModule::kerberos`]) and of ZooKeeper's digest module are understood.
 //!
 //! # Invariants
 //!
@@ -107,12 +107,11 @@ pub struct KerberosLoginOptions {
 pub struct BadJaas {
     /// Line number, starting at 1.
     pub line: usize,
-    /// What the parser expected, worded to follow "expected".
+    /// What the parser expected. In the error message, this text follows the word "expected".
     pub expected: String,
 }
 
 impl Jaas {
-    /// Returns the section with the given name.
     pub(crate) fn section(&self, name: &str) -> Option<&JaasSection> {
         self.sections.iter().find(|s| s.name == name)
     }

@@ -8,7 +8,7 @@
 //! # Invariants
 //!
 //! * An invalid value disables a security feature only if it clearly means "no". For example, `yes` enables
-//!   the feature in Oxkeeper, although ZooKeeper leaves it disabled.
+//!   the feature in Oxkeeper, although ZooKeeper treats `yes` as false.
 //! * A value that ZooKeeper rejects is rejected here too, and so is an invalid value for an Oxkeeper-only
 //!   key.
 
@@ -159,8 +159,7 @@ fn is_oxkeeper_only(id: &str) -> bool {
     id == OXKEEPER_ONLY_KEY || OXKEEPER_ONLY_PREFIXES.iter().any(|own| id.starts_with(own))
 }
 
-/// Returns the substitute for an invalid value, or `None` if the value must be rejected, as it is in
-/// ZooKeeper.
+/// Returns the substitute for an invalid value, or `None` if ZooKeeper rejects the value too.
 fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
     match key.kind {
         ConfigValueKind::Bool => Some(substitute_bool(key, text)),

@@ -57,8 +57,8 @@ pub struct LoadedConfig {
     pub directories: Option<(PathBuf, PathBuf)>,
 }
 
-/// The number of unknown keys for which a spelling suggestion is computed. This bounds the work if the file
-/// is not a zoo.cfg at all.
+/// The maximum number of unknown keys for which a spelling suggestion is computed. This bounds the work if
+/// the file is not a zoo.cfg at all.
 const MAX_SUGGESTIONS: usize = 100;
 
 /// Loads and validates a configuration. This never fails; problems are reported as findings in the result.
@@ -91,7 +91,7 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
     loader.load_members(request, &collected.raws, &mut settings);
     loader.load_my_id(&mut settings);
     rules::check_all(&loader.given, &mut settings, &mut loader.out.findings);
-    // This must follow the rules, because it downgrades some of their errors to warnings.
+    // This must run after `check_all`, because it downgrades some of the errors from those rules to warnings.
     tls_rules::downgrade_unused_errors(&settings, &mut loader.out.findings, &mut loader.out.keys);
     loader.load_jaas(&collected, &mut settings);
     settings.secret_files = secret_files::collect(&loader.out, &settings);
@@ -187,8 +187,8 @@ impl ConfigLoader<'_> {
                 cure,
             );
         }
-        // Quotes or a trailing comment are the likely cause of an invalid value, so their remedy replaces the
-        // generic one.
+        // Quotes or a trailing comment in an invalid value are probably what makes it invalid, so the remedy
+        // for that mistake replaces the generic one.
         let habit = value_lints::lint(key.kind, &raw.text);
         let with_habit = |cure: String| habit.map_or(cure, |(why, cure)| format!("{why}: {cure}"));
         let value = match java_values::interpret(key, &raw.text) {
@@ -324,8 +324,8 @@ impl ConfigLoader<'_> {
         self.load_next_configuration(request, settings, multi);
     }
 
-    /// Parses a dynamic configuration file. It may contain only server, group and weight lines, because its
-    /// version is part of the file name.
+    /// Parses a dynamic configuration file, which may contain only server, group and weight lines. A
+    /// `version` line is not allowed, because the version is part of the file name.
     fn parse_dynamic_file(&mut self, path: &Path, entries: &[PropertyEntry], multi: bool) -> Ensemble {
         let source = path.display().to_string();
         let mut placed = Vec::new();
@@ -363,8 +363,8 @@ impl ConfigLoader<'_> {
         let entries = placed.iter().map(|(e, place)| (e.key.as_str(), e.value.as_str(), place));
         let ensemble = Ensemble::read(entries, multi, &mut self.out.findings);
         if ensemble.members.is_empty() && !self.out.findings.errors().any(|error| error.source == source) {
-            // If the file had been truncated, the member would start as a standalone server and diverge from
-            // its ensemble.
+            // The file may have been truncated. Without this error, the member would start as a standalone
+            // server and diverge from its ensemble.
             let what = "the dynamic configuration file has no server lines";
             let cure =
                 "add the ensemble's server lines, or remove dynamicConfigFile to run a standalone server";
@@ -414,8 +414,8 @@ impl ConfigLoader<'_> {
                     Err((what, cure)) if settings.quorum.is_distributed() => {
                         self.out.findings.error(&place, "", what, cure);
                     }
-                    // A standalone server needs no id, so a placeholder installed by a package must not
-                    // prevent it from starting.
+                    // A standalone server needs no id, so a placeholder `myid` file installed by a package
+                    // must not prevent the server from starting.
                     Err((what, cure)) => self.out.findings.warn(&place, "", what, cure),
                 }
             }

@@ -4,14 +4,14 @@
 //! the end of a line continues the entry on the next line. `\uXXXX`, `\t`, `\n`, `\r` and `\f` are escape
 //! sequences, and a backslash before any other character is dropped.
 //!
-//! The input is decoded as UTF-8 if it is valid UTF-8, and otherwise as ISO-8859-1, which is the only
-//! encoding that Java uses for this format. UTF-16 is detected and rejected with a specific error.
+//! The input is decoded as UTF-8 if it is valid UTF-8, and otherwise as ISO-8859-1. Java always uses
+//! ISO-8859-1 for this format. UTF-16 is detected and rejected with a specific error.
 //!
 //! # Invariants
 //!
 //! * Parsing never panics. Time and memory are linear in the input, which is limited to [`CONFIG_MAX_BYTES`].
-//! * Entries are returned in file order, including duplicates. The caller lets the last duplicate take
-//!   effect.
+//! * Entries are returned in file order, including duplicates. If a key is repeated, the caller uses its last
+//!   value.
 
 use crate::limits::CONFIG_MAX_BYTES;
 
@@ -46,7 +46,7 @@ pub enum BadProperties {
     /// The entry on this line has a `\u` that is not followed by four hexadecimal digits.
     BadEscape(usize),
     /// The file is encoded as UTF-16, which some editors produce. Neither ZooKeeper nor its scripts can read
-    /// that.
+    /// such a file.
     Utf16,
 }
 
@@ -149,8 +149,7 @@ pub(crate) fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
 /// # Errors
 ///
 /// Returns [`BadProperties::Utf16`] if the file starts with a UTF-16 byte order mark, or if one of its first
-/// two bytes is zero. The latter is how an ASCII character looks in UTF-16, and does not occur in a UTF-8
-/// text file.
+/// two bytes is zero. An ASCII character has a zero byte in UTF-16, whereas a UTF-8 text file contains none.
 pub(crate) fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
     match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => Err(BadProperties::Utf16),

@@ -178,8 +178,8 @@ impl Ensemble {
             if !self.members.contains_key(sid) {
                 let what = format!("server {sid} is listed in a group but has no server line");
                 let cure = format!("add a server.{sid} line, or remove the server from the group");
-                // ZooKeeper fails on such a server unless it has a weight, so only the case without a weight
-                // is an error.
+                // ZooKeeper accepts such a configuration only if the missing server has a weight, so that
+                // case is a warning and the other is an error.
                 match self.weights.contains_key(sid) {
                     true => findings.warn(place, "group", what, cure),
                     false => findings.error(place, "group", what, cure),

@@ -62,7 +62,8 @@ pub struct KeyReport {
     /// Line number in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
-    /// Whether the value is a secret, according to the key table or, failing that, the name of the key.
+    /// Whether the value is a secret. If the key table does not say, this is guessed from the name of the
+    /// key.
     #[serde(skip)]
     pub is_secret: bool,
     /// How the setting was treated.

@@ -46,7 +46,7 @@ pub(super) fn location_of<T>(given: &ParsedValues, key: TypedKey<T>) -> ConfigLo
     location_or_generic(given.location(key))
 }
 
-/// Like [`location_of`], for the key of a family that the operator wrote as `name`, such as `server.1`.
+/// Like [`location_of`], but for one key of a family. `name` is the full key, such as `server.1`.
 pub(super) fn location_of_name(given: &ParsedValues, name: &str) -> ConfigLocation {
     location_or_generic(given.location_of_name(name))
 }
@@ -198,8 +198,8 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     const X509: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
     let auth = &mut settings.auth;
     let tls = given.has(keys::SECURE_CLIENT_PORT) || settings.client.port_unification;
-    // TLS clients are identified by their certificates. The x509 provider is registered automatically for
-    // that, but any other provider must be configured.
+    // TLS clients are identified by their certificates. If `ssl.authProvider` is `x509`, that provider is
+    // registered automatically. Any other provider must be configured.
     if tls && !auth.auth_providers.contains_key(&auth.ssl_auth_provider) {
         if auth.ssl_auth_provider == "x509" {
             auth.auth_providers.insert("x509".to_owned(), X509.to_owned());
@@ -396,8 +396,9 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
             let cure = "write this server's id to the file myid in dataDir, or run oxkeeper init --myid";
             findings.error(&place, "server", "an ensemble is configured, but the myid file is missing", cure);
         }
-        // The top byte of a session id is the server id, and the value 0xff in that byte marks the owner
-        // field of a TTL node.
+        // The top byte of a session id is the server id, and a znode's `ephemeralOwner` field normally holds
+        // a session id. A top byte of 0xff in that field marks a TTL znode, so TTL znodes require a server id
+        // of at most 254.
         Some(id) if settings.tree.extended_types_enabled && id > 254 => {
             let key = keys::EXTENDED_TYPES_ENABLED;
             let what = format!("server id {id} is too large for TTL nodes");
@@ -465,8 +466,8 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
 }
 
 /// Returns whether `host` might refer to the same address as `listed`, the host in the server line. ZooKeeper
-/// compares the resolved addresses. This module does not resolve names, so a host name gets the benefit of
-/// the doubt.
+/// compares the resolved addresses. This module does not resolve names, so it assumes that a host name may
+/// match.
 fn may_be_same_host(host: &str, listed: &str) -> bool {
     match (host.parse::<std::net::IpAddr>(), listed.parse::<std::net::IpAddr>()) {
         (Ok(host), Ok(listed)) => host == listed || host.is_unspecified(),

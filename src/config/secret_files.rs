@@ -18,8 +18,8 @@ pub struct SecretFile {
     pub description: &'static str,
 }
 
-/// Returns the files with secrets that the configuration consists of or refers to, sorted by path and without
-/// duplicates.
+/// Returns the files that contain secrets, among both the configuration files and the files that they refer
+/// to. The result is sorted by path and has no duplicates.
 pub(crate) fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretFile> {
     let mut files: BTreeMap<PathBuf, &'static str> = BTreeMap::new();
     let in_a_file = |key: &&KeyReport| key.is_secret && key.line.is_some();

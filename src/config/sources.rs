@@ -154,8 +154,9 @@ pub(crate) struct CollectedSettings {
     pub credentials: Option<String>,
     /// The log level from `ZOO_LOG4J_PROP`.
     pub log_level: Option<String>,
-    /// Monitoring options that already have a warning. `zkServer.sh` exports what the shell files assign, so
-    /// the same option is often seen twice.
+    /// The monitoring options (Java agents and JMX ports) for which a warning has already been issued.
+    /// `zkServer.sh` exports the variables that the shell files assign, so the same option is often seen
+    /// twice.
     reported: BTreeSet<String>,
 }
 
@@ -166,12 +167,14 @@ const ENVIRONMENT_FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const AUTOCREATE_DISABLE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
 /// The variables that hold JVM flags, in the order in which ZooKeeper's start script passes them to the JVM.
 pub(crate) const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
-/// Debian's service passes `JAVA_OPTS` to the server, and Debian's `zkServer.sh` passes the other two.
+/// The variables that hold JVM flags on Debian. Its service passes `JAVA_OPTS` to the server, and its
+/// `zkServer.sh` passes the other two.
 const DEBIAN_FLAG_VARIABLES: [&str; 3] = ["JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
 const DEBIAN_CONFIG_DIRECTORY: &str = "/etc/zookeeper/conf";
 /// Debian's init script reads this file after `environment`.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
-/// Every JVM on the host reads these, so their properties are not meant for this server in particular.
+/// Variables that every JVM on the host reads. Their properties are not meant for this server in particular,
+/// so they are not applied. They are only checked for monitoring options.
 const JVM_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
 const JMX_PORT_PROPERTY: &str = "com.sun.management.jmxremote.port";
 const USE_PROMETHEUS: &str = "for metrics, set metricsProvider.className=\
@@ -201,7 +204,8 @@ impl CollectedSettings {
                 let debian = read_debian_files(folder, request, files, findings);
                 all.add_variables(&|name| debian.get(name).cloned(), &DEBIAN_FLAG_VARIABLES, findings);
                 for name in ENVIRONMENT_FILES {
-                    // Debian's flags were added above. Expanding them here would add them a second time.
+                    // Debian's flags were added above. Hide Debian's flag variables from this file, or a
+                    // reference such as `$JVMFLAGS` would add the flags a second time.
                     let of_debian = |name: &str| debian.get(name).filter(|_| !FLAG_VARIABLES.contains(&name));
                     let environment = |name: &str| match of_debian(name) {
                         Some(Assigned(text, _)) => Some(text.clone()),

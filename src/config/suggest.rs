@@ -84,8 +84,8 @@ fn distance(a: &[char], b: &[char], limit: usize) -> usize {
             row[j + 1] = best;
         }
         previous_a = Some(x);
-        // A swap refers back two rows, so the distance is certain to exceed the limit only when two
-        // consecutive rows do.
+        // A swap refers back two rows, so the distance is certain to exceed the limit only when all values in
+        // two consecutive rows exceed it.
         let was_near = near;
         near = row.iter().any(|d| *d <= limit);
         if !near && !was_near {

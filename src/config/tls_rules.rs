@@ -18,8 +18,8 @@ use super::tls_names::{PROTOCOLS, SUITES, unknown, versions};
 /// The prefix of the metrics listener's TLS keys.
 const METRICS: &str = "metricsProvider.ssl.";
 
-/// The keys that findings about one kind of connection refer to. The metrics listener lacks the optional
-/// ones.
+/// The keys that findings about one kind of connection refer to. The `Option` fields are `None` for the
+/// metrics listener, which has no such keys.
 struct SideKeys {
     prefix: &'static str,
     protocol: Option<TypedKey<String>>,

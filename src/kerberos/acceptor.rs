@@ -12,8 +12,8 @@
 //!
 //! * Accepting a ticket needs only the keytab. It does not depend on a KDC, on DNS or on environment
 //!   variables.
-//! * The client's name is checked as soon as its ticket is accepted. That is before the last reply, so a
-//!   rejected client receives an error.
+//! * The client's name is checked as soon as its ticket is accepted. This happens before the server's last
+//!   reply, so a rejected client receives an error.
 //! * The client's identity comes from the ticket alone. An authorization id that the client requests is
 //!   ignored.
 //! * No SASL security layer is offered. Encryption is left to TLS.
@@ -201,8 +201,8 @@ impl GssapiExchange {
         }
     }
 
-    /// Has the library verify `token`, of which `request` is the parsed form. Returns the client's identity
-    /// and, if the client requested mutual authentication, the AP-REP.
+    /// Passes `token` to the library for verification. `request` is the parsed form of `token`. Returns the
+    /// client's identity and, if the client requested mutual authentication, the AP-REP.
     pub(super) fn accept_ticket(
         &mut self,
         request: &ApReq<'_>,
@@ -340,8 +340,8 @@ impl GssapiExchange {
 
 /// Logs an authorization id that differs from the client's identity.
 ///
-/// A client may send its short name, a name in different case, or the name it used before the KDC
-/// canonicalized it. This is not an error. As in ZooKeeper, only the ticket determines the identity.
+/// A client may send its short name, a name in different case, or the name that it gave to the KDC, before
+/// canonicalization. This is not an error. As in ZooKeeper, only the ticket determines the identity.
 fn log_ignored_authzid(asked: &str, login: &SaslLogin) {
     if asked.is_empty() || asked == login.principal || asked == login.id {
         return;

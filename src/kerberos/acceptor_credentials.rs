@@ -31,8 +31,8 @@ type CredentialStore = Vec<(&'static CStr, String)>;
 enum ReplayProtection {
     /// The Kerberos library uses its own replay cache.
     Library,
-    /// The library's cache is disabled, and `refuse_replay` checks this one. Used with MIT Kerberos before
-    /// 1.18.
+    /// The library's cache is disabled, and `refuse_replay` checks Oxkeeper's own cache instead. Used with
+    /// MIT Kerberos before 1.18.
     Oxkeeper(Mutex<ReplayCache>),
 }
 
@@ -117,8 +117,8 @@ impl AcceptorCredentials {
         self.host_based(service, keytab).unwrap_or(&self.all).clone()
     }
 
-    /// Returns the credential for `service/<host>`. It is acquired on the first call at which the keytab has
-    /// such a principal.
+    /// Returns the credential for `service/<host>`. It is acquired by the first call that finds such a
+    /// principal in the keytab.
     fn host_based(&self, service: &str, keytab: Option<&Keytab>) -> Option<&Cred> {
         if let Some(hosts) = self.hosts.get() {
             return Some(hosts);
@@ -152,8 +152,8 @@ impl AcceptorCredentials {
     }
 }
 
-/// Checks that the replay cache can be written. No client can authenticate without it, so a problem should be
-/// reported at startup.
+/// Checks that the replay cache can be written. No client can authenticate without a writable cache, so a
+/// problem should be reported at startup.
 ///
 /// A missing directory is not an error, because the server creates it on its first start, before it serves
 /// any client.

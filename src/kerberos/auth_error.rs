@@ -1,11 +1,11 @@
 //! Passes authentication failures through rsasl.
 //!
-//! A mechanism reports a failure by wrapping a [`AuthRefusal`] in rsasl's `SessionError`. The code that
-//! drives the session extracts it again with the functions in this module.
+//! A mechanism reports a failure by wrapping an [`AuthRefusal`] in rsasl's `SessionError`. The code that
+//! drives the session extracts the refusal again with the functions in this module.
 //!
 //! # Invariants
 //!
-//! * A [`AuthRefusal`] raised by a mechanism reaches the caller of the session unchanged.
+//! * An [`AuthRefusal`] raised by a mechanism reaches the caller of the session unchanged.
 //! * Every other session error also becomes a refusal. No error leads to a successful authentication.
 
 use std::error::Error;

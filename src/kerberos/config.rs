@@ -4,7 +4,7 @@
 //! `Server`). If that section does not configure Kerberos, the keys `kerberos.keytab` and
 //! `kerberos.principal` in zoo.cfg can be used instead.
 //!
-//! This module does not open the keytab, and the JAAS file has already been parsed with the settings. It
+//! The JAAS file has already been parsed as part of the settings. This module does not open the keytab, and
 //! reads krb5.conf only to find the default keytab. Errors name the file and line. A server that requires
 //! authentication must not start without a mechanism to offer.
 
@@ -19,8 +19,8 @@ use super::server::{DigestMode, KerberosMetrics, NameMapper, SaslServerConfig};
 use crate::config::Settings;
 use crate::config::jaas::{Jaas, JaasSection, LoginModule, LoginModuleKind};
 
-/// The file name of the replay cache. It is in the data directory because it must survive a restart and must
-/// not be shared with another server.
+/// The file name of the replay cache. The cache is kept in the data directory because it must survive a
+/// restart and must not be shared with another server.
 const REPLAY_CACHE: &str = "krb5.rcache2";
 /// The service name that is used if `kerberos.principal` is not set.
 const DEFAULT_SERVICE: &str = "zookeeper";
@@ -50,7 +50,8 @@ pub fn from_settings(
                 LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
                     config.gssapi = Some(place.gssapi(module, replay_cache)?);
                 }
-                // Handled below, because a digest module may also appear next to a Kerberos module.
+                // Digest modules are handled below, because a digest module may also appear next to a
+                // Kerberos module.
                 LoginModuleKind::Digest => {}
                 LoginModuleKind::Other => {
                     let what = place.with_location(

@@ -263,7 +263,7 @@ impl RejectedApReq<'_> {
         match (ticket.kvno, numbers().max()) {
             (_, None) => AuthRefusal::new(Reason::KrbNoKey, detail).into(),
             // The KDC has a newer key than the keytab. The client is not at fault and should keep retrying,
-            // because it will be accepted once the keytab is updated.
+            // because its ticket will be accepted once the keytab is updated.
             (Some(kvno), Some(newest)) if kvno > newest => {
                 AuthError::Broken(AuthRefusal::new(Reason::KrbNoKey, detail))
             }

@@ -172,7 +172,7 @@ pub(super) fn decrypt(key: &[u8], usage: KeyUsage, data: &Encrypted<'_>) -> Opti
     let mut output = Krb5Data { magic, length, data: plain.as_mut_ptr().cast() };
     CONTEXT.with(|context| {
         let context = context.as_ref()?;
-        // SAFETY: `Keyblock`, `EncData` and `Data` are `#[repr(C)]` equivalents of `krb5_keyblock`,
+        // SAFETY: `Keyblock`, `EncData` and `Krb5Data` are `#[repr(C)]` equivalents of `krb5_keyblock`,
         // `krb5_enc_data` and `krb5_data`.
         //
         // * `key` and `input` point to the caller's slices, with their real lengths. `krb5_c_decrypt` takes
@@ -214,7 +214,7 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: KeyUsage, plain: &[u8]) -
         let length = c_uint::try_from(size).ok()?;
         let ciphertext = Krb5Data { magic, length, data: cipher.as_mut_ptr().cast() };
         let mut output = EncData { magic, enctype, kvno: 0, ciphertext };
-        // SAFETY: `Keyblock`, `Data` and `EncData` are `#[repr(C)]` equivalents of `krb5_keyblock`,
+        // SAFETY: `Keyblock`, `Krb5Data` and `EncData` are `#[repr(C)]` equivalents of `krb5_keyblock`,
         // `krb5_data` and `krb5_enc_data`.
         //
         // * `key` and `input` point to the caller's slices, with their real lengths. `krb5_c_encrypt` takes

@@ -19,8 +19,8 @@ use zeroize::Zeroizing;
 use super::names;
 use crate::limits::KEYTAB_BYTES;
 
-/// The maximum number of components in a principal name. Real names have one or two. The limit is needed
-/// because an empty component takes much more space in memory than in the file.
+/// The maximum number of components in a principal name. Real names have one or two. The limit bounds memory
+/// use, because an empty component takes much more space in memory than in the file.
 const MAX_COMPONENTS: u16 = 16;
 
 /// The first two bytes of a keytab in format version 2, which is big-endian. Version 1 used the host's byte

@@ -7,9 +7,10 @@
 //! cache and uses this one.
 //!
 //! The cache stores a hash of each accepted authenticator, in two generations. New entries go into the
-//! current generation. Once that generation is older than the retention time, it replaces the previous one,
-//! whose entries have all expired by then. Entries are also appended to one file per generation, so that they
-//! survive a restart. As with the library's `file2`, the files are not synced.
+//! current generation. Once that generation is older than the retention time, all entries of the previous
+//! generation have expired. The current generation then becomes the previous one, and a new one is started.
+//! Entries are also appended to one file per generation, so that they survive a restart. As with the
+//! library's `file2`, the files are not synced.
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
@@ -86,8 +87,8 @@ impl ReplayCache {
     /// `seen.old`.
     ///
     /// `clock_skew` is the clock difference that the library tolerates, in seconds. An authenticator's
-    /// timestamp may be that far in the future, and it stays valid for that long after its timestamp. Entries
-    /// are therefore retained for twice the clock skew.
+    /// timestamp may be that far in the future, and the authenticator stays valid for that long after its
+    /// timestamp. Entries are therefore retained for twice the clock skew.
     pub(crate) fn load(path: &Path, clock_skew: i64) -> io::Result<ReplayCache> {
         let current_path = path.with_extension("seen");
         let previous_path = path.with_extension("seen.old");
@@ -140,8 +141,8 @@ impl ReplayCache {
     }
 
     fn append(&mut self, tag: Tag, now: i64) -> io::Result<()> {
-        // The file is put back only after a successful write. After a failure, the next call reopens it,
-        // which truncates the incomplete record.
+        // The file is put back into `self.file` only after a successful write. After a failure, the next call
+        // reopens it, which truncates the incomplete record.
         let mut file = match self.file.take() {
             Some(file) => file,
             None => open_at_record_boundary(&self.current_path)?,

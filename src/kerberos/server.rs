@@ -1,8 +1,8 @@
 //! The server side of SASL: selects the mechanism, runs the exchange and reports the client's identity.
 //!
-//! In ZooKeeper's protocol the client does not name a mechanism, so it is inferred from the first token. An
-//! empty token starts DIGEST-MD5, and a Kerberos token with GSSAPI framing starts GSSAPI. Any other token is
-//! refused, as is a mechanism that is not configured.
+//! In ZooKeeper's protocol the client does not name a mechanism, so the server infers the mechanism from the
+//! first token. An empty token starts DIGEST-MD5, and a Kerberos token with GSSAPI framing starts GSSAPI. Any
+//! other token is refused, as is a mechanism that is not configured.
 //!
 //! # Invariants
 //!
@@ -36,8 +36,8 @@ pub type NameMapper = Arc<dyn Fn(Mechanism, &str) -> Result<String, AuthRefusal>
 
 /// Receives measurements from successful Kerberos authentications.
 pub trait KerberosMetrics: Send + Sync {
-    /// Records how many milliseconds the client's clock is ahead of the server's. The value is negative if it
-    /// is behind.
+    /// Records how many milliseconds the client's clock is ahead of the server's. The value is negative if
+    /// the client's clock is behind.
     fn skew_ms(&self, _ms: i64) {}
     /// Records which key decrypted a ticket: the service principal, the key version and the encryption type.
     fn key(&self, _service: &str, _kvno: u32, _enctype: i32) {}
@@ -69,7 +69,7 @@ impl SaslServerConfig {
     }
 }
 
-/// Whether DIGEST-MD5, having been configured, may be used.
+/// Whether a server that has DIGEST-MD5 users configured may use the mechanism.
 #[derive(Clone, Debug)]
 pub enum DigestMode {
     /// These users may authenticate.
@@ -91,7 +91,7 @@ impl Validation for LoginValidation {
 }
 
 /// The rsasl callback. It supplies the acceptor and the users to the mechanisms, and turns an authenticated
-/// name into a `Login`.
+/// name into a `SaslLogin`.
 struct ServerCallback {
     acceptor: Option<Arc<Acceptor>>,
     users: Option<Arc<DigestConfig>>,
@@ -120,8 +120,8 @@ impl SessionCallback for ServerCallback {
         context: &Context<'_>,
         validate: &mut Validate<'_>,
     ) -> Result<(), ValidationError> {
-        // GSSAPI has already mapped the name and provides a complete `Login`. DIGEST-MD5 provides only the
-        // user name.
+        // GSSAPI has already mapped the name and provides a complete `SaslLogin`. DIGEST-MD5 provides only
+        // the user name.
         if let Some(login) = context.get_ref::<LoginProperty>() {
             validate.finalize::<LoginValidation>(Ok(login.clone()));
         } else if let (true, Some(user)) =
@@ -134,7 +134,7 @@ impl SessionCallback for ServerCallback {
 }
 
 impl ServerCallback {
-    /// Builds the `Login` of a DIGEST-MD5 user whose password has been verified.
+    /// Builds the `SaslLogin` of a DIGEST-MD5 user whose password has been verified.
     fn digest_login(&self, user: &str) -> Result<SaslLogin, AuthRefusal> {
         let mechanism = Mechanism::DigestMd5;
         let id = (self.names)(mechanism, user)?;

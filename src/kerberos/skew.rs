@@ -1,8 +1,8 @@
 //! Decrypts an AP-REQ independently of the GSSAPI library, for diagnostics and metrics.
 //!
 //! The library decides whether a ticket is valid, but reveals few details. For an accepted ticket, the server
-//! wants the client's clock skew as a metric. For a rejected one, it wants to log whose ticket it was, when
-//! it expired, and how far off the client's clock is.
+//! records the client's clock skew as a metric. For a rejected one, the server logs the ticket's owner, its
+//! expiry time, and how far off the client's clock is.
 //!
 //! # Invariants
 //!
@@ -48,7 +48,7 @@ pub(super) fn decrypt_ap_req(request: &ApReq<'_>, keytab: &Keytab, service: &str
 }
 
 /// Parses an `EncTicketPart` (RFC 4120, section 5.3), and decrypts the authenticator `sealed` with the
-/// session key from it.
+/// ticket's session key.
 fn parse_ticket(
     mut der: DerReader<'_>,
     entry: &KeytabEntry,

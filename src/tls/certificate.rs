@@ -40,8 +40,8 @@ const STRING_TAGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 pub(crate) struct Extension<'a> {
     /// The extension's OID, without tag and length.
     pub id: &'a [u8],
-    /// The value of the `critical` flag, if the flag is present. It is a slice of the certificate so that its
-    /// offset can be computed.
+    /// The value of the `critical` flag, if the flag is present. It is a slice of the certificate, so that
+    /// `policies::readable` can compute its offset and clear the flag.
     pub critical: Option<&'a [u8]>,
     /// The DER-encoded value of the extension.
     pub value: &'a [u8],

@@ -5,8 +5,8 @@
 //!
 //! * If versions or suites are configured, no others are offered. If none of them is supported, startup fails
 //!   instead of falling back to the defaults.
-//! * A protocol version is enabled only if at least one of its cipher suites is. TLS 1.2 and TLS 1.3 have no
-//!   suites in common.
+//! * A protocol version is enabled only if at least one of its cipher suites is enabled. TLS 1.2 and TLS 1.3
+//!   have no suites in common.
 
 use std::sync::Arc;
 

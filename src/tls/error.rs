@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 pub struct TlsError {
     /// The file that caused the error, or `None` if a setting did.
     pub file: Option<PathBuf>,
-    /// A description of the problem. If there is a file, the text follows its path, as in "has no private
-    /// key".
+    /// A description of the problem. If `file` is set, the text is worded to follow the path, as in "has no
+    /// private key".
     pub problem: String,
     /// What the operator should do about it.
     pub remedy: String,

@@ -1,8 +1,8 @@
 //! Host name verification: checks whether a certificate is valid for a DNS name or an IP address.
 //!
 //! rustls-webpki matches only subject alternative names. This module adds a fallback to the common name,
-//! because ZooKeeper's administrator's guide creates certificates that have nothing else, and so do many
-//! sites.
+//! because the certificates in ZooKeeper's administrator's guide, and those at many sites, have no
+//! alternative names.
 //!
 //! # Invariants
 //!
@@ -118,8 +118,8 @@ pub(crate) fn is_valid_for_host(
     }
     let Ok(certificate) = Certificate::read(certificate) else { return false };
     let Some(name) = certificate.common_name().filter(|_| common_name) else { return false };
-    // `hosts` returns the common name only if there are no DNS or IP alternative names, which take precedence
-    // over it.
+    // `hosts` returns the common name only if there are no DNS or IP alternative names. This comparison
+    // therefore gives the alternative names precedence.
     certificate.hosts().is_ok_and(|hosts| hosts == [name]) && common_name_matches(name, host)
 }
 

@@ -69,8 +69,8 @@ impl Material {
             };
             let entry = entries.keys.into_iter().next().ok_or_else(no_key)?;
             own_not_after = entry.chain.first().and_then(|der| Some(Certificate::read(der).ok()?.not_after));
-            // A weak signature on the local chain is only a warning, because it is the peer that decides
-            // whether to accept it.
+            // A weak signature on the local chain is only a warning, because the peer decides whether to
+            // accept the chain.
             let chain = entry.chain.iter().filter_map(|der| Certificate::read(der).ok());
             notices.extend(chain.filter_map(|certificate| weak::check_signature(&certificate)).map(|weak| {
                 format!("{}: {weak}, which is insecure; have it reissued with SHA-256", file.display())
@@ -91,7 +91,7 @@ impl Material {
     }
 }
 
-/// Rejects revocation settings that cannot be honoured. Ignoring them would silently disable a check that the
+/// Rejects revocation settings that cannot be honored. Ignoring them would silently disable a check that the
 /// operator asked for.
 fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsError> {
     if side.ocsp {
@@ -142,7 +142,8 @@ fn to_certified_key(entry: &KeyEntry, file: &Path) -> Result<Arc<CertifiedKey>, 
     let chain: Vec<CertificateDer<'static>> =
         entry.chain.iter().map(|der| CertificateDer::from(der.clone())).collect();
     // `keys_match` parses the certificate with rustls-webpki, which rejects critical policy extensions.
-    // Compare the key with a copy in which they are not critical, but present the original chain to peers.
+    // Compare the key with a copy of the certificate in which those extensions are not critical, but present
+    // the original chain to peers.
     let read = chain.first().map(|own| readable(own).into_owned());
     match CertifiedKey::new(read.into_iter().collect(), Arc::clone(&key)).keys_match() {
         // `Unknown` means that the keys could not be compared, not that they differ.

@@ -50,8 +50,8 @@ pub(crate) fn certificate_warnings(
     Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
 }
 
-/// Returns the reason why a member with the same trust store would reject `chain`, or `None` if it would
-/// accept it.
+/// Returns the reason why a member with the same trust store would reject `chain`, or `None` if the chain
+/// would be accepted.
 fn rejection_reason(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
     let [own, issuers @ ..] = chain else { return None };
     let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall_ms().unsigned_abs()));
@@ -119,8 +119,8 @@ impl HostCheck<'_> {
     /// Returns the other members' certificates if the trust store contains exactly one non-CA certificate per
     /// member, as in ZooKeeper's administrator's guide.
     ///
-    /// Otherwise returns nothing. A larger trust store may contain client certificates, and the warning must
-    /// not suggest allowing those as members.
+    /// Otherwise returns an empty list. A larger trust store may contain client certificates, and the warning
+    /// must not suggest allowing those as members.
     fn other_member_certificates<'a>(
         &self,
         own: &CertificateDer<'_>,

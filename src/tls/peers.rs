@@ -1,9 +1,10 @@
-//! The certificate verifiers that rustls calls during a handshake, one for clients and one for servers.
+//! The certificate verifiers that rustls calls during a handshake, one for the certificates of clients and
+//! one for those of servers.
 //!
 //! Both delegate chain verification to [`Trust`]. The server verifier also checks that the certificate is
 //! valid for the requested host, unless host name verification is disabled. Between ensemble members it
-//! accepts two alternatives: a certificate for a name in `ssl.quorum.allowedNames`, or one with this server's
-//! own public key. A peer that holds the same private key is necessarily a member.
+//! accepts two alternatives: a certificate for a name in `ssl.quorum.allowedNames`, or a certificate with
+//! this server's own public key. A peer that holds the same private key is necessarily a member.
 
 use std::fmt;
 use std::sync::Arc;
@@ -95,7 +96,8 @@ impl ClientCertVerifier for ClientVerifier {
     signatures!();
 }
 
-/// Identifies the certificates that are accepted from an ensemble member even if they do not match its host.
+/// Identifies the certificates that are accepted from an ensemble member even if they do not match that
+/// member's host.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemberIdentities {
     /// This server's own `SubjectPublicKeyInfo`. It is accepted because all members may share one key.

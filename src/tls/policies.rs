@@ -2,9 +2,10 @@
 //!
 //! rustls-webpki rejects every critical extension that it does not process, and it does not process
 //! certificate policies. However, policies affect the validity of a chain only if one of its certificates
-//! requires an explicit policy (RFC 5280, section 6.1.2). For all other chains, rustls-webpki is given copies
-//! of the certificates in which the policy extensions are not critical. Clearing the flag changes the signed
-//! bytes, so [`AsSigned`] substitutes the original bytes when a signature is verified.
+//! requires an explicit policy (RFC 5280, section 6.1.2). For a chain without such a certificate,
+//! rustls-webpki is given copies of the certificates in which the policy extensions are not critical.
+//! Clearing the `critical` flag changes the signed bytes, so [`AsSigned`] substitutes the original bytes when
+//! a signature is verified.
 //!
 //! # Invariants
 //!

@@ -1,6 +1,6 @@
 //! TLS on the quorum and election ports, for both incoming and outgoing connections.
 //!
-//! Two settings determine the behaviour, as in ZooKeeper's `UnifiedServerSocket`:
+//! Two settings determine the behavior, as in ZooKeeper's `UnifiedServerSocket`:
 //!
 //! | `sslQuorum` | `portUnification` | accepts | connects with |
 //! |---|---|---|---|

@@ -5,7 +5,7 @@
 //! * The key, the trusted certificates and the revocation lists are replaced atomically, so a handshake never
 //!   sees a mix of old and new.
 //! * A reload discards all resumable TLS sessions, so a client whose certificate was revoked cannot resume
-//!   one.
+//!   its session.
 //! * A resumed session undergoes the same host, identity and expiry checks as a full handshake.
 //! * Handshakes have a timeout, and the number in progress is limited. A connection beyond that limit is
 //!   rejected immediately.
@@ -305,8 +305,8 @@ impl ServerTls {
 
 /// Checks that the chain has not expired since it was verified, which can happen with a resumed session.
 ///
-/// A peer may send expired certificates that are not needed to build a valid chain. An expired certificate
-/// therefore causes the chain to be verified again instead of being rejected outright.
+/// A peer may send expired certificates that are not needed to build a valid chain. A chain with an expired
+/// certificate is therefore verified again instead of being rejected outright.
 fn check_not_expired(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), AuthRefusal> {
     let now = clock::wall_ms().div_euclid(1000);
     let expired = chain.iter().any(|der| Certificate::read(der).is_ok_and(|c| now > c.not_after));

@@ -175,8 +175,8 @@ impl Trust {
     ) -> bool {
         let limited =
             |der: &CertificateDer<'_>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
-        // Name constraints are not enforced for the common name, so it is ignored whenever a CA might have
-        // them. A pinned certificate does not depend on a CA.
+        // Name constraints are not enforced for the common name, so the common name is ignored if any CA that
+        // might be in the chain has name constraints. A pinned certificate does not depend on a CA.
         let common_name =
             self.is_pinned(shown) || !(self.has_name_constraints || issuers.iter().any(limited));
         hosts::is_valid_for_host(shown, host, common_name)

@@ -2,7 +2,8 @@
 //!
 //! A TLS connection starts with a handshake record, whose first byte is 22. No plaintext connection starts
 //! that way. A client sends either the length of its connect request, whose first byte is 0, or a four-letter
-//! word. A server sends a negative protocol version or, if it is a learner, the length of a packet.
+//! word. A server sends a negative protocol version, the magic number of a SASL packet or, if it is a
+//! learner, the type of its first packet.
 //!
 //! The byte is only peeked at, so the next reader still sees the whole stream.
 

@@ -8,8 +8,8 @@
 //! # Invariants
 //!
 //! * This module only produces messages. It never accepts a certificate that rustls-webpki rejects.
-//! * The signature on a certificate in the trust store is never blamed, because that signature is not
-//!   verified.
+//! * The signature on a certificate in the trust store is never reported as the cause of an error, because
+//!   that signature is not verified.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,19 +1,19 @@
 //! Maps an authenticated Kerberos principal or DIGEST-MD5 user to the ID that is used in ACLs.
 //!
 //! The `security.auth_to_local` rules apply only to principals of the *mapped realms*. If
-//! `kerberos.allowedRealms` is set, these are the realms that it lists. Otherwise they are the default realm
-//! and every realm that a rule's pattern names literally.
+//! `kerberos.allowedRealms` is set, the mapped realms are the ones that it lists. Otherwise they are the
+//! default realm and every realm that a rule's pattern names literally.
 //!
 //! # Invariants
 //!
 //! * A malformed name is refused, and so is a principal whose realm is missing from a non-empty
 //!   `kerberos.allowedRealms`. The authorization ID that the client requested is never used.
-//! * A mapped principal gets the same ID as from ZooKeeper's `SaslServerCallbackHandler`, because IDs are
-//!   stored in ACLs. The ID is the short name, followed by `/host` and `@REALM` unless the settings remove
-//!   them.
+//! * A mapped principal gets the same ID that ZooKeeper's `SaslServerCallbackHandler` would give it, because
+//!   IDs are stored in ACLs. The ID is the short name, followed by `/host` and `@REALM` unless the settings
+//!   remove them.
 //! * A principal that no rule maps keeps its full name as its ID, as in ZooKeeper. This includes all users of
-//!   other trusted realms. Neither host nor realm is removed, so such a user cannot be confused with a local
-//!   user of the same short name.
+//!   trusted realms that are not mapped. Neither host nor realm is removed, so such a user cannot be confused
+//!   with a local user of the same short name.
 //! * No principal is ever mapped to the ID `super`. ZooKeeper lets that ID match every `sasl` entry, so it is
 //!   reserved for the DIGEST-MD5 user of that name.
 //! * [`NamePolicy::id_of`] and [`NamePolicy::explain`] share one implementation, so they always agree.

@@ -1,8 +1,8 @@
 //! Translates the regular expressions in `auth_to_local` rules from Java's syntax to that of the `regex`
 //! crate, which matches in linear time.
 //!
-//! Constructs that mean the same in both are passed through, and those that differ are rewritten. The
-//! following are rejected when the rules are parsed: backreferences, look-around, possessive quantifiers,
+//! Constructs that mean the same in both syntaxes are passed through, and those that differ are rewritten.
+//! The following are rejected when the rules are parsed: backreferences, look-around, possessive quantifiers,
 //! `\p`, `\B`, `\G`, `\Q`, nested character classes, and every group that starts with `(?` except `(?:`. The
 //! last of these includes flags such as `(?i)`.
 //!
@@ -31,8 +31,8 @@ const SPACE: &str = r"\x09-\x0d\x20";
 /// Compiles a pattern written in Java's syntax. If `whole` is true, the pattern must match the entire input.
 pub(super) fn compile(java: &str, whole: bool) -> Result<Regex, PatternError> {
     let inner = translate(java)?;
-    // Compile the pattern on its own first. Otherwise an unbalanced pattern such as `a)(b` would become valid
-    // when it is wrapped in a group.
+    // Compile the pattern on its own first. Otherwise an unbalanced pattern such as `a)(b` would be accepted,
+    // because wrapping it in a group balances the parentheses.
     build(&inner)?;
     if whole { build(&format!(r"\A(?:{inner})\z")) } else { build(&inner) }
 }

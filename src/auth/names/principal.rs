@@ -123,8 +123,9 @@ impl fmt::Display for Principal {
 
 /// Returns whether `id` may be used in a `sasl` ACL entry.
 ///
-/// This follows ZooKeeper's name parser, which is more lenient than [`Principal::parse`]. It accepts any
-/// string without `@`, and otherwise up to two components and one realm, any of which may be empty.
+/// This follows ZooKeeper's name parser, which is more lenient than [`Principal::parse`]. That parser accepts
+/// any string without `@`. A string with `@` may have up to two components and one realm, any of which may be
+/// empty.
 pub(in crate::auth) fn valid_acl_id(id: &str) -> bool {
     let Some((name, realm)) = id.split_once('@') else { return true };
     name.matches('/').count() <= 1 && !realm.contains(['@', '/'])

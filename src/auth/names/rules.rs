@@ -17,8 +17,8 @@
 //! # Invariants
 //!
 //! * A rule that would fail whenever it is applied is rejected when it is parsed.
-//! * No input causes a panic. The rules are limited by [`AUTH_TO_LOCAL_BYTES`] and [`AUTH_TO_LOCAL_RULES`],
-//!   and each result by [`PRINCIPAL_MAX`].
+//! * No input causes a panic. The total size of the rules is limited to [`AUTH_TO_LOCAL_BYTES`], their number
+//!   to [`AUTH_TO_LOCAL_RULES`], and the length of each result to [`PRINCIPAL_MAX`].
 
 use super::pattern::{Replacement, compile};
 use super::principal::Principal;
@@ -216,8 +216,8 @@ fn parse_case_suffix(rest: &str) -> (Option<LetterCase>, &str) {
 
 /// Parses a rule's format, which consists of literal text and `$n` references.
 ///
-/// A rule for a number of components other than 1 or 2 never applies, so its references are not checked
-/// against that number.
+/// A reference must not exceed `components`. This is checked only if `components` is 1 or 2, because a rule
+/// with any other number never applies.
 fn parse_format(format: &str, components: u32) -> Result<Vec<FormatPart>, String> {
     let mut pieces = Vec::new();
     let mut rest = format;

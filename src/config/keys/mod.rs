@@ -11,8 +11,8 @@
 //! # Invariants
 //!
 //! * Every key of ZooKeeper 3.9.5 has an entry, with both its zoo.cfg name and its system property.
-//! * Every default is a valid value for its key, unless it starts with `=` and a space, which marks a
-//!   description in words.
+//! * Every default is a valid value for its key, unless it starts with `=` and a space. That prefix marks a
+//!   description of the default, as in `= flushDelay / 3`.
 
 mod access;
 mod basic;
@@ -51,7 +51,8 @@ pub struct Key {
     pub property: &'static str,
     /// The values that the key accepts.
     pub kind: ConfigValueKind,
-    /// The default value, or empty if there is none. `= ...` is a description in words rather than a value.
+    /// The default value, or empty if there is none. Text that starts with `=` and a space describes the
+    /// default in words and is not a value.
     pub default: &'static str,
     /// The unit of the value, or empty if it has none.
     pub unit: &'static str,
@@ -180,7 +181,7 @@ pub(crate) fn by_property(property: &str) -> Option<&'static Key> {
 pub(crate) const PREFIX: &str = "zookeeper.";
 
 /// Names that appear in ZooKeeper's administrator guide but that ZooKeeper never reads, each paired with the
-/// key that it does read. They are used only for suggestions.
+/// key that ZooKeeper reads instead. They are used only to suggest the correct key for an unknown one.
 pub(crate) const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
     ("advancedFlowControlEnabled", "netty.advancedFlowControl.enabled"),
     ("outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"),

@@ -335,7 +335,7 @@ pub(crate) const QUORUM_TLS: TlsKeys = side!(Area::TlsQuorum, "ssl.quorum.", WOR
 const CLIENT_KEYS: [Key; 21] = CLIENT_TLS.entries();
 const QUORUM_KEYS: [Key; 21] = QUORUM_TLS.entries();
 
-/// The TLS keys that exist only once, rather than under both prefixes.
+/// The TLS keys that are not part of the set that `ssl.` and `ssl.quorum.` have in common.
 mod single {
     use super::super::row::*;
 
@@ -377,7 +377,7 @@ mod single {
 
 const COUNT: usize = CLIENT_KEYS.len() + QUORUM_KEYS.len() + single::KEYS.len();
 
-/// Concatenates the three arrays at compile time.
+/// Concatenates `single::KEYS`, `CLIENT_KEYS` and `QUORUM_KEYS` at compile time.
 const fn join() -> [Key; COUNT] {
     let mut all = [single::KEYS[0]; COUNT];
     let mut i = 0;

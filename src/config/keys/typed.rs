@@ -11,7 +11,8 @@ use super::{ConfigValueKind, Key};
 /// A handle for a key whose value has the type `T`.
 ///
 /// Handles are constants that the key table defines, such as [`TICK_TIME`](super::TICK_TIME). Each accessor
-/// of `ParsedValues` accepts only handles of one type, so neither a misspelled key nor a wrong type compiles.
+/// of `ParsedValues` accepts only handles of one type, so a misspelled key or a wrong type is a compile
+/// error.
 ///
 /// ```
 /// use oxkeeper::config::{keys, parsed_values::ParsedValues};

@@ -12,7 +12,8 @@ pub enum ConfigValueKind {
         min: i64,
         /// The largest accepted value.
         max: i64,
-        /// The effective minimum. As in ZooKeeper, a smaller value is raised to it with a warning.
+        /// The effective minimum, if there is one. As in ZooKeeper, an accepted value below this minimum is
+        /// raised to it with a warning.
         raise: Option<i64>,
     },
     /// A floating-point number within these inclusive bounds.

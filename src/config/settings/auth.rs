@@ -26,7 +26,7 @@ pub struct AuthSettings {
     pub ip_use_x_forwarded_for: bool,
     /// `X509AuthenticationProvider.superUser`: exact X.500 name.
     pub x509_super_user: Option<String>,
-    /// `superUser` and `superUser.*`: exact SASL ids.
+    /// `superUser` and `superUser.*`: full Kerberos principals or DIGEST-MD5 user names, matched exactly.
     pub super_users: Vec<String>,
     /// `SASLAuthenticationProvider.superPassword`.
     pub sasl_super_password: Option<Secret>,
@@ -74,8 +74,9 @@ pub struct AuthSettings {
     pub without_login_timeout_ms: u32,
     /// `sessionsWithoutLogin.maxBytes`.
     pub without_login_bytes: u32,
-    /// `kerberos.allowedRealms`: the realms whose principals may authenticate. If empty, all trusted realms
-    /// may, but only principals of the default realm and of realms named in a rule are mapped to short names.
+    /// `kerberos.allowedRealms`: the realms whose principals may authenticate. If the list is empty,
+    /// principals of all trusted realms may authenticate, but only principals of the default realm and of
+    /// realms named in a rule are mapped to short names.
     pub kerberos_allowed_realms: Vec<String>,
     /// `fips-mode`, or `None` if it is not set explicitly. Only an explicit `true` disables DIGEST-MD5,
     /// although the key defaults to `true`.

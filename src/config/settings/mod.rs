@@ -1,13 +1,13 @@
 //! The server's configuration as typed, validated values.
 //!
 //! Fields are grouped by the component that reads them, and are mostly named after their keys in snake case.
-//! A field has the same unit as its key unless its documentation says otherwise. Start that documentation
-//! with the key in backticks, because `usage_tests` relies on this to map fields to keys.
+//! A field has the same unit as its key unless its documentation says otherwise. A field's documentation must
+//! start with its key in backticks, because `usage_tests` maps fields to keys that way.
 //!
 //! # Invariants
 //!
 //! * A `Settings` returned by the loader has passed all validation. For example, ports are in range, and the
-//!   minimum session timeout is resolved and does not exceed the maximum.
+//!   minimum session timeout is an actual time (never -1) that does not exceed the maximum.
 //! * [`Settings::default`] corresponds to an empty zoo.cfg. The data directory has no default and is an empty
 //!   path.
 //! * Passwords and digests are stored as [`Secret`]s.
@@ -84,8 +84,8 @@ pub struct Settings {
     /// The explicitly configured values by system property name, in a form that is safe to show. Secrets are
     /// replaced by `***`, and unknown keys are omitted.
     pub configured_properties: BTreeMap<String, String>,
-    /// Unknown keys, stored as system properties (`zookeeper.x`) as ZooKeeper does. Their values could be
-    /// secrets and must not be printed.
+    /// Unknown keys. As in ZooKeeper, they are stored under their system property names (`zookeeper.x`).
+    /// Their values could be secrets and must not be printed.
     pub unknown_properties: BTreeMap<String, Secret>,
 }
 

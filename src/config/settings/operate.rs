@@ -91,8 +91,8 @@ pub struct AdminSettings {
     pub snapshot_enabled: bool,
     /// `admin.restore.enabled`.
     pub restore_enabled: bool,
-    /// `admin.serverPort` or `admin.serverAddress` is set explicitly. In that case it is an error if the port
-    /// is already in use.
+    /// `admin.serverPort` or `admin.serverAddress` is set explicitly. If so, a port that is already in use is
+    /// an error.
     pub address_is_explicit: bool,
     /// Authentication and roles.
     pub auth: AdminAuth,
@@ -206,7 +206,8 @@ impl MetricsSettings {
         let own = given.family(keys::METRICS_PROVIDER_OTHER);
         let https_port = u16::try_from(given.int(keys::METRICS_PROVIDER_HTTPS_PORT)).ok();
         let http_port = given.port(keys::METRICS_PROVIDER_HTTP_PORT);
-        // With an HTTPS port, plain HTTP is served only if its port is set explicitly and is a different one.
+        // If there is an HTTPS port, plain HTTP is served only if the HTTP port is set explicitly and differs
+        // from it.
         let plain = https_port.is_none() || given.has(keys::METRICS_PROVIDER_HTTP_PORT);
         let provider = given.word(keys::METRICS_PROVIDER_CLASS_NAME);
         MetricsSettings {

@@ -133,7 +133,7 @@ pub struct QuorumSasl {
     /// `server.realm`.
     pub server_realm: Option<String>,
     /// `quorum.auth.allowedPrincipals`: the full principals that may join as servers. If empty, a principal
-    /// must have this server's name and realm, and the host of an ensemble member.
+    /// must have this server's service name and realm, and the host of an ensemble member.
     pub allowed_principals: Vec<String>,
 }
 

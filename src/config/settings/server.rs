@@ -2,7 +2,7 @@
 //! throttling and the data tree.
 //!
 //! Where ZooKeeper uses 0 or -1 for "disabled" or "unlimited", these structs generally use `None`, so that
-//! callers need not know which number a key uses.
+//! callers need not know which of those numbers a key uses.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -157,8 +157,8 @@ pub struct StorageSettings {
     pub db_autocreate: bool,
     /// `selfRepair`: a member whose files are damaged or lost fetches the data from the leader again.
     pub self_repair: bool,
-    /// `serializeLastProcessedZxid.enabled`: write the last processed zxid as the third trailer of a
-    /// snapshot.
+    /// `serializeLastProcessedZxid.enabled`: append the last processed zxid to each snapshot, as its third
+    /// checksummed section (after the data and the digest).
     pub serialize_last_processed_zxid: bool,
     /// `flushDelay`, milliseconds.
     pub flush_delay: u64,
@@ -313,7 +313,8 @@ impl ConnectionThrottle {
 pub struct SizeLimitSettings {
     /// `jute.maxbuffer`: the maximum size of a client frame, in bytes.
     pub jute_maxbuffer: usize,
-    /// `jute.maxbuffer.extrasize`: the number of bytes by which a transaction record may exceed that size.
+    /// `jute.maxbuffer.extrasize`: the number of bytes by which a transaction record may exceed
+    /// `jute.maxbuffer`.
     pub jute_maxbuffer_extrasize: usize,
 }
 

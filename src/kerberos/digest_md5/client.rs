@@ -19,7 +19,7 @@ use base64::engine::general_purpose::STANDARD;
 pub struct DigestCredentials {
     pub user: String,
     pub password: Secret,
-    /// The names of the service.
+    /// The SASL service and host names.
     pub names: DigestNames,
 }
 

@@ -11,7 +11,7 @@ use zeroize::Zeroize;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct NoMd5;
 
-/// The hash `H(user:realm:password)`. It is all that a server needs to store. Within its realm it is
+/// The hash `H(user:realm:password)`. It is all that a server needs to store. Within that realm, the hash is
 /// equivalent to the password, so it is never printed and is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Ha1([u8; 16]);

@@ -38,7 +38,7 @@ pub use users::DigestConfig;
 /// The number of random bytes in a nonce. Its Base64 form has 32 characters.
 pub const NONCE_BYTES: usize = 24;
 
-/// The names used on client connections. They give the `digest-uri` `zookeeper/zk-sasl-md5`.
+/// The names used on client connections. The resulting `digest-uri` is `zookeeper/zk-sasl-md5`.
 pub const CLIENTS: DigestNames = DigestNames { service: "zookeeper", host: "zk-sasl-md5" };
 
 /// The names used between ensemble members.

@@ -73,7 +73,7 @@ impl DigestServer {
     }
 
     /// Builds the challenge. Apart from the nonce, it is byte for byte the same as Java's. It has no `qop`
-    /// directive, which implies `auth`.
+    /// directive, so the quality of protection defaults to `auth`.
     fn challenge(&self) -> Vec<u8> {
         let mut out = Vec::new();
         directives::quote(&mut out, "realm", self.config.names.host.as_bytes());

@@ -3,8 +3,8 @@
 //! # Invariants
 //!
 //! * Passwords are hashed when the section is read. Only the hashes are stored here.
-//! * Looking up a name always yields a hash. An unknown name gets a dummy hash, so that it takes as long to
-//!   refuse as a wrong password.
+//! * Looking up a name always yields a hash. An unknown name gets a dummy hash, so that refusing an unknown
+//!   name takes as long as refusing a wrong password.
 
 use super::hash::{Ha1, NoMd5};
 use super::{CLIENTS, DigestNames, QUORUM};
@@ -28,7 +28,7 @@ impl DigestConfig {
     /// Reads the users for client connections from a module of the `Server` section.
     ///
     /// `super_password` (`SASLAuthenticationProvider.superPassword`) overrides the password of the user
-    /// `super`. As in Java, it does not create that user if the section lacks it.
+    /// `super`. As in Java, it has no effect unless the section defines that user.
     ///
     /// # Errors
     ///
@@ -68,7 +68,6 @@ impl DigestConfig {
         Ok(DigestConfig { names, users, dummy_hash: nobody })
     }
 
-    /// Returns the number of users.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.users.len()

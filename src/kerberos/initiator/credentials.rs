@@ -34,7 +34,8 @@ fn of_kerberos(kerberos: KerberosLoginOptions) -> Result<InitiatorCredentials, S
                 .to_owned(),
         );
     }
-    // If the module enables the ticket cache and also a keytab without naming one, prefer the ticket cache.
+    // If the module enables the ticket cache and also sets `useKeyTab=true` without `keyTab`, prefer the
+    // ticket cache to the default keytab.
     let keytab = keytab_of(&kerberos).filter(|_| !(kerberos.default_keytab && kerberos.use_ticket_cache));
     match (keytab, kerberos.principal, kerberos.use_ticket_cache) {
         (Some(path), Some(principal), _) => Ok(InitiatorCredentials::Keytab { path, principal }),

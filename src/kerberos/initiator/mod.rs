@@ -56,7 +56,6 @@ pub enum InitiatorCredentials {
     },
     /// A user name and password for DIGEST-MD5.
     Password {
-        /// The user name.
         user: String,
         password: Secret,
     },
@@ -160,8 +159,8 @@ impl Initiator {
             .map_err(|e| AuthRefusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
         let conf = Krb5Conf::of_process();
         let mutual = self.config.mutual;
-        // With `dns_canonicalize_hostname = fallback`, leave the name to libkrb5. It tries the host name as
-        // given, and then the canonical name if the KDC does not know the first.
+        // With `dns_canonicalize_hostname = fallback`, leave the name to libkrb5. The library first tries the
+        // host name as given, and then the canonical name if the KDC does not know that principal.
         if rule.wants_canonical() && rule.realm.is_none() && conf.canonicalizes_as_fallback() {
             let service = TargetName::HostBased(format!("{}@{host}", rule.username));
             return Ok(GssapiParameters { credential, service, mutual });
@@ -213,8 +212,8 @@ pub enum InitiatorStep {
 pub struct Conversation {
     session: Session,
     finished: bool,
-    /// Set until the server's first valid reply shows that it could decrypt the ticket. Dropping it before
-    /// then triggers a replacement of the tickets.
+    /// `Some` until the server's first valid reply shows that the server could decrypt the ticket. Dropping
+    /// the offer before then triggers a replacement of the tickets.
     offer: Option<TicketOffer>,
     /// Keeps the ticket cache alive. Otherwise it could be destroyed during the exchange, by a renewal or by
     /// dropping the `Initiator`.

@@ -5,7 +5,8 @@
 //! * The name is the configured principal if there is one, and `<username>/<host>` otherwise. The host is
 //!   converted to lower case.
 //! * The realm is the configured one if there is one. Otherwise it is the realm of the host according to
-//!   `[domain_realm]`, or the default realm. It is not taken from the client's own principal.
+//!   `[domain_realm]`, or the default realm. The realm of the client's own principal is used only as a last
+//!   resort, which the caller supplies.
 //!
 //! This module does no I/O. The caller passes in the results from DNS and krb5.conf.
 

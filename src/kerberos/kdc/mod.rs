@@ -1,7 +1,7 @@
 //! Probes a KDC with an AS request (RFC 4120), for `oxkeeper doctor`.
 //!
-//! The reply shows whether a principal exists, which encryption types its keys have, what time the KDC has,
-//! and whether a key in a keytab matches the KDC's. A ticket in the reply is only inspected and then
+//! The reply shows whether a principal exists, which encryption types its keys have, the time on the KDC's
+//! clock, and whether a key in a keytab matches the KDC's. A ticket in the reply is only inspected and then
 //! discarded. Real authentication always goes through libkrb5.
 //!
 //! # Invariants

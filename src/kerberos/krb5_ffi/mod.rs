@@ -11,8 +11,8 @@
 //! * Each operation creates its own libkrb5 context and frees it before returning. A context is not
 //!   thread-safe, and a new one also picks up changes to krb5.conf.
 //! * Principals, caches and keytabs are all held in an `Owned`, so the compiler does not distinguish them.
-//!   The private methods of `Krb5Context` must be given the kind of object that they document, created with
-//!   the same context.
+//!   The private methods of `Krb5Context` must be given the kind of object that their documentation
+//!   specifies, and the object must have been created with the same context.
 
 #![allow(unsafe_code)]
 
@@ -139,7 +139,7 @@ impl<'c> Creds<'c> {
 
     fn tgt(&self, principal: String) -> Tgt {
         // The timestamp type is a signed 32-bit integer, but MIT Kerberos interprets it as unsigned so that
-        // it lasts until 2106.
+        // it does not overflow until 2106.
         let seconds = |t: i32| i64::from(t.cast_unsigned());
         let times = &self.raw.times;
         let renewable = self.raw.ticket_flags & RENEWABLE != 0;
@@ -263,7 +263,7 @@ impl Krb5Context {
     /// context.
     ///
     /// The cache is initialized with the client principal that the KDC returned, because tickets are looked
-    /// up by that name. It may differ from the requested one if the KDC canonicalizes names.
+    /// up by that name. That principal may differ from the requested one if the KDC canonicalizes names.
     fn store_in_memory(&self, creds: &mut Creds<'_>) -> Result<(MemoryCache, Tgt), KrbError> {
         // The principal belongs to `creds`, so this wrapper must not free it.
         let owner = Owned { context: self, raw: creds.raw.client, free: no_free };

@@ -4,9 +4,9 @@
 //!
 //! # Invariants
 //!
-//! * A valid Kerberos ticket alone is never enough to join. The principal must either be listed in
-//!   `quorum.auth.allowedPrincipals` or, if that is not set, have this member's service name and realm
-//!   together with the host of an ensemble member.
+//! * A valid Kerberos ticket alone is never enough to join. The principal must be listed in
+//!   `quorum.auth.allowedPrincipals`. If that key is not set, the principal must have this member's service
+//!   name and realm together with the host of an ensemble member.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -126,8 +126,8 @@ pub(crate) fn server_logins(
 /// Determines which Kerberos principals may join.
 ///
 /// `quorum.auth.allowedPrincipals` is used if it is set. Otherwise, the service name and realm are taken from
-/// this member's learner principal, because the other members authenticate with theirs. `own`, the principal
-/// of the server section, is the fallback.
+/// this member's learner principal, because the other members authenticate with their own learner principals.
+/// If there is no learner principal, they are taken from `own`, the principal of the server section.
 pub(super) fn allowed_principals(
     settings: &Settings,
     own: Option<&str>,

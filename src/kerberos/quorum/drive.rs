@@ -4,8 +4,8 @@
 //! # Invariants
 //!
 //! * Only the bytes of the authentication packets are read, because anything after them belongs to the quorum
-//!   or election protocol. If the learner does not attempt to authenticate, the 8 bytes that were read to
-//!   find that out are returned to the caller.
+//!   or election protocol. If the learner does not attempt to authenticate, the 8 bytes that were read in
+//!   search of the magic number are returned to the caller.
 
 use super::{AuthLearner, AuthServer, LearnerAdmission, LearnerStep, ServerStep, TokenVerifier};
 use crate::auth::reason::Reason;

@@ -3,8 +3,8 @@
 //!
 //! # Invariants
 //!
-//! * A learner is authorized as soon as its name is known, which is before the last reply. It is therefore
-//!   never told that it succeeded and then rejected.
+//! * The server checks whether a learner may join as soon as the learner's name is known, which is before the
+//!   last reply. A learner is therefore never rejected after it has been told that authentication succeeded.
 
 use super::{AllowedPrincipals, TokenVerdict, TokenVerifier};
 use crate::auth::reason::Reason;

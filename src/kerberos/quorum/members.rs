@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 /// The principals that may join the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AllowedPrincipals {
-    /// Exactly the full principals listed in `quorum.auth.allowedPrincipals`. An ensemble whose members share
-    /// one principal needs this.
+    /// Exactly the full principals listed in `quorum.auth.allowedPrincipals`. This variant is needed if the
+    /// members share one principal.
     Listed(BTreeSet<String>),
     /// Any principal `name/host@REALM` that has this member's service name and realm, and the host of an
     /// ensemble member.

@@ -193,8 +193,8 @@ impl SharedTickets {
     /// Obtains or renews the ticket if that is due at `now`, and returns the best one available.
     fn refresh(&self, state: &mut TicketState, now: i64) -> Result<ValidTicket, AuthRefusal> {
         let foreign = self.external_ticket(state)?;
-        // Plan for the ticket that expires last. The external one is newer if the user has run `kinit` since
-        // the last renewal.
+        // Choose the action based on the ticket that expires last. The external one is newer if the user has
+        // run `kinit` since the last renewal.
         let known = match (&state.own, &foreign) {
             (Some((_, own)), Some(foreign)) if own.end >= foreign.end => Some(own),
             (_, Some(foreign)) => Some(foreign),
@@ -250,7 +250,8 @@ impl SharedTickets {
         let TicketSource::Cache { name, principal } = &self.source else { return Ok(None) };
         let found = match krb5_ffi::read_tgt(name.as_deref()) {
             Ok(found) => found,
-            // The in-memory ticket remains usable after the cache that it was renewed from has been removed.
+            // The in-memory ticket remains usable even if the external cache that it came from has been
+            // removed.
             Err(_) if state.own.is_some() => return Ok(None),
             Err(e) => return Err(failure(&e, &cache_name(name.as_deref()))),
         };
@@ -301,7 +302,7 @@ impl SharedTickets {
     }
 
     /// Replaces the in-memory ticket with a new one from the KDC. The KDC may be down temporarily, so a
-    /// failure is only logged for as long as the current ticket is valid.
+    /// failure is logged but not returned as an error while the current ticket is still valid.
     fn login_or_keep(&self, state: &mut TicketState, now: i64) -> Result<(), AuthRefusal> {
         let is_valid = state.own.as_ref().is_some_and(|(_, own)| now < own.end);
         match self.login() {

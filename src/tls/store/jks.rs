@@ -52,8 +52,8 @@ pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore
     parse_entries(body, &password)
 }
 
-/// Parses a JKS file without its trailing hash. This exists for fuzzing, because generated input would never
-/// pass the hash check.
+/// Parses a JKS file from which the trailing hash has been removed. This exists for fuzzing, because
+/// generated input would never pass the hash check.
 ///
 /// # Errors
 ///
@@ -72,7 +72,7 @@ fn parse_entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
     if !(1..=2).contains(&version) {
         return Err(BadStore::Malformed("is a JKS file of an unknown version"));
     }
-    // Entries and the certificates in their chains count towards the same limit.
+    // Entries and the certificates in their chains count toward the same limit.
     let mut budget = TLS_STORE_ENTRIES;
     let count = charge_entries(reader.u32()?, &mut budget)?;
     let mut found = Entries::default();
@@ -144,7 +144,8 @@ fn decrypt_key(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, Bad
     let mut hasher = Sha1::new();
     hasher.update(password);
     hasher.update(&*key);
-    // The key must have the same password as the store, because ZooKeeper has no separate setting for it.
+    // The key must have the same password as the store, because ZooKeeper has no separate setting for the
+    // key's password.
     if hasher.finalize().as_slice() == check { Ok(key) } else { Err(BadStore::Password) }
 }
 

@@ -181,7 +181,7 @@ pub(crate) fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, Tls
 }
 
 /// Returns an error that points at the password file `from` if the password is empty or has whitespace around
-/// it, as editors often leave.
+/// it. Editors often add such whitespace.
 ///
 /// Like ZooKeeper, the server removes only one trailing line ending, because a password may really end in a
 /// space. Whitespace is therefore reported only after the password has failed to open the store.

@@ -35,7 +35,7 @@ const PURPOSES: [&[u8]; 3] =
 const REJECTED: u8 = 0xa0;
 
 /// Parses a PEM file. All of its certificates are returned as trusted. If it contains a private key, the
-/// first certificate is taken to be the key's, and the chain is built from the others.
+/// first certificate is assumed to belong to that key, and the chain is built from the others.
 ///
 /// # Errors
 ///
@@ -105,7 +105,7 @@ fn diagnose_non_pem(bytes: &[u8]) -> BadStore {
             "is a JKS store, not PEM",
             "rename it to end in .jks, or set the store's type setting to JKS",
         ),
-        // A DER sequence with a long-form length is how certificates and PKCS#12 stores begin.
+        // Certificates and PKCS#12 stores begin with a DER sequence that has a long-form length.
         [SEQUENCE, 0x80..=0xff, ..] => BadStore::Unsupported(
             "is binary (DER or PKCS#12), not PEM",
             "if it is a PKCS#12 store, set the store's type setting to PKCS12; if it is a certificate, \

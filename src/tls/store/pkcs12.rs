@@ -47,15 +47,15 @@ pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore
     match store.parse2(password.reveal()) {
         Ok(parsed) => entries(parsed),
         Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-        // A MAC that was added above matches any password, so a wrong password shows up as a decryption
-        // failure.
+        // A MAC that was added above was computed from the configured password and always verifies, so a
+        // wrong password shows up as a decryption failure.
         Err(e) if sealed.is_some() && is_decryption_failure(&e) => Err(BadStore::Password),
         Err(_) if FIPS => Err(BadStore::Unsupported(
             "is encrypted with legacy algorithms, which the FIPS build does not support",
             "recreate the store with keytool from Java 17 or later, or with `openssl pkcs12 -export`",
         )),
-        // Any other failure may be caused by a legacy cipher. The guard loads the legacy provider, and the
-        // next arm retries with it.
+        // Any other failure may be caused by a legacy cipher. The guard of this match arm loads the legacy
+        // provider, and the next arm retries with it.
         Err(_) if !load_legacy_provider() => Err(BadStore::Unsupported(
             "is encrypted with legacy algorithms, and OpenSSL's legacy provider is not installed",
             "install the package that contains legacy.so, or recreate the store with keytool from Java \
@@ -64,7 +64,8 @@ pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore
         Err(_) => match store.parse2(password.reveal()) {
             Ok(parsed) => entries(parsed),
             Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-            // With every cipher available, a store without a MAC most likely has another password.
+            // All ciphers are now available. If a store without a MAC still cannot be opened, the password is
+            // most likely wrong.
             Err(_) if sealed.is_some() => Err(BadStore::Password),
             Err(_) => Err(BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")),
         },
