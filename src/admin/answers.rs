@@ -125,8 +125,8 @@ pub(crate) fn answer(
             let visit = |visit: super::ItemVisitor<'_>| source.watches_by_path(visit);
             grouped("path_to_session_ids", visit, &mut data);
         }
-        // Resetting observer statistics has no effect, because they are kept for the lifetime of each
-        // observer's connection. `ruok` has no data to return.
+        // Resetting observer statistics has no effect, because these statistics always cover the whole
+        // lifetime of an observer's connection. `ruok` has no data to return.
         Command::ObserverConnectionStatReset | Command::Ruok => {}
         // These commands are implemented in `server::admin`.
         Command::RestoreSnapshot | Command::Snapshot | Command::ShedConnections => {}

@@ -106,7 +106,7 @@ impl Command {
     }
 
     /// Returns whether the command is subject to the rate and concurrency limits. This is the case if one of
-    /// its aliases is an expensive four-letter word.
+    /// its names is also the name of an expensive four-letter word.
     pub(crate) fn is_expensive(self) -> bool {
         let of_word = |name: &&str| {
             Word::ALL.iter().any(|w| w.name() == *name && w.rule() == WordRule::ListedAndLimited)

@@ -72,7 +72,7 @@ impl Serialize for JavaDouble {
     }
 }
 
-/// A value that has already been printed.
+/// A value that has already been serialized to JSON text.
 ///
 /// `serde_json`'s `RawValue` rejects `NaN`, so a fragment reaches [`JacksonFormatter`] as a byte string
 /// instead. Responses contain no other byte strings.
@@ -120,7 +120,8 @@ impl Formatter for JacksonFormatter {
         out.write_all(java_double(value).as_bytes())
     }
 
-    /// Escapes the control characters that JSON itself allows, because responses are read on terminals.
+    /// Escapes even those control characters that JSON allows unescaped, because responses are read on
+    /// terminals.
     fn write_string_fragment<W: ?Sized + Write>(&mut self, out: &mut W, text: &str) -> io::Result<()> {
         text.chars().try_for_each(|c| {
             if is_control(c) {

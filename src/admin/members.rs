@@ -75,8 +75,9 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
     data.put("observers", rows.collect::<Vec<_>>());
 }
 
-/// Describes a server's addresses with the same fields that ZooKeeper outputs when it serializes its Java
-/// object for them. Reachability is not tested: every address is reported as reachable.
+/// Describes a server's addresses with the fields that ZooKeeper outputs, which are the properties of the
+/// Java object that holds those addresses. Reachability is not tested: every address is reported as
+/// reachable.
 fn addresses(all: &[(String, u16)]) -> JsonObject {
     let shown = || string_list(all.iter().map(|(host, port)| host_port(host, *port)));
     let wildcard = string_list(all.iter().map(|(host, port)| {

@@ -123,8 +123,8 @@ pub(crate) struct ConnectionRow {
     /// The client's address.
     pub peer: SocketAddr,
     /// A bit mask like the interest set of a Java NIO selection key: 1 if the server is reading from the
-    /// connection, and 4 if output is waiting to be written. The read bit is clear while the connection is
-    /// throttled, and on the connection that sent the command.
+    /// connection, and 4 if output is waiting to be written. The read bit is clear for a connection that is
+    /// throttled, and for the connection that sent the command.
     pub interest_ops: u32,
     /// Number of requests in flight.
     pub outstanding: u64,

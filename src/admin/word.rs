@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * `srvr` is always allowed, because the start script depends on it.
+//! * `srvr` is always allowed, because ZooKeeper's start script (`zkServer.sh`) uses it.
 
 use crate::auth::rules::WordRule;
 use crate::config::settings::FourLw;
@@ -75,7 +75,7 @@ impl Word {
     /// Returns the access rule for this word.
     pub(crate) const fn rule(self) -> WordRule {
         match self {
-            // The start script depends on `srvr`.
+            // ZooKeeper's start script uses `srvr`.
             Word::Srvr => WordRule::Everybody,
             Word::Cons | Word::Dump | Word::Stat | Word::Wchc | Word::Wchp => WordRule::ListedAndLimited,
             Word::Ruok
@@ -108,7 +108,7 @@ impl Whitelist {
     /// Builds the whitelist from the configuration.
     ///
     /// `srvr` is always included. `isro` is also included if `read_only_mode` (`readonlymode.enabled`) is
-    /// set, because that mode depends on it.
+    /// set, because clients in read-only mode use it to find a server that accepts writes.
     pub fn new(setting: &FourLw, read_only_mode: bool) -> Self {
         let allowed = |word: &Word| {
             setting.allows(word.name())

@@ -179,8 +179,8 @@ fn gauge_families(gauges: &Gauges) -> Vec<MetricFamily> {
     all
 }
 
-/// Builds a metric family. The help text is the metric's description if it is a `process_*` metric or is
-/// listed in `OWN` or the `oxkeeper` module, and its name otherwise.
+/// Builds a metric family. The `process_*` metrics, and the metrics listed in `OWN` or the `oxkeeper` module,
+/// get their description as help text. All others get their name.
 pub(super) fn family(name: &str, kind: MetricType, samples: Vec<Metric>) -> MetricFamily {
     let mut family = MetricFamily::default();
     family.set_name(name.to_owned());

@@ -22,7 +22,7 @@ struct HistorySample {
     fsync: TimingTotals,
 }
 
-/// The total duration in milliseconds and the number of a series of timed events.
+/// The number of timed events, and their total duration in milliseconds.
 #[derive(Debug, Clone, Copy, Default)]
 struct TimingTotals {
     ms: i64,

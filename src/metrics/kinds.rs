@@ -128,8 +128,8 @@ impl Summary {
         let times = times as u64;
         writer.add(self.first + COUNT, times);
         writer.add(self.first + SUM, (value as u64).wrapping_mul(times));
-        // Cells can only be raised, and an empty cell is 0. The minimum is therefore stored with its bits
-        // inverted, which turns the smallest value into the largest.
+        // A cell can track only a maximum (`raise`), and an empty cell is 0. The minimum is therefore stored
+        // with its bits inverted, which turns the smallest value into the largest.
         writer.raise(self.first + MIN, !to_ordered_bits(value));
         writer.raise(self.first + MAX, to_ordered_bits(value));
         if let Some(histogram) = self.histogram {

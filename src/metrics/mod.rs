@@ -37,8 +37,9 @@
 //!
 //! # Invariants
 //!
-//! * Recording a value in a counter or a summary takes a few nanoseconds. It takes no lock, writes no cache
-//!   line that another thread writes, and allocates only for a thread's first sample.
+//! * Recording a value in a counter or a summary takes a few nanoseconds. It takes no lock, and allocates
+//!   only for a thread's first sample. It also writes no cache line that another thread writes, unless there
+//!   are so many threads that some have to share a slot (see `slots`).
 //! * Every metric of ZooKeeper 3.9.5 is either recorded, exported as a gauge, or listed in `absent` with a
 //!   reason.
 

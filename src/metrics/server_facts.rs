@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! * The metrics that are defined here appear only in a scrape, never in `mntr`. Their names start with
+//! * The metric families that are built here appear only in a scrape, never in `mntr`. Their names start with
 //!   `oxkeeper_`, except for the optional `jvm_` aliases.
 //! * Every label has a bounded number of values, regardless of what clients send.
 
@@ -299,8 +299,8 @@ fn slow_family(metrics: &Metrics) -> MetricFamily {
 }
 
 fn top_family(name: &str, by: &str, seen: &[KeyCount]) -> MetricFamily {
-    // Omit keys whose count may consist mostly of the sketch's error. A key is exported only if its count is
-    // at least twice its error and at least the weight of one sample.
+    // The counts are estimates, so omit keys whose count may consist mostly of estimation error. A key is
+    // exported only if its count is at least twice its error and at least the weight of one sample.
     let sure = seen.iter().filter(|s| s.count >= 2 * s.error.max(u64::from(TOP_SAMPLE) / 2));
     family(name, MetricType::GAUGE, sure.map(|s| labelled(by, &s.key, s.count as f64)).collect())
 }

@@ -11,10 +11,13 @@
 //!
 //! # Invariants
 //!
-//! * Only the owner of a slot writes to its blocks. Other threads only read them.
-//! * A block whose generation differs from the pool's is treated as empty. Resetting a pool therefore only
-//!   increments its generation, and each owner clears its block when it next records a value.
-//! * In every use of a cell, zero means that nothing has been recorded.
+//! * Except for the shared slot 0, only the owner of a slot writes to its blocks. Other threads only read
+//!   them.
+//! * The pool and each of its blocks have a generation number, and a block whose generation differs from the
+//!   pool's is treated as empty. Resetting a pool therefore only increments its generation, and each owner
+//!   clears its block when it next records a value.
+//! * Whether a cell holds a count, a sum, a minimum or a maximum, its value is zero until something is
+//!   recorded.
 
 use std::cell::Cell;
 use std::sync::OnceLock;

@@ -1,5 +1,9 @@
 //! The server process: the threads, queues and ports that run the state machines, from startup to shutdown.
 //!
+//! In these modules, the *node* is the state machine that holds the replicated data and processes requests
+//! (`replica::Node`), not a znode. The *core loop*, or *core* for short, is the event loop that runs the
+//! node.
+//!
 //! | module | purpose |
 //! |---|---|
 //! | [`runtime`] | starts and stops the threads: core loop, disk and snapshots |
@@ -153,8 +157,8 @@ fn reload(
     again: &mut dyn FnMut() -> ReloadedConfig,
 ) {
     info!("received SIGHUP: reloading TLS keys, keytab and configuration");
-    // The notification that ends a reload also declares the service ready. Skip both notifications if
-    // readiness requires a quorum and the server is not serving.
+    // systemd is notified at the start and at the end of a reload, and the second notification also declares
+    // the service ready. Skip both if readiness requires a quorum and the server is not serving.
     let was_ready = !manager.ready_with_quorum || running.state.serving().is_some();
     let notify = manager.notify.as_deref().filter(|_| was_ready);
     if let Some(notify) = notify {

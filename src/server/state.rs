@@ -150,15 +150,17 @@ impl ServerState {
         self.serving.get().filter(|_| !self.stopped.load(Ordering::Acquire))
     }
 
-    /// Returns the shared state if this server is an ensemble member, which needs a lease to send to its
-    /// clients. Returns `None` on a standalone server, which can therefore skip reading the clock.
+    /// Returns the shared state if this server is an ensemble member. A member may send to clients with
+    /// global sessions only while it holds a lease, that is, while its contact with the leader and a quorum
+    /// has been confirmed recently (see `replica::lease`). Returns `None` on a standalone server, which needs
+    /// no lease and can therefore skip reading the clock.
     #[inline]
     pub(crate) fn shared_if_leased(&self) -> Option<&Shared> {
         self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
     }
 
-    /// Returns the state that connections read while the core is running, even if clients are not being
-    /// served.
+    /// Returns the state that connections read. It is available while the core is running, even if clients
+    /// are not being served.
     pub(crate) fn shared(&self) -> Option<&Arc<Shared>> {
         self.running().map(|serving| &serving.shared)
     }

@@ -32,7 +32,7 @@ pub(crate) fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
     let span_ms = (last.wall_ms - first.wall_ms).max(1);
     let x =
         |wall_ms: i64| (LEFT + (wall_ms - first.wall_ms) as f64 / span_ms as f64 * (RIGHT - LEFT)).round();
-    // In SVG, y grows downwards.
+    // In SVG, y grows downward.
     let y = |value: f64| (BOTTOM - value / ceiling * (BOTTOM - TOP)).round();
     let points: Vec<String> = samples.iter().map(|s| format!("{},{}", x(s.wall_ms), y(s.value))).collect();
     let summary = format!("now {} {unit}, peak {} {unit}", units::decimal(last.value), units::decimal(peak));

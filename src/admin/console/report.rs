@@ -98,8 +98,8 @@ pub(crate) enum SessionList {
 #[serde(default)]
 pub(crate) struct SessionQuery {
     pub list: SessionList,
-    /// Text to search for in the session ID, the client address, the identity or the path of an ephemeral
-    /// znode.
+    /// Text to search for in the session ID, the client address, the identity or, for an ended session, the
+    /// path of its recorded ephemeral znode.
     pub find: String,
     /// The cursor of the last row on the previous page, or `None` for the first page.
     pub after: Option<PageCursor>,
@@ -193,7 +193,7 @@ pub(crate) struct EndedSession {
 /// When a server last heard from a client, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LastHeard {
-    /// The time that the client's own member recorded.
+    /// The time that was recorded by the member to which the client was connected.
     Exactly(i64),
     /// The time that the leader recorded. Members report activity to the leader with their ping responses, so
     /// the real time may be up to one ping interval earlier.

@@ -78,8 +78,8 @@ pub(crate) fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
 
 /// Renders the page for the znode at `path`, with the search results in `found` if there was a search.
 ///
-/// With `as_hex` the data is shown as a hex dump. Otherwise it is shown in the most readable form that fits
-/// it: indented JSON, text, or a hex dump.
+/// With `as_hex` the data is shown as a hex dump. Otherwise it is shown as indented JSON if possible, else as
+/// text, and as a hex dump only if it is not UTF-8.
 pub(crate) fn tree(path: &str, znode: &ZnodeView, as_hex: bool, found: Option<&SearchResults<'_>>) -> Markup {
     html! {
         p { (breadcrumbs(path)) }

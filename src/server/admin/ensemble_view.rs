@@ -92,7 +92,7 @@ pub(crate) fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Membe
 }
 
 /// Computes how far a member lags behind the leader, given their zxids. Members answer at different times, so
-/// a member may be ahead of the zxid that the leader reported.
+/// a member's zxid may be higher than the one that the leader reported.
 fn lag(leader: i64, member: i64) -> MemberLag {
     // Until the first transaction of an epoch, the leader reports the first zxid of the new epoch while the
     // other members report the last zxid of the previous one. That difference is not a lag.

@@ -29,8 +29,8 @@ pub struct AuthenticatedUser {
     pub name: String,
     /// All identities that the user has authenticated as.
     pub ids: Vec<Id>,
-    /// The full Kerberos principal. Roles can be assigned to it, whereas ACLs see only the name that the
-    /// mapping rules derive from it.
+    /// The full Kerberos principal. Roles can be assigned to the principal, whereas ACLs are matched only
+    /// against the name that the mapping rules derive from it.
     pub principal: Option<Id>,
     /// The user's role, or `None` if no role is assigned to the user.
     pub role: Option<AdminRole>,
@@ -217,8 +217,9 @@ impl Authenticator {
     /// Returns whether the ACL of `/` allows this user to take and restore snapshots. ZooKeeper authorizes
     /// these commands by that ACL.
     ///
-    /// On a new server the ACL of `/` is open, and the server cannot know whether the first client that
-    /// changes it is an operator. The ACL is therefore consulted only if the configuration assigns no roles.
+    /// On a new server the ACL of `/` is open, so any client could make itself the owner, and the server
+    /// cannot know whether that client is an operator. The ACL is therefore consulted only if the
+    /// configuration assigns no roles.
     pub(crate) fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
         if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
         {
@@ -228,8 +229,8 @@ impl Authenticator {
         acl.is_some_and(|acl| self.is_owner(known, &acl))
     }
 
-    /// Returns whether `acl` grants the user every permission by name, and can be changed only by named
-    /// users.
+    /// Returns whether the entries of `acl` that name specific users grant this user every permission, and
+    /// only such named users can change `acl`.
     fn is_owner(&self, known: &AuthenticatedUser, acl: &[Acl]) -> bool {
         let (anonymous, named): (Vec<Acl>, Vec<Acl>) =
             acl.iter().cloned().partition(|entry| self.is_anonymous(&entry.id));

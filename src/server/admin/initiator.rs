@@ -84,8 +84,8 @@ fn is_web_view(request: &HttpRequest) -> bool {
 
 /// Returns whether the request may come from a browser.
 ///
-/// Another site cannot change or remove `User-Agent` without a preflight. The user can, however, so the other
-/// headers that browsers send with every request are checked as well.
+/// Another site cannot change or remove `User-Agent` without a preflight. The browser's user can change it,
+/// however, so the other headers that browsers send with every request are checked as well.
 fn may_be_browser(request: &HttpRequest) -> bool {
     // Node.js sends `Accept-Language: *`, so that value does not indicate a browser.
     let has_language = request.headers.get_all(header::ACCEPT_LANGUAGE).iter().any(|value| value != "*");

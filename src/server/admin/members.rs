@@ -1,5 +1,7 @@
 //! Queries the other members of the ensemble on behalf of the console.
 //!
+//! Such a query is called an *inquiry*. It is sent to the other member's election port.
+//!
 //! # Invariants
 //!
 //! * Only members of the current configuration are queried, and all of them in parallel. A page therefore
@@ -60,8 +62,8 @@ impl MemberQuerier {
 
     /// Sends `question` to all other members, and blocks until they have answered or timed out.
     ///
-    /// `client_port` is this server's plaintext client port. Members whose server line has no client port are
-    /// assumed to use the same one.
+    /// `client_port` is this server's plaintext client port. If a member has to be asked with `srvr` and its
+    /// server line has no client port, it is assumed to use the same port number.
     pub(crate) fn ask(
         &self,
         facts: &MemberFacts,

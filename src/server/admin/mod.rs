@@ -174,8 +174,8 @@ fn cannot_listen(admin: &AdminSettings, e: &std::io::Error) -> ServerFailure {
     ServerFailure::new(ExitCode::AdminServer, text)
 }
 
-/// Checks, without starting the admin server, whether its explicitly configured port can be bound. If not,
-/// returns the configuration key and the error.
+/// Checks, without starting the admin server, whether its explicitly configured port can be bound. If it
+/// cannot, returns the configuration key and the error.
 pub(crate) fn unavailable_port(settings: &Settings) -> Option<(&'static str, ServerFailure)> {
     let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.address_is_explicit)?;
     let why = net::bind_error(&address(settings))?;

@@ -1,4 +1,5 @@
-//! Detects problems on this server. The console of every member lists them at the top of its overview page.
+//! Detects problems on this server. They are listed at the top of the overview page in every member's
+//! console.
 //!
 //! Each problem comes with a remedy. The underlying values are also exported as metrics, and the thresholds
 //! here should match those of the alerts on these metrics.

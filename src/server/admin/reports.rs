@@ -4,9 +4,9 @@
 //! # Invariants
 //!
 //! * This member reveals its clients to another member only if its own console would show them to the same
-//!   user, and only over a connection that is protected as well as that console. `Disclosure` makes this
-//!   decision.
-//! * A report contains at most one page of sessions, and the names in it are of bounded length.
+//!   user, and only over a connection that is at least as well protected as that console. `Disclosure` makes
+//!   this decision.
+//! * A report contains at most one page of sessions plus one row, and the names in it are of bounded length.
 
 use std::sync::Arc;
 

@@ -168,7 +168,8 @@ impl From<String> for RequestError {
 /// Fails if the caller has closed the connection, as the command-line tool does when it gives up on a stalled
 /// server. A caller that has only shut down its sending side is still waiting for the answer.
 fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
-    // Poll the socket directly, because the runtime's view of it may date from before a stall.
+    // Poll the socket directly, because the readiness that tokio has cached may date from before the server
+    // stalled.
     let mut sockets = [PollFd::new(caller, PollFlags::empty())];
     rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))
         .map_err(|e| e.to_string())?;
@@ -269,7 +270,8 @@ impl RescueServer {
         };
         self.audit_begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let state = Arc::clone(&self.state);
-        // Check the caller only now, because writing the audit record may have blocked on the disk.
+        // Check only now whether the caller is still waiting, because writing the audit record may have
+        // blocked on the disk.
         let outcome = match ensure_waiting(caller) {
             Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&state, to))
                 .await

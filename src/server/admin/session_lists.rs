@@ -2,7 +2,7 @@
 //!
 //! All members sort their sessions in the same order, and each returns its first rows after the end of the
 //! previous page. The first rows of the union of these reports therefore form the requested page, and no
-//! member has to send more than a page, however many sessions it has.
+//! member has to send more than a page plus one row, however many sessions it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -156,7 +156,8 @@ impl AdminSite {
             Route::Command(name) => Command::parse(name),
             _ => None,
         };
-        // Check for forgery first. It applies to an open admin server and to authenticated users alike.
+        // Check for cross-site request forgery first. This check applies to an open admin server and to
+        // authenticated users alike.
         if needed > AdminRole::Read
             && let Some(why) = forgery_refusal(asked, place)
         {
@@ -384,7 +385,8 @@ impl AdminSite {
 /// Makes a browser forget the user's password.
 ///
 /// A browser discards credentials that are answered with 401, so real credentials always get that status. The
-/// placeholder that the console's script sends is accepted, so the browser remembers it instead.
+/// console's script sends placeholder credentials (see `is_logged_out`). These are accepted, so the browser
+/// remembers them instead of the password.
 fn log_out(request: &HttpRequest) -> Reply {
     if is_logged_out(request) {
         return pages::logged_out(StatusCode::OK);

@@ -88,8 +88,8 @@ fn without_secret(line: &str) -> String {
             shown if shown == value => line.to_owned(),
             shown => format!("{key}={shown}"),
         },
-        // Show an unknown key only if `=` or `:` follows it. Otherwise the word may be part of a secret
-        // rather than a key.
+        // Show an unknown key only if `=` or `:` follows it. Without such a separator, what was parsed as the
+        // key may be part of a secret.
         None if line.split_once(['=', ':']).is_some_and(|(name, _)| name.trim() == key) => {
             format!("{key}={HIDDEN}")
         }

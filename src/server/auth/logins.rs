@@ -4,8 +4,9 @@
 //!
 //! * Tokens are verified on pool threads, which may block, and never on a thread that serves connections. If
 //!   the pool's queue is full, the connection is closed, so that the client tries another server.
-//! * Tokens from an address with many recent failures go to a separate slow lane. They cannot take threads
-//!   away from other clients, and valid tokens from that address are still accepted.
+//! * Tokens from an address with many recent failures go to a separate queue of the pool, the *slow lane*.
+//!   They therefore cannot take threads away from other clients, but valid tokens from that address are still
+//!   accepted.
 //! * If authentication is required, a client that fails it loses its new session and its slot in
 //!   `UnauthenticatedSessions` immediately, even if its connection stays open for a while.
 //! * A connection has at most one exchange. It is dropped when authentication succeeds or fails, or when the
@@ -116,8 +117,8 @@ impl SaslAuthenticator {
         }
     }
 
-    /// Applies the result of one step to the connection. If the exchange is over, also updates the penalties
-    /// and the slots, and drops the exchange.
+    /// Applies the result of one step to the connection. If the exchange is over, also updates the failure
+    /// count of the client's address and the table of unauthenticated sessions, and drops the exchange.
     fn finish(&self, token: &SaslRequest, step: SaslStep) {
         let conn = &token.conn;
         let ended = finish_sasl(&token.shared, conn, token.xid, step);

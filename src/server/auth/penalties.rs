@@ -34,12 +34,13 @@ impl Penalties {
         }
         let bucket = buckets.entry(source).or_default();
         bucket.take(1, RATE, now);
-        // Allow one second of debt. Without any, the bucket of a steady flood would gain a fraction of a
-        // token between two attempts, and the address would return to the normal lane.
+        // Let the bucket go into debt by up to one second's worth of tokens. If it stopped at zero, it would
+        // gain a fraction of a token between two attempts of a steady flood. It would then no longer count as
+        // empty, and the address would return to the normal lane.
         bucket.cap_debt(Duration::from_secs(1), RATE, now);
     }
 
-    /// Returns whether tokens from `source` have to use the slow lane.
+    /// Returns whether authentication attempts from `source` have to use the slow lane.
     pub(crate) fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
         let is_empty = |bucket: &TokenBucket| bucket.time_until_full(now) >= RATE.time_for(REFUSALS_IN_A_ROW);
         self.buckets.lock().get(&source).is_some_and(is_empty)

@@ -50,8 +50,8 @@ struct SlotTable {
     per_source: HashMap<IpAddr, u32>,
     /// The slots of sessions whose connection has closed, sorted by the time at which the session expires.
     disconnected: VecDeque<(Instant, IpAddr)>,
-    /// The authentication deadline of each connection. All connections get the same time, so the order of
-    /// acceptance is also the order of the deadlines.
+    /// The authentication deadline of each connection. All connections have the same timeout, so the order in
+    /// which they were accepted is also the order of their deadlines.
     deadlines: VecDeque<(Instant, Weak<Conn>)>,
 }
 

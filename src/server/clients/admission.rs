@@ -3,9 +3,9 @@
 //!
 //! # Invariants
 //!
-//! * The server stops reading from a connection that has requests in flight while the outstanding requests of
-//!   all clients exceed either this server's share of `globalOutstandingLimit` or
-//!   [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES).
+//! * The outstanding requests of all clients are limited in number by this server's share of
+//!   `globalOutstandingLimit`, and in size by [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES). While
+//!   either limit is exceeded, the server does not read from connections that have requests in flight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,7 +24,7 @@ use crate::types::Now;
 /// The decision of the connection throttle on a connect request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConnectDecision {
-    /// The request may proceed. `deficit` is the number of tokens that the throttle's bucket is missing.
+    /// The request may proceed. `deficit` is the number of tokens needed to refill the throttle's bucket.
     Admitted {
         deficit: u64,
     },

@@ -162,7 +162,7 @@ impl ClientService {
     }
 
     /// Returns the audit log if auditing is required. Messages for the core then have to be submitted through
-    /// it.
+    /// the audit log, which holds writes back until they are recorded.
     #[inline]
     fn required_audit(&self) -> Option<&Auditor> {
         self.audit.as_ref().filter(|audit| audit.barrier().is_some())
@@ -231,8 +231,8 @@ impl ClientService {
                     *batch = BATCH.take();
                 }
                 batch.push(CoreMessage::Input(input));
-                // Send the reservation to the core as well, so that it is not released while the request is
-                // still queued.
+                // Send the reservation in the large-request budget to the core as well, so that it is not
+                // released while the request is still queued.
                 batch.extend(guard.map(|guard| CoreMessage::Large(Arc::clone(conn), guard)));
                 FrameOutcome::Accepted
             }
@@ -437,11 +437,14 @@ impl Service for ClientService {
                     client.record_reply_bytes(into.len());
                 }
                 if taken.more {
-                    conn.touch(clock::mono()); // The client's pings wait while it reads a long reply.
+                    // The client's pings are not processed while it reads a long reply, so count its
+                    // reading as activity.
+                    conn.touch(clock::mono());
                 }
                 OutputStatus { close_after: taken.close_after, withheld: false, has_more_chunks: taken.more }
             }
-            // The output is held back, either for its audit records or for lack of a lease.
+            // The output is held back, because its audit records are not on disk yet or because this member's
+            // lease has expired (see `ServerState::shared_if_leased`).
             None => OutputStatus { close_after: false, withheld: true, has_more_chunks: false },
         }
     }

@@ -5,7 +5,7 @@
 //!
 //! * Packets are queued on a link in the order in which the member produced them.
 //! * Clients are admitted only after the member has reported that it serves. When it stops serving, their
-//!   connections are closed or held before any later output is executed.
+//!   connections are either closed or held open for the election before any later output is executed.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -49,8 +49,8 @@ pub(crate) struct MemberIo<D: Disk> {
     pub files: Option<ConfigFiles<D>>,
     /// Stores a configuration that cannot be written next to `zoo.cfg`.
     pub fallback: FallbackConfig<D>,
-    /// Set if a configuration could not be saved in either location. The member must then not acknowledge it,
-    /// so the core loop treats this as a fatal error.
+    /// Set if a configuration could not be saved in either location. The member must then not acknowledge
+    /// that configuration, so the core loop treats the failure as fatal.
     pub save_error: Option<String>,
     /// Reads the transaction log, to send parts of it to learners.
     pub log: LogReader<D>,
@@ -60,7 +60,8 @@ pub(crate) struct MemberIo<D: Disk> {
     /// Whether the server is shutting down. If so, all peer connections are closed as soon as the member has
     /// stopped.
     pub shutting_down: bool,
-    /// Whether a second site is configured. In that case observers also relay to other observers.
+    /// Whether a second site is configured. In that case observers, like followers, relay the leader's
+    /// transactions to other observers.
     pub has_sites: bool,
 }
 
@@ -204,7 +205,8 @@ impl<D: Disk + Sync> MemberIo<D> {
         self.status.set_role(change);
         self.metrics.record_role_change(change, clock::mono());
         // The status was updated first, so no new client is admitted while the existing ones are being
-        // closed. Connections that the node holds through the election stay open.
+        // closed. If the node holds its connections open during the election (`electionHoldMs`), none are
+        // closed here.
         if !serving && !self.server.shared().is_some_and(|shared| shared.is_holding()) {
             self.server.listeners().kill_all(KillReason::NotServing);
         }

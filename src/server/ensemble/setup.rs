@@ -88,7 +88,7 @@ pub(crate) fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) 
     let quorum = &settings.quorum;
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
     let silence = quorum.peer_silence.map(millis);
-    // With `flushDelay`, even a healthy disk completes a write that much later.
+    // Add `flushDelay`, because it delays writes even on a healthy disk.
     let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
         + Duration::from_millis(settings.storage.flush_delay);
     MemberConfig {

@@ -3,10 +3,10 @@
 //! # Invariants
 //!
 //! * The packets that a batch produces are queued for the other members before the core loop receives the
-//!   batch's disk operations. All members can then sync at the same time.
+//!   batch's disk operations. All members can then sync their logs at the same time.
 //! * If a configuration cannot be saved, its transaction is not logged and therefore never acknowledged.
 //! * Clients are served only while the member's role allows it. When the role ends, their connections are
-//!   held or closed.
+//!   either held open for the election or closed.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             _ => {}
         }
         self.member.handle(MemberInput::Disk(done), now);
-        // The tree matches the files again only now that the member has handled the reload.
+        // The member has just switched to the reloaded tree, so the tree in memory matches the files again.
         if reloaded {
             self.branch.mark_tree_replaced();
         }
@@ -97,9 +97,9 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             self.io.metrics.record_packet(packet.kind);
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             if is_commit(&packet) && packets.as_slice().first().is_some_and(is_commit) {
-                // Consecutive commits are applied together when the last one arrives. Skipping the time check
-                // is safe: one read from the link limits their number, and the node applies them in bounded
-                // steps.
+                // Consecutive commits are applied together when the last one arrives. Skipping the check of
+                // `budget` is safe: there are no more commits than one read from the link delivers, and the
+                // node applies them in bounded steps.
                 self.member.handle_batched_commit(link, packet, now);
                 continue;
             }

@@ -7,7 +7,7 @@
 //!
 //! # Invariants
 //!
-//! * Clients are served only from a role change with `serving` set until the next role change.
+//! * Clients are served only while the most recent role change has `serving` set.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -116,8 +116,8 @@ impl EnsembleStatus {
         *self.learners.lock() = learners;
     }
 
-    /// Calls `ask`, which must queue one transfer or shutdown request for the core loop and return whether it
-    /// could. Returns a channel that receives the result.
+    /// Calls `ask`, which must queue one transfer or shutdown request for the core loop and return whether
+    /// the request was queued. Returns a channel that receives the result.
     pub(crate) fn request_transfer(&self, ask: impl FnOnce() -> bool) -> Receiver<TransferResult> {
         let (sender, outcome) = channel();
         // Results are matched to callers by order, as in `request_promotion`.
@@ -131,7 +131,8 @@ impl EnsembleStatus {
     /// Sends the result of a leadership transfer to the caller that requested it.
     pub(crate) fn finish_transfer(&self, outcome: TransferResult) {
         // While the oldest request is in progress, the member rejects later ones in the order of their
-        // arrival.
+        // arrival. Such a rejection therefore belongs to the second caller in the list, and any other result
+        // to the first.
         let position = match outcome {
             Err(TransferError::EarlierRequestPending) => 1,
             _ => 0,
@@ -192,7 +193,8 @@ impl EnsembleStatus {
         self.learners.lock().clone()
     }
 
-    /// Returns the role that `srvr` prints as `Mode`. A member that serves without a leader is read-only.
+    /// Returns the role that `srvr` prints as `Mode`. A member without a leader is reported as read-only,
+    /// whether or not it serves clients.
     pub(crate) fn mode(&self) -> ServerRole {
         match self.role().role {
             ServerRole::Looking | ServerRole::Stopped => ServerRole::ReadOnly,

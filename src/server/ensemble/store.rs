@@ -3,8 +3,8 @@
 //!
 //! # Invariants
 //!
-//! * A complete snapshot is queued for the disk thread before the core loop is notified, so it is staged by
-//!   the time the core loop asks to install it.
+//! * A complete snapshot is queued for the disk thread before the core loop is notified, so the disk thread
+//!   already has the snapshot when the core loop asks to install it.
 //! * This code reads and writes files and frees whole trees, so it must not run on a thread that serves
 //!   connections.
 
@@ -31,7 +31,6 @@ use crate::types::{LinkId, Zxid};
 /// Stores the snapshots that a member receives.
 pub(crate) struct MemberStore<D: Disk> {
     pub medium: D,
-    /// The data directories.
     pub dirs: Dirs,
     /// Settings for writing the snapshot file.
     pub rules: StorageRules,

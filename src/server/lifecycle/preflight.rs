@@ -34,7 +34,7 @@ use crate::storage::{Dirs, StorageRules};
 pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
     let mut settings = settings.clone();
-    // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point it at a
+    // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point `dataDir` at a
     // directory that does not exist, so that nothing is written.
     settings.storage.data_dir.push("rehearsal");
     let settings = &settings;

@@ -83,7 +83,8 @@ impl Reloader {
         );
     }
 
-    /// Applies the new settings. The stores and the keytab are checked even if the configuration has errors.
+    /// Applies the new settings. The key stores, the trust stores and the keytab are checked even if the
+    /// configuration has errors.
     fn apply_changes(&self, auth: Option<&PeerAuth>, fresh: &ReloadedConfig) {
         match &fresh.settings {
             None => warn!("reload: the configuration has errors; the previous settings stay in effect"),

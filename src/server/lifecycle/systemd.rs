@@ -60,8 +60,8 @@ pub(crate) fn status(state: &ServerState) -> String {
     StatusLine::of(state).line()
 }
 
-/// Reports readiness, and then keeps the status line up to date until the task is aborted. If
-/// `ready_with_quorum` is set, readiness waits until clients are served.
+/// Reports readiness, and then keeps the status line up to date until the task is aborted. If `with_quorum`
+/// is set, readiness waits until clients are served.
 pub(crate) async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, with_quorum: bool) {
     let mut told = StatusLine::of(&state);
     if with_quorum && state.serving().is_none() {

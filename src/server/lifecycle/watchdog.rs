@@ -29,7 +29,7 @@ impl Default for Watchdog {
 }
 
 impl Watchdog {
-    /// Enables notifications if `notify` has a watchdog.
+    /// Enables notifications if systemd has configured a watchdog for this service.
     ///
     /// Returns `false` if the watchdog's timeout is too short for an idle core loop, which wakes only every
     /// [`CORE_TICK_MS`].

@@ -1,8 +1,9 @@
 //! The time limit of one batch of the core loop, and the messages that did not fit into it.
 //!
-//! Leftover messages are sorted into two lanes, which share the time of the following batches. Packets from
-//! other members and disk results therefore never wait for a long queue of client requests, which could cost
-//! the member its role. Clients cannot be starved either.
+//! Leftover messages are sorted into two queues, called *lanes*, which share the time of the following
+//! batches. The ensemble lane holds messages from other members and disk results, and the client lane holds
+//! the rest. Ensemble messages therefore never wait for a long queue of client requests; such a delay could
+//! cost the member its role. Clients cannot be starved either.
 //!
 //! # Invariants
 //!

@@ -88,7 +88,7 @@ impl BatchTiming {
         self.metrics.stages.reply.record_share(clock::mono().since(begun), connections);
     }
 
-    /// Records by how much a sleep that began at `since` exceeded its timeout `patience`. The excess means
+    /// Records by how much a sleep that began at `since` exceeded its timeout, `patience`. The excess means
     /// that the process or the machine was paused (compare ZooKeeper's `JvmPauseMonitor`).
     pub(crate) fn record_pause(&self, since: Instant, patience: Duration) {
         let pause = clock::mono().since(since).saturating_sub(patience);

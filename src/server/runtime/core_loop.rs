@@ -7,10 +7,10 @@
 //! 2. If the state machine's timeout is due, let it do one bounded step of work.
 //! 3. Flush the output: first packets for other members, then disk operations, then replies to clients.
 //!
-//! The time limit ensures that pings, proposals, acknowledgements and replies keep flowing under any load.
-//! The state machine is given one timestamp for many messages, and each connection with new output is woken
-//! once per batch. If there are only a few such connections, the loop writes to their sockets itself, which
-//! saves a synchronous client a thread switch.
+//! The time limit ensures that pings, proposals, acknowledgments and replies keep flowing under any load. The
+//! state machine is given one timestamp for many messages, and each connection with new output is woken once
+//! per batch. If there are only a few such connections, the loop writes to their sockets itself, which saves
+//! a synchronous client a thread switch.
 //!
 //! # Invariants
 //!
@@ -84,9 +84,9 @@ pub(crate) struct CoreLoop<M, D: Disk> {
     ops: Vec<DiskOp>,
     /// Reusable buffer for passing `ops` to the disk thread.
     work: Vec<DiskWork<D>>,
-    /// Number of transactions that were passed to the disk and are not written yet. Meaningful only on a
-    /// standalone server, because on an ensemble member this also counts disk operations other than appends,
-    /// and appends that are waiting for disk space may be dropped without being written.
+    /// Number of transactions that were passed to the disk and are not written yet. The value is meaningful
+    /// only on a standalone server. On an ensemble member it also counts disk operations other than appends,
+    /// and it counts appends that were dropped unwritten while they waited for disk space.
     unwritten: u64,
     /// Connections that have new output and have not been woken yet.
     dirty_conns: Vec<Arc<Conn>>,
@@ -237,8 +237,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Dispatches the state machine's output to other members, to the disk and to client connections.
     fn flush_outputs(&mut self, caller: LoopThread) {
         // If this thread writes the log itself (`append_now`), the completed writes make room in the
-        // throttle, which can then admit more writes. Repeat until there are no operations left or they have
-        // to go to the disk thread.
+        // throttle, which can then admit more writes. Repeat until no operations are left, or until the
+        // remaining ones have to go to the disk thread.
         loop {
             if let Err(why) = self.core.machine.take_disk_ops(&mut self.ops) {
                 // Dropping the operations ensures that they are never acknowledged.

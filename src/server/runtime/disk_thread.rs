@@ -1,8 +1,8 @@
 //! The disk thread, which executes the core loop's disk operations.
 //!
 //! The thread takes all queued operations at once, so the transactions that arrived during one sync share the
-//! next write and sync (group commit). About once a second it also updates the durable marks and checks the
-//! free space.
+//! next write and sync (group commit). About once a second it also checks the free space and updates the
+//! durable marks, which record how much of each log segment has been synced (see `storage::mark`).
 //!
 //! # Invariants
 //!
@@ -136,8 +136,8 @@ impl<D: Disk> DiskThread<D> {
             let taken = disk.inbox.take(&mut work, Some(idle));
             let mut ends = self.collect_ops(&mut work, &mut ops, &mut since) || taken == TakeOutcome::Closed;
             // With `flushDelay`, wait for more transactions to join the group. `since` has one entry per
-            // append, so the lengths differ as soon as there is any other operation, and those must not be
-            // delayed.
+            // append, so it is shorter than `ops` as soon as there is any other kind of operation. Such
+            // operations must not be delayed.
             while !ends
                 && ops.len() == since.len()
                 && let Some(wait) = disk.activity.group_commit_delay(ops.len(), flushed)
@@ -230,8 +230,8 @@ impl<D: Disk> DiskThread<D> {
         ends
     }
 
-    /// Makes the durable marks exact if anything has been written since the last call. Called when the log is
-    /// idle and at shutdown.
+    /// Brings the durable marks up to date and syncs them, if anything has been written since the last call.
+    /// Called when the log is idle and at shutdown.
     fn settle(&self) {
         if self.disk.activity.take_unsettled() {
             self.disk.activity.maintain(|| self.disk.worker.lock().settle());

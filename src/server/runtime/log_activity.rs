@@ -21,11 +21,11 @@ use crate::types::Instant;
 
 /// Tracks and times the work on the transaction log.
 pub(crate) struct LogActivity {
-    /// The storage settings.
     pub settings: settings::StorageSettings,
     metrics: Arc<Metrics>,
     busy: AtomicBool,
-    /// Whether anything has been written since the durable marks were last made exact.
+    /// Whether anything has been written since the durable marks (see `storage::mark`) were last brought up
+    /// to date and synced.
     unsettled: AtomicBool,
 }
 
@@ -70,8 +70,8 @@ impl LogActivity {
         (done, start.at, took)
     }
 
-    /// Returns how long a group of `transactions` should wait for another one, or `None` to write it now.
-    /// `flushed` is the time of the previous write.
+    /// Returns how long a group of `transactions` should wait for a further transaction, or `None` if the
+    /// group should be written now. `flushed` is the time of the previous write.
     ///
     /// This follows ZooKeeper's `SyncRequestProcessor`. There is no delay unless `flushDelay` is set. If it
     /// is, the group is written when `flushDelay` has passed since the previous write, when no request has
@@ -92,7 +92,7 @@ impl LogActivity {
     }
 
     /// Returns whether anything has been written since the last call, in which case the durable marks need to
-    /// be made exact.
+    /// be brought up to date and synced.
     pub(crate) fn take_unsettled(&self) -> bool {
         self.unsettled.swap(false, Ordering::Relaxed)
     }

@@ -1,6 +1,6 @@
 //! An unbounded multi-producer, single-consumer queue whose consumer takes all items at once.
 //!
-//! The consumer is signalled only if it is asleep, so there is one wake-up per batch instead of one per item.
+//! The consumer is signaled only if it is asleep, so there is one wake-up per batch instead of one per item.
 //!
 //! # Invariants
 //!

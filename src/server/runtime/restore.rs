@@ -89,7 +89,6 @@ pub(crate) struct Restorer {
     pub disk: Arc<DiskService<RealDisk>>,
     /// The core loop's inbox.
     pub core: Arc<Queue<CoreMessage>>,
-    /// The data directories.
     pub dirs: Dirs,
     /// Settings for writing the snapshot file.
     pub rules: StorageRules,
@@ -131,8 +130,8 @@ impl Restorer {
         let mut recovered = self.rebuild(&spool.0)?;
         drop(spool);
         let before = self.shared.store().tree.last_zxid();
-        // Clients refuse a server whose zxid is lower than one they have seen. The margin covers the
-        // transactions that are still accepted while the new snapshot is being written.
+        // Clients refuse a server whose zxid is lower than one they have seen. The margin `RESTORE_ZXIDS`
+        // covers the transactions that are still accepted while the new snapshot is being written.
         if recovered.tree.last_zxid() <= before {
             recovered.tree.set_last_zxid(Zxid(before.0 + RESTORE_ZXIDS));
         }

@@ -114,7 +114,8 @@ impl PendingRestore {
     /// Installs the snapshot and replaces the state of `node`, which must have no request in flight.
     pub(crate) fn execute(self, node: &mut Node, now: Now) -> RestoreOutcome {
         let zxid = self.zxid;
-        // The zxid was chosen while the server was still accepting writes, which may have overtaken it since.
+        // The zxid was chosen while the server was still accepting writes, and those writes may have reached
+        // that zxid by now.
         if zxid <= node.last_proposed() {
             return self.refuse(
                 "too many transactions were committed while the restore was being prepared: try again",

@@ -39,9 +39,9 @@ pub(crate) struct SnapshotThread<D: Disk> {
     /// The tree and the sessions to write.
     pub shared: Arc<Shared>,
     pub disk: D,
-    /// The data directories.
     pub dirs: Dirs,
-    /// Detects that the history was replaced, in which case a snapshot of the old tree must not be completed.
+    /// Detects that the snapshots and logs on disk were replaced, in which case a snapshot of the old tree
+    /// must not be completed.
     pub branch: HistoryLock,
     /// Settings for writing snapshot files.
     pub rules: StorageRules,
@@ -51,7 +51,8 @@ pub(crate) struct SnapshotThread<D: Disk> {
     pub waiting: Arc<SnapshotWaiters>,
     /// The transaction log, which has priority on the disk. Its thread also performs the purges.
     pub log: Arc<dyn LogService>,
-    /// Set while the core loop has leftover work, for which it needs the tree's lock and CPU time.
+    /// Set while the core loop has leftover work. The loop then needs CPU time and the lock on the tree, so
+    /// this thread yields to it.
     pub core_behind: Arc<AtomicBool>,
     /// Set at shutdown. A snapshot that is in progress is then abandoned.
     pub shutting_down: Arc<AtomicBool>,

@@ -4,8 +4,8 @@
 //! # Invariants
 //!
 //! * Only the `Durable` result of a sync commits a transaction.
-//! * Sessions do not expire while service is suspended because the audit log cannot be written. Afterwards
-//!   the session tracker does not count that time against them.
+//! * Sessions do not expire while service is suspended because the audit log cannot be written. Afterward the
+//!   session tracker does not count that time against them.
 //! * After a storage failure, no timeout is ever due.
 
 use std::sync::Arc;

@@ -336,8 +336,8 @@ impl Starting {
             branch: handles.branch.clone(),
         };
         let machine = Standalone::new(node, Arc::clone(&self.state));
-        // Connections do not run the core loop themselves here. They must not block on the disk, whereas the
-        // core thread can write the log inline.
+        // On a standalone server, connection threads do not run the core loop. The loop may write the log
+        // itself there, but only on the core thread, because connection threads must not block on the disk.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
         info!("serving");
         Ok(running)
@@ -365,8 +365,8 @@ impl Starting {
 
     /// Starts the core, disk and snapshot threads for either kind of server.
     ///
-    /// If `short` is given, a connection with a single request submits it there and may run the core loop
-    /// itself.
+    /// `short` is the fast path to the core loop. If it is given, a connection that has a single request
+    /// submits the request through it, and may then run the core loop on its own thread.
     fn spawn_threads<M: StateMachine + 'static>(
         self,
         machine: M,
@@ -554,8 +554,8 @@ fn report_damage(damage: &StorageError) {
 /// Logs the result of recovery.
 fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
     for notice in &start.notices {
-        // If the log is `doubtful`, its lost tail may have been acknowledged. The tail of an interrupted
-        // write never was, so that case needs no warning.
+        // `doubtful` means that the records missing from the end of the log may have been acknowledged.
+        // Otherwise they belong to an interrupted write, which was never acknowledged and needs no warning.
         if start.doubtful {
             warn!("{notice}");
         } else {

@@ -65,7 +65,6 @@ pub(crate) struct RunningServer {
     pub shutting_down: Arc<AtomicBool>,
     /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
-    /// The audit log.
     pub audit: Option<Auditor>,
     /// Authenticates other members. `None` on a standalone server.
     pub auth: Option<Arc<PeerAuth>>,
@@ -150,8 +149,9 @@ impl RunningServer {
         }
     }
 
-    /// Transfers the leadership and waits until this member serves in the next epoch. The election then
-    /// happens before the clients move, instead of while they authenticate at the other members.
+    /// Transfers the leadership and waits until this member serves in the next epoch. The election is then
+    /// over before the clients move, and does not take place while they are authenticating with the other
+    /// members.
     fn become_follower(&self, status: &EnsembleStatus, limit: Duration) {
         let begun = clock::mono();
         let epoch = status.role().epoch;

@@ -279,7 +279,7 @@ pub(crate) struct AuditBarrier {
     safe: AtomicU64,
     /// Connections to wake when `safe` advances.
     waiting: Mutex<Vec<Arc<Conn>>>,
-    /// Signalled after `safe` or `failed` has changed. Its mutex is `waiting`.
+    /// Signaled after `safe` or `failed` has changed. Its mutex is `waiting`.
     changed: Condvar,
     writes: WriteGate,
     /// Called with `false` when records can no longer be written, and with `true` when they can again.
@@ -304,8 +304,9 @@ impl AuditBarrier {
         Ok(())
     }
 
-    /// Takes a connection's outgoing bytes if every record about them is on disk. Otherwise arranges for the
-    /// connection to be woken when more records are. `may_send` is as in [`Conn::take_chunk`].
+    /// Takes a connection's outgoing bytes if every audit record that they depend on is on disk. Otherwise
+    /// arranges for the connection to be woken when more records have reached the disk. `may_send` is as in
+    /// [`Conn::take_chunk`].
     pub(crate) fn take_outgoing(
         &self,
         conn: &Arc<Conn>,
@@ -317,8 +318,8 @@ impl AuditBarrier {
             is_recorded = true;
             may_send()
         });
-        // If the records are on disk and nothing was taken, the output is held for another reason, and there
-        // is no record to wait for.
+        // If the records are on disk and nothing was taken, `may_send` has held the output back, and there is
+        // no record to wait for.
         if taken.is_some() || is_recorded {
             return taken;
         }

@@ -31,7 +31,8 @@ struct SessionDetails {
     identity: Option<String>,
     /// When the session's connection last heard from the client.
     heard: Option<Instant>,
-    /// If the session has expired, the time from which its timeout was counted.
+    /// If this member has decided that the session has expired, the last known activity of its client, from
+    /// which the timeout was counted.
     reported: Option<Instant>,
     cause: Option<SessionEnd>,
 }
@@ -92,7 +93,7 @@ impl EndedSessions {
     }
 
     /// Saves the identities that the leader has seen for a client of another member, so that they are still
-    /// known if that member fails.
+    /// known if the client's member fails.
     pub(crate) fn identified(&self, id: SessionId, identities: &[Id]) {
         let mut tables = self.0.lock();
         let notes = tables.details_mut(id);

@@ -12,8 +12,8 @@ use crate::server::state::ServerState;
 
 /// Everything that is needed to report on the server. It works even before the server has begun to serve.
 ///
-/// Only the `telemetry` module can reach the observed components through it. Code that acts on one of them
-/// holds that component itself.
+/// The accessors for the observed components (state, admission control and keys) are private to the
+/// `telemetry` module. Other code that needs one of these components keeps its own reference to it.
 pub(crate) struct ServerMonitor {
     state: Arc<ServerState>,
     admission: Arc<AdmissionControl>,

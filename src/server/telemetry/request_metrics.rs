@@ -6,8 +6,9 @@
 //!
 //! # Invariants
 //!
-//! * The age of a transaction compares the wall clocks of two servers and can be negative. Such values are
-//!   not recorded, as in ZooKeeper.
+//! * The age of a transaction is the time since the leader created it. It may be computed from the wall
+//!   clocks of two different servers, and can therefore be negative. Negative ages are not recorded, as in
+//!   ZooKeeper.
 //! * [`TimedWork`] begins and ends only inside the core loop, so a single start time is enough.
 
 use std::cell::Cell;
@@ -41,7 +42,8 @@ pub(crate) struct RequestMetrics {
     member: bool,
     /// `slow.operations.thresholdMs` in nanoseconds, or `u64::MAX` if it is disabled.
     slow_ns: u64,
-    /// `requestStaleLatencyCheck`.
+    /// Whether replies that took longer than the session timeout are counted as stale
+    /// (`requestStaleLatencyCheck`).
     stale_by_latency: bool,
     logged: IntervalLimiter,
     /// When the work that is currently being timed began, in nanoseconds on the monotonic clock.

@@ -4,7 +4,7 @@
 //! # Invariants
 //!
 //! * Locks on the shared state are held only while data is copied or a bounded amount of text is formatted. A
-//!   slow client therefore cannot delay the applying of transactions.
+//!   slow client therefore cannot keep the core loop from applying transactions.
 //! * `cons`, `crst` and the connection list of `dump` cover only the port on which the command arrived.
 
 use std::collections::HashMap;

@@ -32,7 +32,8 @@ use crate::types::Instant;
 /// overhead.
 const OVERHEAD_BYTES: usize = 48;
 
-/// The limit-related state of one connection. The atomic fields can be accessed while `state` is locked.
+/// The limit-related state of one connection. The atomic fields can be accessed without the lock on `state`,
+/// even while a thread holds that lock.
 #[derive(Debug, Default)]
 pub(crate) struct LimitedClient {
     state: Mutex<ClientState>,
@@ -159,7 +160,8 @@ impl LimitedClient {
         self.waiting_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Decides whether the session needs a ping, or should be left to expire, while its requests are queued.
+    /// Decides, for a session with queued requests, whether the server should ping on the client's behalf or
+    /// let the session expire.
     pub(crate) fn liveness(
         &self,
         state: &mut ClientState,
@@ -227,7 +229,7 @@ impl LimitedClient {
 }
 
 /// Returns the first release time after `earliest`. Queued requests are released at multiples of
-/// [`RELEASED_EVERY_MS`], so that they share a wake-up and a sync of the log.
+/// [`RELEASED_EVERY_MS`], so that many of them share one thread wake-up and one sync of the log.
 pub(crate) fn next_release(earliest: Instant) -> Instant {
     Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
 }

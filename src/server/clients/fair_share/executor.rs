@@ -34,7 +34,7 @@ impl OverLimitExecutor {
         let runtime = Builder::new_current_thread().global_queue_interval(2).enable_time().build()?;
         let own = runtime.handle().clone();
         // The runtime is sent to the thread only after the spawn has succeeded. If the closure owned it, a
-        // failed spawn would drop it here.
+        // failed spawn would drop it inside the regular runtime, which panics.
         let (hand_over, handed) = std::sync::mpsc::channel::<tokio::runtime::Runtime>();
         let started = std::thread::Builder::new().name("over-limit".to_owned()).spawn(move || {
             IS_CURRENT.set(true);

@@ -1,7 +1,7 @@
 //! Keeps a session alive while its requests are queued, but only for as long as its client is alive.
 //!
 //! A client pings when it has sent nothing for a third of the session timeout, and reconnects when it has
-//! received nothing for two thirds of it. Queueing requests interferes with this in three ways:
+//! received nothing for two thirds of it. Queuing requests interferes with this mechanism in three ways:
 //!
 //! * A client that keeps sending requests never pings, so it receives nothing while the oldest request waits.
 //! * When the queue is full the socket is not read, so pings do not arrive. kazoo reconnects if a ping is not
@@ -86,16 +86,16 @@ impl KeepAlive {
             self.heard = now;
         }
         // A client that is waiting for the reply to closeSession no longer pings, so it looks the same as one
-        // that has hung. It gets a full session timeout instead of half of one, even if its queue needs
-        // longer than that.
+        // that has hung. It may therefore be silent for a full session timeout instead of half of one. After
+        // that it counts as hung, even if its queue has not been processed completely.
         let patience = if reception == Reception::Closing { session_timeout } else { session_timeout / 2 };
         if now.since(self.heard) > patience {
             return Liveness::Silent;
         }
         let interval = Self::interval(session_timeout);
         let may_have_pinged = self.missed_input && now.since(self.pinged) >= interval;
-        // Three intervals are longer than a client's own ping period, so an idle client never gets an extra
-        // reply.
+        // Three intervals (3/8 of the timeout) are longer than a client's own ping period (1/3 of it), so an
+        // idle client never gets an extra ping reply.
         if !may_have_pinged && now.since(self.replied) < 3 * interval {
             return Liveness::Alive;
         }

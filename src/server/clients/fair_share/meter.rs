@@ -1,5 +1,5 @@
-//! Measures the use by one subject (an identity or a path) of a limit, and computes how long its requests
-//! have to wait.
+//! Measures how much of a limit one subject (an identity or a path) uses, and computes how long the subject's
+//! requests have to wait.
 //!
 //! Each rate has a token bucket. Charging a request may leave the bucket in debt, and later requests have to
 //! wait until that debt is repaid.
@@ -98,7 +98,7 @@ struct MeterState {
     bytes: TokenBucket,
 }
 
-/// Measures the use by one subject of a limit.
+/// Measures how much of a limit one subject uses.
 #[derive(Debug)]
 pub(crate) struct Meter {
     /// The limit that this meter enforces.
@@ -166,8 +166,8 @@ impl Meter {
         take(&mut used.reads, cost.reads, figures.reads);
         take(&mut used.writes, cost.writes, figures.writes);
         take(&mut used.bytes, cost.bytes, figures.bytes);
-        // The size of a reply is not known in advance, so it is charged afterwards. Cap the resulting debt,
-        // so that one large reply cannot block the subject for minutes.
+        // The size of a reply is not known in advance, so it is charged afterward. Cap the resulting debt, so
+        // that one large reply cannot block the subject for minutes.
         if let Some(rate) = bucket_rate(figures.bytes) {
             used.bytes.cap_debt(Duration::from_millis(RESERVED_AHEAD_MS), rate, now);
         }

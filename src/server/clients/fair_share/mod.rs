@@ -6,7 +6,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`rules`] | the active limits, and which of them apply to a client or a path |
-//! | [`meter`] | measures the use by one subject (an identity or a path) of a limit |
+//! | [`meter`] | measures how much of a limit one subject (an identity or a path) uses |
 //! | [`client`] | the state of one connection, including its queued requests |
 //! | [`keep_alive`] | keeps a session alive while its requests are queued |
 //! | [`executor`] | the thread that serves connections that are over a limit |
@@ -48,8 +48,9 @@ const SHARDS: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ScheduleKey {
     at: Instant,
-    /// A pseudo-random tie-breaker for connections that are due at the same time. If they share a rate, the
-    /// first one gets most of it, so a fixed order would always favour the same connection.
+    /// A pseudo-random tie-breaker for connections that are due at the same time. If they share a rate limit,
+    /// the connection that is processed first gets most of the allowance, so a fixed order would always favor
+    /// the same connection.
     rank: u64,
     conn: ConnId,
 }

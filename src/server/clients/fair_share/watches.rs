@@ -4,9 +4,9 @@
 //! committed. Checking only the watch tables would therefore let a pipeline of such reads exceed any limit,
 //! so requests in flight are counted as well.
 //!
-//! A request in flight may fail or repeat an existing watch, however, so this count is only an upper bound
-//! and never causes a refusal. A request that might not fit waits until the earlier requests have been
-//! answered, and is then checked against the watch tables.
+//! A request in flight may fail or repeat an existing watch, however, so the count that includes these
+//! requests is only an upper bound and never causes a refusal. A request that might not fit waits until the
+//! earlier requests have been answered, and is then checked against the watch tables.
 
 use std::collections::HashSet;
 

@@ -96,8 +96,8 @@ impl ClientService {
                 Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect) => {}
             }
         }
-        // Submit the earlier requests before queueing this one. Otherwise the release loop, which runs on
-        // another thread, could pass it to the core ahead of them.
+        // Submit the earlier requests before queuing this one. Otherwise the release loop, which runs on
+        // another thread, could pass this request to the core ahead of them.
         self.submit(std::mem::take(batch));
         // A queued request still counts as a sign of life from the client.
         conn.touch(now.mono);
@@ -152,7 +152,7 @@ impl ClientService {
         batch: &mut Vec<CoreMessage>,
     ) -> FrameOutcome {
         let verdict = self.dispatch(conn, body, now, batch);
-        // After `Later` the same request is offered again. Keep its decision, so that it is not charged
+        // After `Deferred` the same request is offered again. Keep its decision, so that it is not charged
         // twice.
         if !matches!(verdict, FrameOutcome::Deferred) {
             state.mark_dispatched(now.mono);
@@ -160,8 +160,8 @@ impl ClientService {
         verdict
     }
 
-    /// Refuses a request that would set too many watches. The node produces the error, so that it keeps its
-    /// position among the connection's replies.
+    /// Refuses a request that would set too many watches. The node produces the error reply, so that this
+    /// reply keeps its position among the connection's other replies.
     fn refuse_watch(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.state.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
@@ -262,8 +262,8 @@ impl ClientService {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Result<(), QueueBlocked> {
-        // Check this before the keep-alive, so that a client that does not read its replies is not kept
-        // alive.
+        // Check for backpressure before the keep-alive check, so that a client that does not read its replies
+        // is not kept alive.
         self.check_backpressure(client, conn, now)?;
         match client.liveness(state, session_timeout, now.mono) {
             Liveness::Alive => {}
