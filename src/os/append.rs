@@ -71,8 +71,8 @@ impl Appender {
         self.len = len;
     }
 
-    /// Writes `bytes` at offset `at`, from which the file must contain only zeros. `cached` is a handle to
-    /// the same file that uses the page cache.
+    /// Writes `bytes` at offset `at`. From that offset onward, the file must contain only zeros. `cached` is
+    /// a handle to the same file that uses the page cache.
     ///
     /// Returns false if direct I/O could not be used. The caller must then write all of `bytes` through
     /// `cached`.
@@ -129,8 +129,8 @@ impl Appender {
 
 /// Writes whole blocks, and returns whether all of them were written.
 ///
-/// A device with a different block size fails with `EINVAL`, which is returned as false. So is a short write.
-/// If it was caused by a real error, the caller gets that error when it retries through the page cache.
+/// Returns false after a short write, and after `EINVAL`, which a device with a different block size reports.
+/// If a real error caused the short write, the caller gets that error when it retries through the page cache.
 fn write_blocks(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
     match medium::wait(|| file.write_at(blocks, at)) {
         Ok(n) => Ok(n == blocks.len()),

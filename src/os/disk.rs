@@ -61,8 +61,9 @@ impl Disk for RealDisk {
         with_path(from, std::fs::rename(from, to))
     }
 
-    /// Unlinks the file immediately, but frees the blocks of a large file on a background thread. Freeing
-    /// them can take a second, and the thread that writes the transaction log is one of the callers.
+    /// Unlinks the file immediately, but frees the blocks of a large file on a background thread. Freeing the
+    /// blocks can take a second, which is too long for one of the callers, the thread that writes the
+    /// transaction log.
     fn remove(&self, path: &Path) -> io::Result<()> {
         // The kernel frees the blocks when the last descriptor is closed, so keep one open across the unlink.
         let large = |file: &File| file.metadata().is_ok_and(|m| m.len() >= BACKGROUND_CLOSE_BYTES);

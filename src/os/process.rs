@@ -63,8 +63,9 @@ impl ProcStat {
     }
 }
 
-/// Returns the boot time of the host in seconds since the Unix epoch. It is computed only once, because
-/// alerting rules interpret any change in the process's start time as a restart.
+/// Returns the boot time of the host in seconds since the Unix epoch. The process's start time is derived
+/// from it. The boot time is computed only once, because alerting rules interpret any change in the process's
+/// start time as a restart.
 fn boot_time() -> i64 {
     static BOOT_TIME: OnceLock<i64> = OnceLock::new();
     *BOOT_TIME.get_or_init(|| (clock_gettime(ClockId::Realtime) - clock_gettime(ClockId::Boottime)).tv_sec)

@@ -16,8 +16,8 @@
 use crate::jute::{JuteError, Reader, Writer};
 use crate::limits::QUORUM_AUTH_TOKEN;
 
-/// The first 8 bytes of the packet: the value of `-0xa0dbcafecafe1234L` in Java. No other first packet of a
-/// server starts with them.
+/// The first 8 bytes of the packet: the value of `-0xa0dbcafecafe1234L` in Java. No other message with which
+/// a server can open a connection starts with these bytes.
 pub(crate) const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
 /// The size of the header before the token, in bytes.

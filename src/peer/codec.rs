@@ -11,8 +11,8 @@
 //! * Each length is checked before the decoder waits for the bytes that it announces. Invalid input is
 //!   rejected as soon as its header has arrived, and an incomplete packet never needs more buffer space than
 //!   the limits allow.
-//! * Encoding a decoded packet reproduces the same bytes, except for null strings and empty lists of
-//!   identities.
+//! * Encoding a decoded packet reproduces the same bytes, except that a null string in an identity becomes
+//!   empty, and a null or empty list of identities is encoded in the form that the packet type requires.
 
 use super::{BadPacket, Packet, PacketKind};
 use crate::jute::{JuteError, Reader, Writer};

@@ -6,8 +6,8 @@
 //!
 //! # Invariants
 //!
-//! * A heartbeat has the same length as a ZooKeeper 3.4 notification, and its marker reads as an invalid
-//!   state. Servers that do not know heartbeats therefore ignore it.
+//! * A heartbeat has the same length as a ZooKeeper 3.4 notification, and its marker is an invalid value for
+//!   a notification's state field. Servers that do not support heartbeats therefore ignore it.
 //! * A heartbeat contains no wall-clock time, so the clocks of the two sites may differ by any amount.
 
 use crate::jute::{Reader, Writer};
@@ -58,7 +58,7 @@ pub struct Heartbeat {
     pub direct: bool,
     /// Whether the sender is in contact with a member of the active site.
     pub hears_active: bool,
-    /// Whether an operator has requested a planned switch on the sender.
+    /// Whether the sender has received an operator's request for a planned switch.
     pub wants_switch: bool,
 }
 

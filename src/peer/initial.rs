@@ -110,8 +110,8 @@ impl InitialMessage {
     pub fn decode(bytes: &[u8]) -> Result<InitialDecoded, BadPacket> {
         let Some(first) = number(bytes, 0) else { return Ok(InitialDecoded::Incomplete(8)) };
         let protocol = match first {
-            // Protocol numbers are negative, so any other value is the id of a server that uses the legacy
-            // format.
+            // Protocol numbers are negative, so a non-negative value is the id of a server that uses the
+            // legacy format.
             0.. => {
                 let legacy = InitialMessage {
                     protocol: InitialProtocol::Legacy,

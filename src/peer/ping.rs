@@ -52,8 +52,8 @@ pub(crate) struct Ping {
     pub round: PingRound,
     /// The longest time between two pings of the sender.
     pub interval: Duration,
-    /// The receiver's answer to this round has reached the leader, and a quorum has confirmed the leader
-    /// since then.
+    /// The latest round for which the sender vouches, if any. The receiver's answer to that round has reached
+    /// the leader, and a quorum has confirmed the leader since then.
     pub vouched: Option<PingRound>,
 }
 

@@ -32,7 +32,8 @@ pub(crate) struct UtcTime {
 impl UtcTime {
     /// Converts seconds since the Unix epoch.
     pub(crate) fn from_unix_seconds(seconds: i64) -> UtcTime {
-        // Convert the same time in the cycle that starts in 1970, and then correct the year.
+        // Shift the time by whole 400-year cycles into the years 1970 to 2369, convert it, and then shift the
+        // year back.
         let in_cycle = Timestamp::from_second(seconds.rem_euclid(CYCLE_SECONDS));
         let time: DateTime = Offset::UTC.to_datetime(in_cycle.expect("the years 1970 to 2369 are in range"));
         UtcTime {
@@ -55,8 +56,8 @@ pub(crate) fn is_valid_date(year: i64, month: i64, day: i64) -> bool {
 /// Converts a date and time in UTC to seconds since the Unix epoch. Returns `None` if the month does not
 /// exist, or if the year is outside -9999 to 9999.
 ///
-/// The other fields carry over, so a leap second is the first second of the next minute, and 31 April is
-/// 1 May. Callers check the ranges that their format requires.
+/// In the other fields, a value that is out of range carries over, so a leap second is the first second of
+/// the next minute, and 31 April is 1 May. Callers check the ranges that their format requires.
 pub(crate) fn unix_seconds(
     year: i64,
     month: i64,

@@ -201,8 +201,8 @@ pub struct Decision<'a> {
     /// The mode of a create.
     pub mode: Option<CreateMode>,
     /// Whether ZooKeeper's audit log would include the create mode. It omits the mode for sequential and TTL
-    /// creates inside a multi, because it looks the mode up by the final path and records none for TTL
-    /// creates.
+    /// creates inside a multi, because it looks the mode up by the final path, which for a sequential create
+    /// differs from the requested path, and it records no mode for TTL creates.
     pub zookeeper_logs_mode: bool,
     /// The ACL that a `setACL` requested.
     pub acl: Option<&'a [Acl]>,

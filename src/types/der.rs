@@ -94,7 +94,7 @@ impl<'a> Der<'a> {
     ///
     /// # Errors
     ///
-    /// Otherwise the same as for [`Der::element`].
+    /// Apart from the encoding of the length, fails in the same cases as [`Der::element`].
     pub(crate) fn loose_element(&mut self) -> Result<Element<'a>, Malformed> {
         let input = self.0;
         let [tag, first, rest @ ..] = input else { return Err(Malformed) };

@@ -46,7 +46,8 @@ impl fmt::Display for ConnId {
 pub struct ServerId(pub i64);
 
 impl ServerId {
-    /// The ID that an observer puts in its vote, which means "no candidate" (Java's `Long.MIN_VALUE`).
+    /// The ID that an observer or another non-voter puts in its vote, which means "no candidate" (Java's
+    /// `Long.MIN_VALUE`).
     pub const NOBODY: ServerId = ServerId(i64::MIN);
 }
 

@@ -4,8 +4,8 @@
 //! be created with `Default`, and a table of them does not store the limit once per entry. Pass the same
 //! limit to every call on one limiter.
 //!
-//! Threads may read the clock in one order and reach a limiter in another. A time that is earlier than a
-//! previous one is harmless, and never grants additional allowance.
+//! Threads may read the clock in one order and call a limiter in another, so `now` can be earlier than in a
+//! previous call. That is harmless, and never grants additional allowance.
 
 use std::time::Duration;
 
@@ -51,8 +51,8 @@ impl IntervalLimiter {
         self.0.lock().allow(frequency, now)
     }
 
-    /// Records an event. If it is allowed, returns the number of suppressed events that no earlier call has
-    /// returned, for the caller to report.
+    /// Records an event. Returns `None` if the event is suppressed. Otherwise returns the number of events
+    /// that were suppressed since this method last returned a count, for the caller to report.
     pub(crate) fn allow_and_count(&self, frequency: Frequency, now: Instant) -> Option<u64> {
         let mut interval = self.0.lock();
         interval.allow(frequency, now).then(|| std::mem::take(&mut interval.suppressed))
@@ -112,7 +112,8 @@ const fn refill_time(tokens: u64, per_second: u64) -> Duration {
 ///
 /// To refuse work that exceeds the rate, call [`try_take`](Self::try_take). To delay it instead, call
 /// [`take`](Self::take), which may leave the bucket in debt, and pause for [`wait`](Self::wait). Debt also
-/// allows for a cost that is known only afterwards, or that is larger than the bucket.
+/// makes it possible to charge a cost that is known only after the work is done, or that exceeds the bucket's
+/// capacity.
 ///
 /// The only state is the time at which the bucket will be full again, so it needs no periodic refill. Taking
 /// tokens moves that time forward. This is known as the generic cell rate algorithm.

@@ -10,7 +10,7 @@ use super::Instant;
 pub struct StageTimes {
     /// When the last byte of the request was read (ZooKeeper's `Request.createTime`).
     pub received: Instant,
-    /// When the core turned the request into a transaction, or refused it.
+    /// When the request was turned into a transaction, or refused.
     pub admitted: Instant,
     /// When the transaction became durable on this server.
     pub logged: Instant,

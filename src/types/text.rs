@@ -31,8 +31,8 @@ pub(crate) fn escape_lines(output: &str) -> Cow<'_, str> {
 /// Escapes a value that is used as an identifier, such as a metric label, so that distinct values remain
 /// distinct.
 ///
-/// Every control character becomes `\uXXXX`. So does a backslash that could be mistaken for the start of such
-/// an escape.
+/// Every control character becomes `\uXXXX`. A backslash is escaped in the same way if it could be mistaken
+/// for the start of such an escape.
 pub(crate) fn escape_key(key: &str) -> Cow<'_, str> {
     if !key.contains(is_control) && !key.contains("\\u") {
         return Cow::Borrowed(key);

@@ -1,14 +1,14 @@
-//! Tracks one learner's answers to pings, on the side of its leader or relay.
+//! The record that a leader or a relay keeps of one learner's answers to pings.
 //!
-//! A learner needs to know how recently its leader was still the leader. The order of events is enough for
-//! this, so clocks are never compared. Suppose that an answer arrived before a round of pings began, and that
-//! a quorum has answered that round. Then a quorum still followed the leader after the learner sent its
-//! answer. The leader reports this in its next ping, which is called *vouching* for the answer. The learner
-//! then looks up, on its own clock, when it sent that answer.
+//! A learner needs to know how recently its leader still had a quorum. The order of events is enough to
+//! establish that, so the clocks of different members are never compared. Suppose that an answer arrived
+//! before a round of pings began, and that a quorum has answered that round. Then a quorum still followed the
+//! leader after the learner sent its answer. The leader reports this in its next ping, which is called
+//! *vouching* for the answer. The learner then looks up, on its own clock, when it sent that answer.
 //!
-//! A relay (a follower that serves observers) does the same for its observers. It vouches for an observer's
-//! answer once the leader has vouched for a later answer of the relay, which also carried the observer's
-//! sessions.
+//! A relay (a follower that serves observers) does the same for its observers. The relay includes the
+//! sessions from an observer's answer in its own next answer to the leader. Once the leader has vouched for
+//! the relay's answer, the relay vouches for the observer's.
 
 use crate::limits::PENDING_ANSWERS;
 use crate::peer::{PingRound, Pong};
@@ -27,7 +27,7 @@ pub(super) struct PingAnswers {
 struct PendingAnswer {
     /// The round that the learner answered.
     answered: PingRound,
-    /// The earliest round of the leader whose confirmation allows vouching for this answer.
+    /// This answer can be vouched for once a quorum has answered this round of the leader, or a later one.
     needs: PingRound,
 }
 

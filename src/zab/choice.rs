@@ -31,8 +31,8 @@ pub(super) enum SyncMode {
         /// The last transaction that both histories contain.
         to: Zxid,
     },
-    /// Undecided: the learner is older than the in-memory window, so the log on disk has to be searched
-    /// first.
+    /// Undecided: the learner's last zxid is before the start of the in-memory window, so the log on disk has
+    /// to be searched first.
     SearchLog,
     /// SNAP: the learner replaces its state with a full snapshot.
     Snapshot,
@@ -88,8 +88,8 @@ fn choose_within_history(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -
         // was committed before that epoch.
         _ if peer.counter() == 0 => SyncMode::Diff { after: peer },
         // The learner's last transaction is not in the sender's history. As in ZooKeeper, TRUNC is used only
-        // if that history continues in the same epoch. Otherwise the learner may not have `before` at all,
-        // and needs a snapshot.
+        // if the sender's next transaction is in the same epoch as the learner's last one. Otherwise the
+        // learner may not have `before` at all, and needs a snapshot.
         (Some(before), Some(next)) if next.epoch() == peer.epoch() => SyncMode::Trunc { to: before },
         (Some(_), _) if mutant::on("diff-for-foreign-tail") => SyncMode::Diff { after: peer },
         _ => SyncMode::Snapshot,
@@ -98,8 +98,8 @@ fn choose_within_history(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -
 
 /// Builds the sync stream for `choice`, up to the last committed transaction.
 ///
-/// If the log on disk was searched, `floor` is the zxid after which it has to be read. The log supplies the
-/// transactions up to the start of the window, and the window supplies the rest.
+/// If the log on disk was searched, `floor` is the zxid after which reading the log has to start. The log
+/// supplies the transactions up to the start of the window, and the window supplies the rest.
 pub(super) fn sync_stream(window: &CommitWindow, choice: SyncMode, floor: Option<Zxid>) -> Vec<ToLearner> {
     let committed = window.end();
     let (first, mut from) = match choice {

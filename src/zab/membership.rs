@@ -63,7 +63,7 @@ impl Membership {
         Membership { me, reconfig, observer, active, last_seen }
     }
 
-    /// The configurations in each of which a decision currently needs a quorum.
+    /// The configurations that currently apply. A decision needs a quorum in each of them.
     pub(crate) fn quorums(&self) -> Quorums {
         Quorums::new(self.active.clone(), Some(self.last_seen.clone()))
     }
@@ -93,8 +93,8 @@ impl Membership {
     /// `true` if it differs from the previous proposal, in which case the caller has to save it in the
     /// `.dynamic.next` file.
     ///
-    /// An older version replaces a newer one too, because it means that the current leader does not know the
-    /// newer one.
+    /// The recorded proposal is replaced even if it has a higher version than `ensemble`, because in that
+    /// case the current leader does not know of the recorded proposal.
     pub(crate) fn record_proposed(&mut self, ensemble: &Ensemble) -> bool {
         let quorum = Quorum::new(ensemble);
         if !self.reconfig || quorum.version() == self.last_seen.version() {
@@ -132,8 +132,8 @@ impl Membership {
         if same_members(&before, &quorum) && !part_changes {
             return ActivationEffect { changed: true, ..ActivationEffect::default() };
         }
-        // No successor was named. The member stays with its leader if that leader is still a voter at the
-        // same addresses and its own role is unchanged. Otherwise it starts an election.
+        // No successor was named. This member stays with its leader if the leader is still a voter at the
+        // same addresses and this member's role is unchanged. Otherwise this member starts an election.
         let Some(designated) = designated else {
             let moved = led_by.is_none_or(|leader| !same_quorum_addresses(&before, &quorum, leader));
             return ActivationEffect { changed: true, leave: part_changes || moved, next: None };

@@ -63,8 +63,8 @@ impl Quorum {
                     let sum = reached.entry(*group).or_default();
                     *sum = sum.saturating_add(*weight);
                 }
-                // A group with a total weight of zero is not in `groups`, so it can neither be won nor raise
-                // the number of groups that are needed.
+                // A group with a total weight of zero is not in `groups`, so it never counts as won, and does
+                // not increase the number of groups that a quorum needs.
                 let won = |(group, sum): (&u64, &u64)| groups.get(group).is_some_and(|all| *sum > all / 2);
                 reached.iter().filter(|&(group, sum)| won((group, sum))).count() > groups.len() / 2
             }

@@ -1,13 +1,14 @@
 //! Tracks which learners have answered pings, and when those pings were sent.
 //!
-//! The leader needs both to distinguish a silent client from a silent learner (see
+//! The leader needs this information to distinguish a silent client from a silent learner (see
 //! `session::LearnerReports`). The arrival time of an answer is not enough, because the answer may have been
-//! delayed. Its report of active sessions is only known to cover the time up to when the ping was sent.
+//! delayed. The list of active sessions in an answer is known to be complete only up to the time at which the
+//! ping was sent.
 //!
-//! A relay collects the same information about its observers, and appends it to the list of sessions in its
-//! own answers. Such an entry has the observer's id in place of the session id, and a negative timeout whose
-//! magnitude is the age of the ping in milliseconds. These entries are sent only to an Oxkeeper leader that
-//! numbers its pings.
+//! A relay collects the same information about its observers, and appends one entry per observer to the list
+//! of sessions in its own answers. Such an entry has the observer's id in place of the session id, and a
+//! negative timeout whose magnitude is the age of the ping in milliseconds. These entries are sent only to an
+//! Oxkeeper leader that numbers its pings.
 
 use crate::peer::{PingRound, Touch};
 use crate::types::{Instant, ServerId, SessionId};
@@ -49,8 +50,8 @@ impl Responses {
 
     /// Records a learner's answer, and moves the entries for its observers out of `touches`.
     pub(crate) fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
-        // A pending join (`None`) must not be overwritten by an answer, because it informs the leader that
-        // the learner's earlier reports were interrupted.
+        // A pending join (`None`) must not be overwritten by an answer, because the join informs the leader
+        // that there is a gap in this learner's session reports.
         let entry = self.0.entry(learner).or_insert(asked);
         *entry = entry.and(asked);
         for entry in touches.extract_if(.., |touch| touch.timeout < 0) {

@@ -3,8 +3,8 @@
 //!
 //! A member that was stopped, swapped out or busy finds its deadlines expired when it resumes, while the
 //! messages from its peers are still unread. The limit is therefore divided into [`STRIKES`] intervals, and
-//! each timeout counts at most one of them. A pause of any length counts as one interval, and the member
-//! reads its input before the next interval ends.
+//! each call to `check` counts at most one interval as silent. A pause of any length counts as one interval,
+//! and the member reads its input before the next interval ends.
 
 use crate::types::{Instant, mutant};
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl SilenceTimer {
         self.checked = now;
     }
 
-    /// Whether the silence has lasted `times` times as long as the limit.
+    /// Whether the silence has lasted for at least the limit multiplied by `times`.
     pub(crate) fn has_lasted(&self, times: u32) -> bool {
         self.strikes >= STRIKES * times
     }

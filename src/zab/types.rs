@@ -17,7 +17,8 @@ pub struct Vote {
     pub election_epoch: i64,
 }
 
-/// The protocol state that this member has on disk. Its votes and acknowledgements are based on nothing else.
+/// The protocol state that this member has on disk. Its votes and acknowledgements are based only on this
+/// state.
 ///
 /// Each field is a [`Durable`], which is created by the disk layer, so a member cannot report state that it
 /// has not written.
@@ -66,8 +67,8 @@ pub struct LogView {
     /// The last transaction in the log at or before the learner's zxid. The log is sent starting after this
     /// transaction.
     ///
-    /// If it differs from the learner's zxid, the learner has to truncate its log to this point. It is `None`
-    /// if the log begins after the learner's zxid, so that the two histories cannot be compared.
+    /// If `floor` differs from the learner's zxid, the learner has to truncate its log to this point. `floor`
+    /// is `None` if the log begins after the learner's zxid, so that the two histories cannot be compared.
     pub floor: Option<Zxid>,
     /// The first transaction after `floor`, or `None` at the end of the log.
     pub next: Option<Zxid>,

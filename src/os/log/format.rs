@@ -39,8 +39,8 @@ impl LogFormat {
             .is_ok_and(|stat| stream == format!("{}:{}", stat.st_dev, stat.st_ino))
     }
 
-    /// Returns the line which reports that `lost` lines were dropped. It is not logged as an event, because
-    /// an event could be dropped too.
+    /// Returns a warning line that says that `lost` lines were dropped. The warning is not logged as an
+    /// event, because an event could be dropped too.
     pub(super) fn dropped_lines_warning(self, lost: u64) -> String {
         let message = format!("{lost} log lines were dropped because they could not be written fast enough");
         match self {

@@ -71,8 +71,8 @@ impl MemberContext {
             // The proposal may be committed without this member learning of it, so from now on an election
             // needs a quorum of both the old and the new configuration.
             self.election.set_quorums(self.membership.quorums());
-            // The I/O layer stores the configuration before it executes any later output. It is therefore on
-            // disk before this member acknowledges the proposal.
+            // The I/O layer stores the configuration before it executes any later output. The configuration
+            // is therefore on disk before this member acknowledges the proposal.
             self.outbox.push(MemberOutput::NewConfig { ensemble: ensemble.clone(), active: false });
         }
         is_new

@@ -1,8 +1,8 @@
 //! Detects a disk that has stopped completing operations.
 //!
-//! The disk completes operations in order. It is considered stalled when the oldest pending operation should
-//! be quick, yet no operation has completed for the length of the stall timeout. Loading or copying a
-//! database can take minutes on a healthy disk, so the timer does not run during those operations.
+//! The disk completes operations in order. It is considered stalled when no operation has completed within
+//! the stall timeout, although the oldest pending operation is of a kind that is normally quick. Loading or
+//! copying a database can take minutes on a healthy disk, so the timer does not run during those operations.
 
 use crate::replica::{DiskDone, DiskOp};
 use crate::types::{Instant, Zxid};
@@ -166,7 +166,7 @@ impl DiskWatchdog {
         self.has_stalled_for(1)
     }
 
-    /// Returns whether the disk has made no progress for `times` times the stall timeout.
+    /// Returns whether the disk has made no progress for the stall timeout multiplied by `times`.
     pub(crate) fn has_stalled_for(&self, times: u32) -> bool {
         self.timer.has_lasted(times)
     }

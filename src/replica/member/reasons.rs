@@ -54,8 +54,8 @@ pub enum TransferError {
     NotLeader,
     #[error("this member is already the leader")]
     AlreadyLeader,
-    /// An earlier request is still waiting for its result. This is the only result that overtakes that of an
-    /// earlier request.
+    /// An earlier request is still waiting for its result. This is the only result that can be reported
+    /// before the result of an earlier request.
     #[error("a leadership transfer is already in progress")]
     EarlierRequestPending,
     #[error(transparent)]

@@ -28,7 +28,8 @@ pub enum RoleEnd {
     DiskStalled,
     #[error("the local disk is not responding, and too many transactions are queued for it")]
     DiskBacklog,
-    /// The disk reports the underlying error separately, which results in [`RoleEnd::DiskError`].
+    /// The disk has reported its state as failed. It reports the underlying error separately, which results
+    /// in [`RoleEnd::DiskError`].
     #[error("the storage failed")]
     StorageFailed,
     #[error("the storage failed: {0}")]

@@ -1,5 +1,5 @@
-//! Second-site state, as the phases of a member need it. If the ensemble has no second site, every method
-//! returns a value that imposes no restriction.
+//! Answers the questions that the phases of a member have about the second site. If the ensemble has no
+//! second site, every method returns a value that imposes no restriction.
 //!
 //! Each promotion of a site starts a new [`Generation`], which is a range of epochs. A member moves to a new
 //! generation in three steps:

@@ -25,7 +25,7 @@ pub struct MemberStatus {
     pub synced_observers: usize,
     /// On a follower: whether it relays to observers.
     pub serves_observers: bool,
-    /// On a leader: the number of forwarded `sync` requests that are waiting for a commit.
+    /// On a leader: the number of `sync` requests that are waiting for a commit or for a round of pings.
     pub pending_syncs: usize,
     /// The number of voters.
     pub quorum_size: usize,

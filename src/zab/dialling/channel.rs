@@ -40,7 +40,7 @@ pub enum Incoming {
     /// Use it, and report [`Channel::connected`].
     Keep,
     /// The peer is asking for a call-back. Close this connection and also the one in use, because the peer
-    /// would not ask if that one still worked.
+    /// would not ask if the connection in use still worked.
     CallBack,
 }
 
@@ -64,7 +64,8 @@ enum Dial {
         redials: u32,
         request: CallBackRequest,
     },
-    /// TLS, introduction and SASL are in progress.
+    /// The *greeting* is in progress: the TLS handshake, the message in which this member introduces itself,
+    /// and SASL.
     Greeting {
         redials: u32,
         request: CallBackRequest,
@@ -117,8 +118,8 @@ impl Channel {
         }
     }
 
-    /// Whether a connection that this member opens is kept. If not, it only asks for a call-back and is
-    /// closed after the greeting.
+    /// Whether a connection that this member opens is kept. If not, the connection only serves to ask for a
+    /// call-back, and is closed after the greeting.
     pub fn keeps_dialled(&self) -> bool {
         self.has_larger_id
     }
@@ -191,7 +192,7 @@ impl Channel {
     /// Reports that a new connection is in use, replacing any earlier one.
     pub fn connected(&mut self) {
         self.connection = ConnectionState::Fresh;
-        // A greeting in progress is not cancelled, so the driver will still report its outcome.
+        // A greeting in progress is not canceled, so the driver will still report its outcome.
         if !matches!(self.dial, Dial::Greeting { .. }) {
             self.dial = Dial::Idle;
         }
@@ -214,7 +215,8 @@ impl Channel {
     /// [`Channel::connected`] first.
     pub fn greeted(&mut self) {
         let Dial::Greeting { request, .. } = self.dial else { return };
-        // A request that arrived meanwhile may have closed the very connection that this dial made.
+        // A call-back request that arrived during the greeting may have closed the connection that this dial
+        // opened. The peer is then still waiting, so dial again.
         let is_awaited = request != CallBackRequest::None && self.connection == ConnectionState::Down;
         self.dial = if is_awaited { Dial::Due } else { Dial::Idle };
     }

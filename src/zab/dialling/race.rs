@@ -11,8 +11,8 @@ use std::time::Duration;
 /// Returns the pauses between failed attempts to reach a leader. `configured` is
 /// `leaderConnectDelayDuringRetryMs`.
 ///
-/// A leader may open its port a moment after a learner has elected it, so the first pauses are short. They
-/// are followed by the same number of pauses of the configured length that ZooKeeper uses.
+/// A leader may open its port a moment after a learner has elected it, so the first pauses are short. The
+/// remaining pauses have the configured length, and there are as many of them as in ZooKeeper.
 pub fn leader_pauses(configured: Duration) -> Vec<Duration> {
     let quick =
         (0..).map(|n| Duration::from_millis(LINK_DIAL_FIRST_MS << n)).take_while(|pause| *pause < configured);
@@ -90,8 +90,8 @@ impl<T: Clone + PartialEq> AddressRace<T> {
             return;
         }
         self.targets.remove(position);
-        // The member is most likely down. Shorten the deadline, so that a silent address does not delay
-        // reporting that.
+        // The member is most likely down. Shorten the deadline, so that a silent address does not delay the
+        // report that the member is unreachable.
         if refused {
             self.deadline = self.deadline.min(now + Duration::from_millis(AFTER_REFUSAL_MS));
         }

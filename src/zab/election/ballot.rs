@@ -65,8 +65,8 @@ impl ReceivedVote {
             return self.vote == other.vote;
         }
         // Settled members may have joined the same leader at different times, so their zxids and rounds can
-        // differ. Old servers do not update the epoch in their vote, so it is not compared between an old and
-        // a new format.
+        // differ. Servers older than ZooKeeper 3.5 do not update the epoch in their vote, so the epochs are
+        // not compared if one vote has the old format and the other has the new one.
         self.vote.leader == other.vote.leader
             && (self.versioned != other.versioned || self.vote.peer_epoch == other.vote.peer_epoch)
     }

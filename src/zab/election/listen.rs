@@ -23,7 +23,7 @@ impl Election {
     pub(super) fn handle_voter(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let theirs_looks = note.state == PeerState::Looking;
         match &mut self.state {
-            // Keep the vote until this member starts its own round.
+            // Store the sender's vote until this member starts its own round.
             ElectionState::Idle(heard) if theirs_looks => drop(heard.insert(from, (note.clone(), now))),
             ElectionState::Idle(_) => {}
             ElectionState::Looking(round) => {
@@ -31,9 +31,10 @@ impl Election {
                 // A sender in an earlier round needs a reply to learn the current round.
                 let behind = theirs.0 < self.logical_clock;
                 // A sender with a worse vote in this round has probably missed this member's notification,
-                // because it started its election later. ZooKeeper leaves that to the next resend, which adds
-                // 200 ms to every failover in which the followers notice the loss at different times. Only
-                // one of two members can have the worse vote, so this cannot cause a loop.
+                // because it started its election later. In ZooKeeper, such a sender has to wait for the next
+                // resend, which adds 200 ms to every failover in which the followers notice the loss at
+                // different times. Only one of two members can have the worse vote, so this cannot cause a
+                // loop.
                 let missed = theirs.0 == self.logical_clock && round.proposed.beats(&theirs.1);
                 // A member without data waits to hear from every voter. It is answered only once for each of
                 // its rounds, because two such members would otherwise answer each other forever.
@@ -69,7 +70,8 @@ impl Election {
         }
         let (state, vote) = match &self.state {
             ElectionState::Idle(_) => return,
-            // The current vote is more useful to the sender than the leader from before this election.
+            // Reply with the current vote, which is more useful to the sender than the id of the previous
+            // leader.
             ElectionState::Looking(round) => (PeerState::Looking, round.proposed.vote(self.logical_clock)),
             ElectionState::Settled { state, vote } => {
                 (*state, Vote { election_epoch: self.logical_clock, ..*vote })

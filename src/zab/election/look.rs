@@ -6,8 +6,8 @@
 //!
 //! # Invariants
 //!
-//! * The round number never decreases, except when the member joins an existing leader and takes over its
-//!   round.
+//! * The round number never decreases, except when the member joins an existing leader and adopts the round
+//!   number reported for that leader.
 //! * Votes of LOOKING members count only in the round in which they were cast.
 //! * Within a round, this member changes its vote only to a better candidate.
 
@@ -90,9 +90,9 @@ impl Election {
     /// Counts the vote of another LOOKING member.
     fn count_looking(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let ElectionState::Looking(round) = &mut self.state else { return };
-        // An abstention supports no candidate. A member that abstains does not take over other votes either:
-        // it may have lost transactions that it once acknowledged, so it could help to elect a leader that
-        // lacks them.
+        // An abstention supports no candidate. A member that abstains does not adopt the votes of other
+        // members either: it may have lost transactions that it once acknowledged, so it could help to elect
+        // a leader that lacks them.
         if round.abstains() || note.zxid == ABSTAINS {
             return;
         }
@@ -108,8 +108,8 @@ impl Election {
         }
         if newer {
             // Join the later round. The votes of the old round no longer count, so the sender's candidate is
-            // compared with this member's initial vote, and not with a vote that it took over in the old
-            // round.
+            // compared with this member's initial vote, and not with a vote that this member adopted in the
+            // old round.
             self.logical_clock = note.election_epoch;
             round.votes.clear();
             let beaten = may_lead && candidate.beats(&round.initial);
@@ -119,7 +119,7 @@ impl Election {
         }
         round.votes.put(from, ReceivedVote::looking(candidate.vote(self.logical_clock)));
         // This member's round or vote has changed. Any quorum for its previous vote is void, and all voters
-        // need the new one.
+        // have to be sent the new vote.
         if newer || better {
             round.finalize_at = None;
             self.notify_voters();
@@ -128,7 +128,7 @@ impl Election {
     }
 
     /// Counts the notification of a leader or follower. If a quorum reports the same leader, and that leader
-    /// confirms it, this member joins it without further voting.
+    /// itself reports LEADING, this member joins the leader without further voting.
     fn count_settled(&mut self, from: ServerId, note: &Notification) {
         let ElectionState::Looking(round) = &mut self.state else { return };
         if mutant::on("settled-unheard") {
@@ -139,7 +139,8 @@ impl Election {
         if note.election_epoch == self.logical_clock {
             // The sender finished its election in this member's current round, so members that are still
             // LOOKING and cast the same vote count towards its quorum too. As in ZooKeeper, the votes of
-            // settled members are compared only by candidate here. Clearing `versioned` has that effect.
+            // settled members are compared only by candidate here. Clearing `versioned` makes
+            // `ReceivedVote::same` skip the comparison of their epochs.
             round.votes.put(from, ReceivedVote { versioned: false, ..heard });
             if self.is_leader_confirmed(|r| &r.votes, note, &heard) {
                 return self.elect(Candidate::of(note), note.election_epoch);

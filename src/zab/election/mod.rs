@@ -194,8 +194,8 @@ impl Election {
         self.quorums = quorums;
     }
 
-    /// Sets whether this member is an observer while the active configuration does not list it. Initially
-    /// `peerType` decides.
+    /// Sets whether this member acts as an observer if the active configuration does not list it. The initial
+    /// value comes from `peerType`.
     pub(crate) fn set_observer(&mut self, observer: bool) {
         self.config.is_participant = !observer;
     }
@@ -230,8 +230,8 @@ impl Election {
 
     /// The upper limit of the resend interval.
     ///
-    /// The limit is lower for a non-voter. It is not notified when an election ends, so it finds the new
-    /// leader only by asking.
+    /// The limit is lower for a non-voter, because a non-voter is not notified when an election ends, and
+    /// finds the new leader only by asking.
     fn longest_interval(&self) -> Duration {
         let ElectionConfig { me, min_interval, max_interval, .. } = self.config;
         if self.quorums.active().is_voter(me) {
@@ -296,8 +296,8 @@ impl Election {
         self.logical_clock
     }
 
-    /// Whether this member is an observer, according to the configuration or, if that does not list it, to
-    /// `peerType`.
+    /// Whether this member is an observer. If the active configuration does not list this member,
+    /// `is_participant` decides.
     fn is_observer(&self) -> bool {
         let active = self.quorums.active();
         active.is_observer(self.config.me)

@@ -161,8 +161,8 @@ impl Leader {
             let Some(upto) = self.quorum_acked(&quorums).filter(|upto| *upto >= head.proposal.zxid) else {
                 break;
             };
-            // `upto` is valid only for proposals with the same configurations. Only the oldest proposal is
-            // ever committed, so there are no gaps, even if a later one reaches its quorum first.
+            // `upto` is valid only for proposals that need the same configurations as `head`. Only the oldest
+            // proposal is ever committed, so there are no gaps, even if a later one reaches its quorum first.
             while leads_on
                 && let Some(next) = self.outstanding.front()
                 && next.proposal.zxid <= upto
@@ -301,8 +301,8 @@ fn receives_broadcast(stage: At) -> bool {
     if mutant::on("proposals-to-synced-only") { stage >= At::Synced } else { stage >= At::Syncing }
 }
 
-/// Whether both refer to the same configurations. Pointers are compared because this runs for every commit. A
-/// false negative only makes the caller compute the quorum again.
+/// Whether `a` and `b` refer to the same configurations. Pointers are compared because this runs for every
+/// commit. A false negative only makes the caller compute the quorum again.
 fn same_quorums(a: &Quorums, b: &Quorums) -> bool {
     let next = match (a.next(), b.next()) {
         (None, None) => true,

@@ -4,8 +4,8 @@
 //! They are not queued for the learner, but are read from the log on disk afterwards:
 //!
 //! 1. The leader sends the snapshot or the range of the log, and waits until the transfer has completed.
-//! 2. If much was written during that transfer, the leader sends it as another range of the log, and repeats
-//!    this step.
+//! 2. If a large backlog has built up during that transfer, the leader sends the backlog as another range of
+//!    the log, and repeats this step.
 //! 3. Once the backlog is small, the leader sends the remaining committed transactions, the outstanding
 //!    proposals and NEWLEADER. From then on the learner gets each transaction immediately.
 //!
@@ -16,7 +16,7 @@
 //! * The memory used for a learner's backlog is bounded by [`LagLimits`], regardless of the write rate.
 //! * A learner is sent every transaction exactly once and in order. Only transactions that are committed and
 //!   on the leader's disk are read from the log.
-//! * NEWLEADER is sent when the backlog is small, and UPTODATE only when there is none.
+//! * NEWLEADER is sent when the backlog is small, and UPTODATE only when no backlog is left.
 
 use super::peers::{Feed, PeerStage as At};
 use super::reasons::HangupReason;
@@ -33,9 +33,10 @@ pub struct LagLimits {
     pub queue: usize,
     /// The backlog, in bytes, at or below which a learner switches from the log to the live stream.
     pub gap: u64,
-    /// The size, in bytes, from which a transaction is subject to flow control (see `flow_control.rs`).
+    /// The minimum size, in bytes, of a transaction that is subject to flow control (see `flow_control.rs`).
     pub large: usize,
-    /// How many bytes of such transactions a follower may lack before the next one waits for it.
+    /// How many bytes of large transactions a follower may leave unacknowledged. Beyond that, the commit of
+    /// the next large transaction waits for the follower.
     pub lag: usize,
 }
 
@@ -75,9 +76,9 @@ impl Leader {
         // A quorum need not include the leader, so a committed transaction may not be in the local log yet.
         let readable = durable.min(end);
         let little = asked && self.proposed_bytes - mark <= self.lag_limits.gap;
-        // Going live requires evidence that the learner is reading its connection. That is either a completed
-        // transfer during which little was written, or an ACK of NEWLEADER from a learner that lacks no
-        // commits.
+        // Switching to the live stream requires evidence that the learner is reading from its connection. The
+        // evidence is either a completed transfer during which little was written, or an ACK of NEWLEADER
+        // from a learner that lacks no commits.
         if little || peer.has_deferred_ack && upto == end {
             self.go_live(link, upto);
         } else if readable > upto {
@@ -150,8 +151,8 @@ impl Leader {
     /// Disconnects the lagging learners that have been sent NEWLEADER but would not get the commit of
     /// reconfiguration `zxid`.
     ///
-    /// They would receive it from the log, as a plain COMMIT that does not name the designated leader. They
-    /// have to synchronize again instead.
+    /// Those learners would receive the reconfiguration from the log, as a plain COMMIT that does not name
+    /// the designated leader. They have to synchronize again instead.
     pub(super) fn disconnect_lagging(&mut self, zxid: Zxid) {
         let misses = self.peers.iter().filter(|(_, p)| p.newleader_sent && !p.gets_commit(zxid));
         let links: Vec<LinkId> = misses.map(|(link, _)| link).collect();

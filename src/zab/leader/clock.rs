@@ -8,8 +8,8 @@
 //! * A synchronized learner is disconnected if it is silent, or leaves a proposal unacknowledged, for
 //!   `syncLimit`.
 //! * An established leader steps down if it has not heard from a quorum within `syncLimit`.
-//! * A pause of the leader's own process does not count as silence of its learners. They only answer pings,
-//!   and the leader sent none during the pause.
+//! * A pause of the leader's own process does not count as silence of its learners. An idle learner sends
+//!   nothing except answers to pings, and the leader sent no pings during the pause.
 
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{HangupReason, QuorumLoss, StepDownReason};
@@ -60,8 +60,9 @@ impl Leader {
         self.whole_tick = !self.whole_tick;
     }
 
-    /// If the leader's own timer is at least half a tick late, credits the delay to every learner. The leader
-    /// was busy or its machine was suspended, so it sent no pings that they could have answered.
+    /// If the leader's own timer is at least half a tick late, extends every learner's deadlines by that
+    /// delay. The leader was busy or its machine was suspended, so it sent no pings that the learners could
+    /// have answered.
     fn discount_own_pause(&mut self, now: Instant) {
         let late = now.since(self.next_half_tick);
         if late < self.config.tick / 2 || self.stage == LeaderStage::SteppedDown {
@@ -111,8 +112,8 @@ impl Leader {
 
     /// How long a learner may be silent.
     ///
-    /// A learner sends nothing while it installs a snapshot, which takes about as long as the transfer did,
-    /// so that time is added.
+    /// A learner sends nothing while it installs a snapshot. Installing takes about as long as the transfer
+    /// did, so the duration of the transfer is added to the limit.
     fn learner_timeout(&self, peer: &LearnerPeer) -> Duration {
         match peer.stage {
             At::Synced | At::Active => self.config.tick * self.config.sync_limit,

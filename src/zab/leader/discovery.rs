@@ -63,7 +63,7 @@ impl Leader {
             return Err(HangupReason::NewerConfig);
         }
         let accepted = packet.zxid.epoch();
-        // The new epoch has to be higher than the learner's, which must leave room below the limit.
+        // The new epoch has to be higher than the learner's accepted epoch, but must not exceed `last_epoch`.
         if accepted >= self.last_epoch {
             return Err(HangupReason::NoHigherEpoch { accepted });
         }
@@ -167,8 +167,8 @@ impl Leader {
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         (peer.stage, peer.last_zxid) = (At::EpochAcked, packet.zxid);
         let server = peer.server;
-        // A quorum has already accepted the epoch, so the leader's history is final for it. Anything that a
-        // late learner has beyond that history was never committed, and synchronization removes it.
+        // A quorum has already accepted the epoch, so the initial history of this epoch is fixed. Anything
+        // that a late learner has beyond that history was never committed, and synchronization removes it.
         if self.stage != LeaderStage::ProposingEpoch {
             self.begin_sync(link, now);
             return Ok(());
@@ -212,7 +212,7 @@ impl Leader {
         self.stage_deadline = now + self.config.tick * self.config.init_limit;
         self.assign_config_version();
         // The leader's history is already on its disk, so it can adopt the epoch at once. This write takes
-        // the place of its own ACK of NEWLEADER.
+        // the place of the leader's own ACK of NEWLEADER.
         self.out.push_back(LeaderOutput::PersistCurrent(self.epoch));
         for link in self.peers.links_in_stage(At::EpochAcked) {
             self.begin_sync(link, now);

@@ -8,8 +8,8 @@
 //!
 //! * Flow control only delays a commit, just as a slow ACK would, and never beyond [`FLOW_CONTROL_MS`] after
 //!   the proposal.
-//! * Small transactions do not count towards a follower's lag. They are delayed only if an earlier large one
-//!   is.
+//! * Small transactions do not count towards a follower's lag. A small transaction is delayed only if it is
+//!   queued after a delayed large one.
 //! * No commit waits for an observer, for a follower that is synchronizing, or for one that has stopped
 //!   acknowledging.
 

@@ -30,7 +30,8 @@ pub(super) struct HandOver {
     wall_ms: i64,
     /// The zxid of the extra transaction, once it has been sent.
     extra_zxid: Option<Zxid>,
-    /// When the hand-over began or, once the extra transaction has been sent, when that was sent.
+    /// The start of the current wait for the follower. It is set when the hand-over begins, and again when
+    /// the extra transaction is sent.
     waits_since: Instant,
     /// When the hand-over times out.
     pub deadline: Instant,
@@ -69,8 +70,8 @@ impl Leader {
                 && active.weight(p.server) > 0
                 && to.is_none_or(|t| t == p.server)
         });
-        // Prefer a follower that has answered recently. In an idle ensemble, one that has gone silent has
-        // acknowledged just as much as the others.
+        // Prefer a follower that has answered recently. The ACKs alone cannot reveal a follower that has gone
+        // silent, because in an idle ensemble it has acknowledged just as much as the others.
         let answers = |p: &LearnerPeer| now.since(p.last_heard) <= 3 * self.config.ping_interval;
         let Some((to, server)) =
             able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
@@ -110,8 +111,8 @@ impl Leader {
         self.outstanding.is_empty() && self.hand_over.is_none()
     }
 
-    /// Sends the extra transaction once everything is committed and the chosen follower has acknowledged all
-    /// of it.
+    /// Sends the extra transaction once everything is committed and the chosen follower has acknowledged the
+    /// last committed transaction.
     pub(super) fn hand_over_advance(&mut self) {
         let Some(h) = &mut self.hand_over else { return };
         let link = h.to;

@@ -1,9 +1,9 @@
 //! Detects the loss of the quorum within `peerSilenceMs`, and decides whether the followers could do without
 //! this leader.
 //!
-//! The leader does not disconnect a single learner that is silent for such a short time. As long as the
-//! others form a quorum, that would only force the learner to synchronize again. `syncLimit` still applies to
-//! it.
+//! The leader does not disconnect an individual learner for being silent for `peerSilenceMs`. As long as the
+//! others form a quorum, disconnecting would only force that learner to synchronize again. An individual
+//! learner is still disconnected after `syncLimit`.
 
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::QuorumLoss;
@@ -39,8 +39,8 @@ impl Leader {
         }
     }
 
-    /// The latest time at or after which the leader has heard from every member of some quorum. Returns
-    /// `None` if no quorum is connected.
+    /// The latest time such that the leader has heard from every member of some quorum at that time or later.
+    /// Returns `None` if no quorum is connected.
     fn quorum_heard(&self, now: Instant) -> Option<Instant> {
         // A ZooKeeper server may pause for garbage collection, and a follower that is synchronizing is not
         // pinged. Both count as present for as long as `syncLimit` and `initLimit` let them stay connected.

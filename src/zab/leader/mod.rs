@@ -91,7 +91,8 @@ pub struct LeaderConfig {
     pub max_snap_syncs: usize,
     /// `leader.maxConcurrentDiffSyncs`: the same limit for learners that are synchronized without a snapshot.
     pub max_diff_syncs: usize,
-    /// The first zxid counter that is never used. The leader steps down when it reaches this value.
+    /// The exclusive upper limit of the zxid counter. The leader steps down when the counter reaches this
+    /// value.
     pub epoch_end: u32,
     /// `reconfigEnabled`.
     pub reconfig: bool,
@@ -122,7 +123,7 @@ enum LeaderStage {
 struct Outstanding {
     proposal: Proposal,
     proposed_at: Instant,
-    /// The configurations in each of which this proposal needs a quorum.
+    /// The configurations that apply to this proposal. It needs a quorum in each of them.
     quorums: Quorums,
     /// Whether this is a reconfiguration, whose commit activates the proposed configuration.
     activates: bool,
@@ -351,8 +352,8 @@ impl Leader {
         self.peers.iter().map(|(link, _)| link).collect()
     }
 
-    /// Takes one learner that has answered a ping, directly or through a relay, together with the time at
-    /// which that ping was sent, if known.
+    /// Takes the next record of an answered ping: the id of the learner that answered, directly or through a
+    /// relay, and the time at which the ping was sent, if known.
     pub(crate) fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
         self.responses.pop()
     }

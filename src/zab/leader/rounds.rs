@@ -79,14 +79,14 @@ impl Leader {
         self.rounds.confirmed
     }
 
-    /// A time at or after which each member of some quorum still followed this leader. It is `None` until the
-    /// leader is established.
+    /// The start time of the last confirmed round. Each member of some quorum still followed this leader at
+    /// that time or later. It is `None` until the leader is established.
     pub(crate) fn confirmed(&self) -> Option<Instant> {
         self.rounds.confirmed.map(|confirmed| confirmed.sent)
     }
 
     /// Records the ACKs of NEWLEADER as the first confirmed round. Each ACK was sent after that learner's
-    /// sync stream began, so the earliest of those start times is a safe lower bound.
+    /// sync stream began, so the round is considered to have begun when the earliest of those streams did.
     pub(super) fn confirm_establishment(&mut self, now: Instant) {
         let followers = self.peers.iter().filter(|(_, peer)| peer.stage >= At::Synced && !peer.observer);
         let sent = followers.map(|(_, peer)| peer.sync_started).min().unwrap_or(now);
@@ -147,8 +147,8 @@ impl Leader {
         // Pending syncs may be waiting for this confirmation.
         self.recheck_commits = true;
 
-        // A learner that has just joined cannot reply to clients before its first confirmation, so it is sent
-        // one right away.
+        // A learner that has just joined cannot reply to clients until the leader has vouched for one of its
+        // answers, so that learner is pinged right away instead of in the next round.
         let mut newcomers = Vec::new();
         for (link, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.stage == At::Active) {
             if peer.answers.confirm(round) {

@@ -59,10 +59,10 @@ impl Leader {
     /// Queues a learner's sync stream. NEWLEADER follows immediately, unless the learner has to catch up
     /// after a long transfer.
     ///
-    /// If the log on disk was searched, `floor` is the zxid after which it has to be read.
+    /// If the log on disk was searched, `floor` is the zxid after which reading the log has to start.
     fn start_stream(&mut self, link: LinkId, mut choice: SyncMode, floor: Option<Zxid>, now: Instant) {
-        // The log has to supply everything up to the start of the window. If the leader's disk has not got
-        // that far, only a snapshot is possible.
+        // The log has to supply everything up to the start of the window. If the leader's log is not durable
+        // that far yet, only a snapshot is possible.
         if floor.is_some() && *self.durable_end().get() < self.window.start() {
             choice = SyncMode::Snapshot;
         }
@@ -113,8 +113,8 @@ impl Leader {
         Packet::with(PacketKind::NewLeader, Zxid::new(self.epoch, 0), text)
     }
 
-    /// Rejects an observer if too many learners are already synchronizing. It will reconnect later. Followers
-    /// count towards the limit, but are never rejected.
+    /// Rejects an observer if too many learners are already synchronizing. The observer will reconnect later.
+    /// Followers count towards the limit, but are never rejected.
     fn throttle(&self, link: LinkId, snapshot: bool) -> Result<(), HangupReason> {
         let limit = if snapshot { self.config.max_snap_syncs } else { self.config.max_diff_syncs };
         let observer = self.peers.get(link).is_some_and(|p| p.observer);
@@ -198,7 +198,8 @@ impl Leader {
     ///
     /// This commits the leader's whole initial history, including proposals of earlier epochs that were never
     /// committed there. A quorum now has that history on disk with the new `currentEpoch`. Every later
-    /// discovery quorum contains one of these members, so every later leader's history starts with this one.
+    /// discovery quorum contains one of these members, so every later leader's history has this leader's
+    /// initial history as a prefix.
     fn try_establish(&mut self, now: Instant) {
         if self.stage != LeaderStage::Synchronising {
             return;
@@ -234,7 +235,7 @@ impl Leader {
     }
 
     /// Activates the proposed configuration, if there is one, because establishing the leader has committed
-    /// it. Returns whether this member can remain the leader, which requires it to be a voter.
+    /// it. Returns whether this member is still a voter and can therefore remain the leader.
     fn activate_proposed_config(&mut self) -> bool {
         let Some(next) = self.quorums.next().cloned() else { return true };
         let ensemble = Box::new(next.ensemble().clone());

@@ -10,8 +10,9 @@
 //!   responds to a message that was sent after the `sync` arrived. No clock is involved.
 //!
 //! That message is either a round of pings, which all waiting syncs share, or a later proposal, if its ACKs
-//! arrive first. A commit therefore never has to wait for an earlier `sync` in order to keep the replies on a
-//! link in order.
+//! arrive first. The replies on a link must stay in order, so a `sync` has to be answered before a later
+//! proposal is committed. Because the ACKs of that proposal confirm the `sync`, the commit never has to wait
+//! for it.
 
 use super::{Leader, LeaderOutput};
 use crate::peer::{Packet, PacketKind, PingRound};
@@ -39,9 +40,9 @@ impl Leader {
     /// Queues a sync. It is answered when `after`, the last transaction that was admitted before it, is
     /// committed and a quorum has confirmed this leader.
     ///
-    /// The caller must pass syncs in the order of their admission, and before it polls for output again. If
-    /// `after` is never proposed, because the leader is stepping down, then neither that transaction nor the
-    /// sync is answered.
+    /// The caller must pass syncs in the order of their admission, and must pass each one before it next
+    /// calls `poll_output`. If `after` is never proposed, because the leader is stepping down, then neither
+    /// that transaction nor the sync is answered.
     pub(crate) fn sync(&mut self, origin: SyncOrigin, after: Zxid, now: Instant) {
         let round = (!mutant::on("sync-unconfirmed")).then(|| self.request_round(now));
         self.queue_sync(PendingSync { origin, after, round });

@@ -158,7 +158,8 @@ impl Learner {
 
     fn activate(&mut self, proposal: Option<&Proposal>, designated: ServerId) {
         if let Some(ensemble) = proposal.and_then(Proposal::configuration).filter(|_| self.config.reconfig) {
-            // Activating may end this role, so the commits up to here have to be output first.
+            // Activating the configuration may end this role, so the commits up to here have to be output
+            // first.
             self.report_commits();
             let ensemble = Box::new(ensemble);
             let designated = Some(designated);

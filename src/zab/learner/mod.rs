@@ -202,8 +202,8 @@ impl Learner {
             }
             LearnerInput::Logged(upto) => {
                 self.durable.last_zxid = upto;
-                // NEWLEADER may have been waiting for this write, and its ACK has to precede those of
-                // proposals.
+                // NEWLEADER may have been waiting for this write, and the ACK of NEWLEADER has to precede the
+                // ACKs of proposals.
                 self.try_ack_newleader(now);
                 self.acknowledge();
                 Ok(())
@@ -256,7 +256,7 @@ impl Learner {
     }
 
     /// Processes the held packets in order, until none are left or one of them starts another disk operation
-    /// that has to be awaited.
+    /// for which the remaining packets have to wait.
     fn process_held_packets(&mut self) -> Result<(), LeaveReason> {
         while !self.must_hold_packets() && self.stage != LearnerStage::Left {
             let Some(packet) = self.held.pop_front() else {

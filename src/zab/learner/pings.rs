@@ -18,8 +18,8 @@ const RESOLUTION: Duration = Duration::from_millis(10);
 pub(super) struct Pings {
     /// The last ping, if the leader is an Oxkeeper server that numbers its pings.
     pub last: Option<Ping>,
-    /// The rounds that the leader has not vouched for yet, each with the time of the answer. Both are in
-    /// ascending order.
+    /// The rounds that the leader has not vouched for yet, each with the time of this learner's answer. The
+    /// rounds and the times are both in ascending order.
     answered: VecDeque<(PingRound, Instant)>,
     /// When the latest answer that the leader has vouched for was sent.
     confirmed: Option<Instant>,
@@ -79,14 +79,15 @@ impl Learner {
         self.pings.confirmed
     }
 
-    /// The limit for `peerSilenceMs`. It applies only to an Oxkeeper leader, because only that guarantees
-    /// frequent pings. Each ping carries the interval, so the settings of the two members may differ.
+    /// The limit for `peerSilenceMs`. It applies only to an Oxkeeper leader, because other leaders do not
+    /// guarantee frequent pings. Each ping carries the leader's ping interval, so the limit is correct even
+    /// if the two members are configured differently.
     pub(super) fn silence_limit(&self) -> Option<Duration> {
         Some(peer_limit(self.config.silence?, self.pings.last?.interval))
     }
 
-    /// Leaves a silent leader. This does not depose it: it keeps leading for as long as a quorum of the other
-    /// members follows it.
+    /// Disconnects from a leader that has been silent for too long. The leader is not deposed by this, and
+    /// keeps leading for as long as it still has a quorum.
     pub(super) fn check_silence(&mut self, now: Instant) {
         let Some(limit) = self.silence_limit() else { return };
         self.silence.check(limit, now);

@@ -96,8 +96,8 @@ impl Relay {
         self.syncs.pop_front().flatten()
     }
 
-    /// Removes the oldest pending revalidation of the session that the leader has just answered for. Returns
-    /// the observer that sent it, or `None` if it was the relay's own.
+    /// Handles the leader's reply to a revalidation by removing the oldest pending request for that session.
+    /// Returns the observer that sent the request, or `None` if the request was the relay's own.
     ///
     /// If an observer asked and the session is valid, the session is also recorded as active.
     pub(crate) fn revalidation_answered(&mut self, word: Revalidation) -> Option<LinkId> {
@@ -287,8 +287,8 @@ impl Learner {
         floor: Option<Zxid>,
         now: Instant,
     ) -> Result<(), RelayHangupReason> {
-        // The log has to supply everything up to the start of the window. If the local disk has not got that
-        // far, only a snapshot is possible.
+        // The log has to supply everything up to the start of the window. If the local log is not durable
+        // that far yet, only a snapshot is possible.
         let unreadable = floor.is_some() && *self.durable.last_zxid.get() < self.window.start();
         let choice = if unreadable { SyncMode::Snapshot } else { choice };
         let snapshot = matches!(choice, SyncMode::Snapshot | SyncMode::SearchLog);
@@ -332,8 +332,8 @@ impl Learner {
             peer.answers.record_newleader(needs);
         }
         self.send_to_observer(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
-        // Like an Oxkeeper leader, the relay pings directly after UPTODATE, so that the observer learns that
-        // pings are numbered.
+        // Like an Oxkeeper leader, the relay pings directly after UPTODATE, so that the observer learns right
+        // away that the relay uses numbered pings.
         if self.has_native_leader() {
             self.ping_observers(now);
         }
@@ -399,7 +399,7 @@ impl Learner {
         }
     }
 
-    /// Forwards a reply from the leader to an observer, if that is still connected.
+    /// Forwards a reply from the leader to an observer, unless that observer has disconnected.
     pub(super) fn answer_observer(&mut self, link: LinkId, packet: Packet) {
         if self.relay.as_ref().is_some_and(|relay| relay.peers.stage(link).is_some()) {
             self.send_to_observer(link, packet);
@@ -435,9 +435,9 @@ impl Learner {
                 peer.answers.confirm(vouched);
             }
         }
-        // The timer is set to two intervals, so the first condition holds once half an interval has passed
-        // since the observers were last pinged. A timer that is further away than two intervals was set
-        // before the leader's interval was known.
+        // `ping_observers` sets the timer two intervals ahead, so the first condition holds once half an
+        // interval has passed since the observers were last pinged. The second condition detects a timer that
+        // was set before the leader's interval was known.
         let left = relay.next_ping.since(now);
         if left <= ping.interval * 3 / 2 || left > ping.interval * 2 {
             relay.next_ping = now;
@@ -449,8 +449,9 @@ impl Learner {
     /// plain ZooKeeper pings, which vouch for nothing.
     fn ping_observers(&mut self, now: Instant) {
         let Some(relay) = &mut self.relay else { return };
-        // Normally the leader's pings trigger those of the relay. The timer takes over while they are queued
-        // after a large proposal, so that the observers still see that the relay is alive.
+        // Normally each ping of the relay is triggered by a ping from the leader. While the leader's pings
+        // are delayed by a large proposal, this timer triggers the relay's pings instead, so that the
+        // observers still see that the relay is alive.
         let interval = self.pings.last.map(|ping| ping.interval * 2);
         relay.next_ping = now + interval.unwrap_or(self.config.tick / 2);
         if interval.is_none() && now.since(self.last_heard) > self.config.tick {

@@ -132,8 +132,9 @@ impl Learner {
         }
         // In the paper, the follower accepts the history and sets `f.a` in one atomic step. Here the same
         // safety comes from the order of the writes: first the history, then `currentEpoch`. After a crash in
-        // between, the member simply has its old epoch. In the opposite order it could win an election with
-        // the new epoch but an incomplete history, and committed transactions would be lost.
+        // between, the member simply has its old epoch. If the writes were in the opposite order, a crash
+        // between them could let the member win an election with the new epoch but an incomplete history, and
+        // committed transactions would be lost.
         self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         if mutant::on("newleader-acked-early") {
             self.stage = LearnerStage::AwaitingUpToDate;

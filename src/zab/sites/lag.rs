@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(super) struct LagTracker {
     /// The leader's zxids that the local log has not reached yet, each with the time at which it was
-    /// reported. Both are in ascending order.
+    /// reported. The zxids and the times are both in ascending order.
     samples: VecDeque<(Zxid, Instant)>,
     /// The last zxid of the local log.
     own: Zxid,
@@ -58,8 +58,8 @@ impl LagTracker {
         self.complete.and(self.last_contact()).map(|contact| self.at(contact))
     }
 
-    /// The lag at `now`. The time keeps growing while no leader is reachable. Only transactions of the
-    /// leader's epoch are counted.
+    /// The lag at `now`. The lag in milliseconds keeps growing while no leader is reachable. Only
+    /// transactions of the leader's epoch are counted.
     pub(crate) fn at(&self, now: Instant) -> ReplicationLag {
         let millis = now.since(self.complete.unwrap_or(self.begun)).as_millis();
         let transactions = self.samples.back().map_or(0, |(leader, _)| {

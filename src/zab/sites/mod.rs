@@ -12,13 +12,14 @@
 //!
 //! * The generation never decreases. If two operators promote at the same time, both start the same
 //!   generation.
-//! * A member votes only in a confirmed generation. The confirmation comes from a majority of the standby
-//!   site (a later generation would need one of those members), from a member of the active site that already
-//!   has it, or from an operator.
-//! * A confirmation is valid only while the site stays alive. It is not persisted, and a voter drops it as
-//!   soon as it is in contact with no majority of either site. From then on the site looks lost to an
-//!   operator, who may promote the other one. If a lone survivor kept its confirmation, it would pass it to
-//!   members that restart, and both sites would serve.
+//! * A member votes only in a confirmed generation. The confirmation comes from an operator, from a member of
+//!   the active site that is already confirmed, or from a majority of the standby site. Such a majority is
+//!   sufficient because a later generation could not have started without one of its members.
+//! * A confirmation is valid only while the active site stays alive. It is not persisted, and a voter drops
+//!   it as soon as the voter can reach neither a majority of the active site nor a majority of the standby
+//!   site. From then on the active site looks lost to an operator, who may promote the standby site. If a
+//!   lone survivor kept its confirmation, members that restart would get the confirmation from that survivor,
+//!   and both sites would serve.
 //! * The first leader of a generation has every transaction up to the floor. In a planned switch, the old
 //!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
 //!   lost.
@@ -78,8 +79,8 @@ pub(crate) struct SiteStatus {
 }
 
 impl Sites {
-    /// Creates the view of member `me`. `ensemble` is the configuration as written, and `second` lists the
-    /// observers in it that form the second site.
+    /// Creates the view of member `me`. `ensemble` is the configuration as it appears in the configuration
+    /// file, and `second` lists the observers in it that form the second site.
     pub(crate) fn new(
         me: ServerId,
         ensemble: &Ensemble,
@@ -214,8 +215,8 @@ impl Sites {
     pub(crate) fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
         self.expire(now);
         // Serving clients confirms the generation. However, a voter keeps serving for `syncLimit` after the
-        // rest of its site has failed. Its own state therefore counts only when it starts to serve, or while
-        // a majority of the site serves too.
+        // rest of its site has failed. A voter therefore treats its own serving as a confirmation only at the
+        // moment when it starts to serve, or while a majority of its site serves too.
         let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
         let site_serves = self.majority(self.active(), |member| member.serves);
         if own.serves && (!served || site_serves || !self.active().is_voter(self.me)) {
@@ -258,8 +259,8 @@ impl Sites {
     }
 
     /// Whether a leader whose history ends at `end` may complete a planned switch. A majority of the standby
-    /// site must have that history on disk, and a majority of the active site must be reachable so that it
-    /// learns of the switch.
+    /// site must have that history on disk, and a majority of the active site must be reachable, so that
+    /// those members learn of the switch.
     pub(crate) fn may_switch(&self, end: HistoryPosition) -> bool {
         self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(end))
             && self.majority(self.active(), |_| true)

@@ -45,7 +45,7 @@ pub enum PromotionVerdict {
     Refused(String),
 }
 
-/// How far the site of the queried member has got towards becoming active.
+/// How far the queried member's site has progressed towards becoming active.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum SiteState {
     /// It is the standby site, and no request is pending.
@@ -82,7 +82,8 @@ pub struct PromotionReport {
     /// The state of the site after the decision. A server of an earlier release does not report it.
     #[serde(default)]
     pub site: Option<SiteState>,
-    /// Whether the reason for a refusal goes away by itself if the active site stays silent.
+    /// Whether a refusal is temporary: if the active site stays silent, the reason goes away without any
+    /// action by the operator.
     #[serde(default)]
     pub is_temporary: bool,
 }
@@ -203,7 +204,7 @@ impl Sites {
         PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
     }
 
-    /// Returns what an unplanned promotion still has to wait for while the active site is silent.
+    /// Returns the reason why an unplanned promotion still has to wait although the active site is silent.
     ///
     /// Each member of this site notices a sudden loss at a different time, first through missing heartbeats
     /// and then through the timeout of its link to the leader.

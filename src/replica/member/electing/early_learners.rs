@@ -25,8 +25,8 @@ impl EarlyLearners {
             MemberInput::LinkAccepted { link, .. } if self.links.len() < WAITING_LEARNERS => {
                 self.links.insert(link, Vec::new());
             }
-            // An accepted link gets here if the limit is reached. An outgoing link that is established now
-            // was requested by a role that has already ended.
+            // `LinkAccepted` reaches this arm only if there are already `WAITING_LEARNERS` links. `LinkUp`
+            // reports an outgoing link that was requested by a role that has already ended.
             MemberInput::LinkAccepted { link, .. } | MemberInput::LinkUp { link } => return Some(link),
             MemberInput::LinkDown { link, .. } => {
                 self.links.remove(&link);

@@ -10,7 +10,7 @@
 //! The stages in parentheses are skipped when they have nothing to do. Any stage can lead to `DiskFull` or
 //! `Stopped`.
 //!
-//! This module decides when an election starts and which vote the member enters it with. [`HistoryState`]
+//! This module decides when an election starts and with which vote the member enters it. [`HistoryState`]
 //! decides whether the member may vote at all, and [`crate::zab::election`] exchanges and counts the votes.
 //!
 //! # Invariants
@@ -325,8 +325,8 @@ impl Electing {
     }
 
     /// Restarts the election because the set of voters has changed, which invalidates the votes received so
-    /// far. In the earlier stages there is nothing to restart, because their election will use the new voters
-    /// anyway.
+    /// far. In the stages other than `Looking` and `Pausing` there is nothing to restart, because the next
+    /// election will use the new voters anyway.
     pub(crate) fn restart_election(&mut self, why: RoleEnd, cx: &mut MemberContext, now: Now) {
         if matches!(self.stage, ElectingStage::Looking { .. } | ElectingStage::Pausing { .. }) {
             abandon_election(why, cx, now);
@@ -422,9 +422,9 @@ fn reconcile_node(last: &Durable<Zxid>, cx: &mut MemberContext, now: Now) -> boo
 /// Starts a new round of the election with the initial vote that this member is currently allowed to cast.
 fn begin_round(cx: &mut MemberContext, now: Now) {
     cx.election.set_quorums(cx.membership.quorums());
-    // While the other site may have been promoted, no member of this site may be elected, so this member
-    // abstains. Its notification still shows whether it has data, because empty members need that for their
-    // surveys.
+    // As long as the generation is unconfirmed, the other site might have been promoted. No member of this
+    // site is allowed to be elected during that time, so this member abstains. Its notification still shows
+    // whether it has data, because empty members need that for their surveys.
     let claim = match cx.history {
         _ if !cx.second_site.is_unconfirmed() => cx.history.claim(),
         HistoryState::Empty(_) | HistoryState::Missing => ElectionClaim::Empty,

@@ -10,8 +10,8 @@
 //!
 //! * TRUNC and SNAP contain the zxid at which the learner's history will end once it has processed them.
 //! * The election notification of a leader contains the last zxid that the leader had when it was elected.
-//!   Everything that it has logged since belongs to its own epoch. It therefore cannot have any transaction
-//!   of an earlier epoch after that zxid.
+//!   Everything that it has logged since belongs to its own epoch. The leader therefore cannot have any
+//!   transaction of an earlier epoch after that zxid.
 //!
 //! The check has a limit: it cannot detect an unrelated history that had already grown past the bound when
 //! its leader was elected.
@@ -67,8 +67,8 @@ pub(crate) struct CommittedBound {
     /// For each voter that has announced itself as the leader: its epoch, and its last zxid when it was
     /// elected.
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
-    /// The epoch of a leader that may lack transactions only temporarily, and the time at which this was
-    /// first noticed.
+    /// The epoch of a leader that appears to lack transactions but is not refused yet, because the condition
+    /// may be temporary, and the time at which the condition was first noticed.
     grace_period: Option<(u32, Instant)>,
     /// The first refusal of a leader since this member last wrote `currentEpoch`.
     refusal: Option<LeaderRefusal>,
@@ -156,8 +156,8 @@ impl CommittedBound {
         }
     }
 
-    /// Checks the epoch that a leader proposes in LEADERINFO. Returns a refusal if the leader has been in an
-    /// outdated epoch for longer than `patience`.
+    /// Checks the epoch that a leader proposes in LEADERINFO. Returns a refusal if the leader's epoch is
+    /// outdated and this member first noticed that at least `patience` ago.
     ///
     /// An epoch is outdated if this member has adopted a later one, or has committed transactions of a later
     /// one. The leader cannot have those transactions, and a quorum has already moved on from its epoch.
@@ -205,8 +205,8 @@ impl CommittedBound {
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
         // The leader's zxid at its election is no evidence if this member has followed that leader since
         // then. In that case the bound was either raised under this leader, or is stale. It can be stale if
-        // another implementation, such as ZooKeeper, restored a backup and left the file with the bound in
-        // place.
+        // another implementation, such as ZooKeeper, restored a backup and did not remove the file that
+        // records the bound.
         let is_source = self.source == Some((offer.leader, offer.epoch));
         let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
@@ -218,8 +218,8 @@ impl CommittedBound {
         };
         // A history that was refused once stays refused, even if it later grows past the bound or gets a new
         // leader. The exception is a refusal of a leader in the bound's own epoch. A ZooKeeper leader that is
-        // slow to apply its commits can cause such a refusal after this member has restarted, and it must be
-        // accepted once it has caught up.
+        // slow to apply its commits can cause such a refusal after this member has restarted, and that leader
+        // must be accepted once it has caught up.
         if self
             .refusal
             .is_some_and(|refused| refused.epoch > self.upto.epoch() && reach.epoch() >= refused.epoch)
@@ -232,9 +232,9 @@ impl CommittedBound {
             return LeaderVerdict::Follow;
         }
         // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may contain
-        // a lower zxid than it has already committed. This is only a reason to retry, not to follow. The same
-        // server id and epoch do not prove that it is the same leader, because members with wiped disks start
-        // again at epoch 1.
+        // a lower zxid than it has already committed. The learner therefore retries later. It must not simply
+        // follow: the same server id and epoch do not prove that it is the same leader, because members with
+        // wiped disks start again at epoch 1.
         if is_source && reach.epoch() == offer.epoch {
             return LeaderVerdict::Retry(refusal);
         }

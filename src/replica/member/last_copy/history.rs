@@ -26,9 +26,10 @@
 //! without a leader:
 //!
 //! * A member in [`HistoryState::Suspect`] votes with its own log after `initLimit` ticks without a leader.
-//!   This is needed because a power failure can put every member into this state at once. If the fault was in
-//!   memory or in a write that was never acknowledged, the log is complete. Otherwise a transaction is lost
-//!   only if every member that still has it stays unreachable for the whole wait.
+//!   This is needed because a power failure can put every member into this state at once. If the member is
+//!   suspect only because its tree in memory was wrong, or because it lost a write that it never
+//!   acknowledged, its log is complete. Otherwise a transaction is lost only if every member that still has
+//!   it stays unreachable for the whole wait.
 //! * A member in [`HistoryState::Empty`] or [`HistoryState::Unadopted`] votes once the notifications of the
 //!   other voters show that no better copy of the data exists. [`VoterSurvey`] implements these rules.
 
@@ -65,8 +66,8 @@ pub(crate) enum HistoryState {
 impl HistoryState {
     /// Returns the state after recovery.
     ///
-    /// An empty member waits for unresponsive voters until `wait_until`. If that is `None`, it skips the
-    /// survey and votes immediately, as a ZooKeeper server does.
+    /// An empty member waits for unresponsive voters until `wait_until`. If `wait_until` is `None`, the
+    /// member skips the survey and votes immediately, as a ZooKeeper server does.
     pub(crate) fn from_recovery(
         integrity: Integrity,
         promises: &DurableState,
@@ -78,8 +79,8 @@ impl HistoryState {
             (Integrity::Missing, _) => HistoryState::Missing,
             // The log has transactions of an ensemble, but `currentEpoch` was never written, so the first
             // synchronization was interrupted. A vote would carry epoch 0. Since epochs are compared before
-            // zxids, it would lose against members that have fewer transactions, and would not protect the
-            // transactions in this log.
+            // zxids, that vote would lose against members that have fewer transactions, and would not protect
+            // the transactions in this log.
             _ if promises.is_unadopted() => HistoryState::Unadopted(VoterSurvey::for_existing_ensemble()),
             (Integrity::Doubtful, _) => HistoryState::Suspect { trust_at: None },
             (Integrity::Intact, Some(until)) if is_empty => HistoryState::Empty(VoterSurvey::new(until)),

@@ -15,8 +15,9 @@
 //! because that voter's files may be more recent.
 //!
 //! A notification contains the sender's current vote, not the sender's own last zxid. An empty voter that
-//! already votes for another member's copy therefore appears to have data itself. This is harmless: if those
-//! voters and the ones that really have data form a quorum, they can elect a leader without this member.
+//! already votes for another member's copy therefore appears to have data itself. This is harmless: if such
+//! empty voters form a quorum together with the voters that really have data, they can elect a leader without
+//! this member.
 
 use super::warning::LastCopyWarning;
 use crate::peer::{Notification, PeerState};

@@ -44,8 +44,8 @@ use touches::TouchBacklog;
 ///
 /// A snapshot needs the whole history in the tree. A node that has kept its clients through the election
 /// applies the end of its log only once the leader is established, so the snapshot has to wait. If the leader
-/// is not established within this time, the quorum may depend on that learner. The node then closes its
-/// client connections and applies the log.
+/// is not established within this time, it may be unable to reach a quorum without the learner that is
+/// waiting for the snapshot. The node then closes its client connections and applies the log.
 const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
 
 /// The progress of a new leader towards serving clients.
@@ -194,8 +194,8 @@ impl Leading {
     }
 
     pub(crate) fn handle_client(&mut self, input: Input, cx: &mut MemberContext, now: Now) {
-        // Any other input may result in a proposal, which a paused leader must not make. A closed connection
-        // proposes nothing, so it is handled immediately.
+        // A client input may result in a proposal, which a paused leader must not make. The exception is
+        // `Disconnected`, which proposes nothing and is therefore handled immediately.
         if self.leader.is_paused() && !matches!(input, Input::Disconnected { .. }) {
             self.delayed_inputs.push_back(input);
         } else {
@@ -262,8 +262,8 @@ impl Leading {
             cx.node.abandon_hold("a follower needs a snapshot before this server can start leading", now);
         }
         // `handle_timeout` may expire sessions, whereas `catch_up` proposes nothing. A paused leader must not
-        // propose closing a session. Nor may a session expire while the backlog may still contain a learner's
-        // report that its client is alive.
+        // propose closing a session. Sessions must also not expire while `touches` has unprocessed reports,
+        // because one of them may be a learner's report that the session's client is alive.
         if self.leader.is_paused() || self.touches.has_work() {
             cx.node.catch_up(now);
         } else {
@@ -433,11 +433,12 @@ impl Leading {
                 cx.propose_config(&ensemble);
             }
             LeaderOutput::NewConfig { ensemble, active: true, designated } => {
-                // `ends_role` is ignored here. If the role has to end, the ZAB leader emits `StepDown`
-                // itself.
+                // The `ends_role` field of the result is ignored here. If the role has to end, the ZAB leader
+                // emits `StepDown` itself.
                 self.designated = cx.activate_config(&ensemble, Some(cx.config.me), designated).designated;
-                // Force a new report. One that was made while this output was queued still shows the
-                // configuration as proposed, which would make the node reject every further reconfiguration.
+                // Make `report_synced_followers` report to the node again. A report that was made while this
+                // output was queued still shows the configuration as proposed, which would make the node
+                // reject every further reconfiguration.
                 self.reported_followers_version = None;
             }
             LeaderOutput::HandedOver { .. } => {
@@ -495,7 +496,8 @@ impl Leading {
         if cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch()) {
             cx.node.propose_empty(now);
         }
-        // The node ignores this report unless it is leading, so the report must be repeated now.
+        // The node ignored earlier reports of the synchronized followers, because it was not leading yet, so
+        // `report_synced_followers` must report again now.
         self.reported_followers_version = None;
         report(cx, epoch, cx.config.leader_serves, RoleChangeReason::Established);
         self.report_synced_followers(cx);

@@ -1,7 +1,7 @@
 //! Protects a learner's data from a leader that may lack committed transactions.
 //!
-//! This happens at two points. Before synchronization starts, the learner checks the leader's history, using
-//! the rules in [`CommittedBound`](crate::replica::member::last_copy::CommittedBound). Before the disk
+//! The protection has two parts. Before synchronization starts, the learner checks the leader's history,
+//! using the rules in [`CommittedBound`](crate::replica::member::last_copy::CommittedBound). Before the disk
 //! truncates or replaces the local history, the learner saves a copy of the data that will be removed.
 //!
 //! The disk executes operations in order, so a copy is always finished before the operation that removes the
@@ -74,8 +74,8 @@ fn refuse(refusal: LeaderRefusal, cx: &mut MemberContext) -> Result<(), LeaderRe
     if cx.committed.record_refusal(refusal) {
         cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
         // The refusal is kept only in memory. After a restart, the member may no longer be able to detect
-        // that the leader's history is unrelated, and would then overwrite its own. The copy preserves the
-        // data in that case.
+        // that the leader's history is unrelated, and would then overwrite its own history. The copy
+        // preserves the data in that case.
         cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
     }
     Err(refusal)

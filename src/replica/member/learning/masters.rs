@@ -8,7 +8,7 @@ use crate::types::ServerId;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Remembers which masters were tried, from one attempt to follow a leader to the next.
+/// Remembers which masters have been tried. This state is kept across attempts to follow a leader.
 #[derive(Debug, Default)]
 pub(crate) struct MasterSelector {
     /// The voters that an observer has not tried yet in the current pass, in the order in which it will try

@@ -62,13 +62,14 @@ pub(super) struct Learning {
     is_observer: bool,
     uplink: Uplink,
     stage: LearningStage,
-    /// The last confirmed contact with a leader in an earlier role. The lease on client output is based on it
-    /// until the new leader confirms a later one.
+    /// The last confirmed contact with a leader in an earlier role. The lease, which limits how long this
+    /// member may keep sending to its clients, is based on this contact until the new leader confirms a later
+    /// one.
     earlier_contact: Contact,
     /// When the last packet from the master arrived.
     last_packet: Instant,
     /// The last transactions of the log when the role started. If the leader makes this member discard any of
-    /// them, they are saved to a file from here.
+    /// them, this copy is used to save them to a file.
     initial_window: CommitWindow,
     /// The next role of this member, if a reconfiguration has assigned one.
     designated: Option<RoleAssignment>,
@@ -172,7 +173,8 @@ impl Learning {
         self.uplink.has_received() && !self.uplink.is_relayed()
     }
 
-    /// Returns the link to the master while the disk is installing a snapshot received on it.
+    /// Returns the link to the master while the disk is installing a snapshot or truncating the log at the
+    /// master's request.
     pub(crate) fn installing(&self) -> Option<LinkId> {
         self.learner.is_installing().then(|| self.uplink.link())
     }
@@ -405,9 +407,9 @@ impl Learning {
             // so the ZAB learner sends it only after this write has completed.
             LearnerOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::SetAcceptedEpoch(epoch)),
             // The disk executes operations in order, so `currentEpoch` becomes durable only after the history
-            // that was appended before it. In the opposite order, a crash could leave the new epoch with an
-            // incomplete history. Elections compare epochs first, so that member could then win against
-            // members that have more transactions.
+            // that was appended before it. If the writes were in the opposite order, a crash could leave the
+            // new epoch with an incomplete history. Elections compare epochs first, so that member could then
+            // win against members that have more transactions.
             LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::SetCurrentEpoch(epoch)),
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
             // The end of the local log contains proposals that are not part of the leader's history.
@@ -478,8 +480,8 @@ impl Learning {
     /// history is committed.
     fn up_to_date(&mut self, cx: &mut MemberContext, now: Now) {
         self.stage = LearningStage::CatchingUp;
-        // A node that kept its clients connected has postponed applying the history, because it could still
-        // have been truncated if the leader had failed before it was established.
+        // A node that kept its clients connected has postponed applying the history, because the history
+        // could still have been truncated if the leader had failed before becoming established.
         cx.node.release_hold(now);
         if cx.node.has_caught_up() {
             self.serve(cx, now);

@@ -39,8 +39,8 @@ pub(super) struct Uplink {
     state: UplinkState,
     has_received: bool,
     attempts: u32,
-    /// When `connectToLearnerMasterLimit` expires. This limits only connecting. After that, `initLimit`
-    /// limits how long the master may take to respond.
+    /// When `connectToLearnerMasterLimit` expires. This deadline applies only to establishing the connection.
+    /// Once connected, `initLimit` limits how long the master may take to respond.
     connect_deadline: Instant,
     /// After this time, a failed connection to the leader is not retried.
     redial_deadline: Instant,

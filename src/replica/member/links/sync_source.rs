@@ -65,7 +65,7 @@ impl SyncSource<'_> {
                 }
             }
         }
-        // If no link is blocked any more, this passes `None`, which lets the node continue.
+        // If no link is blocked anymore, the argument is `None`, which lets the node continue.
         node.stop_at(outbox.next_blocked().map(|(zxid, _)| zxid));
     }
 

@@ -114,8 +114,9 @@ impl Member {
         self.cx.update_config_znode();
         match &mut self.phase {
             MemberPhase::Electing(electing) => {
-                // If replacing the tree closed the connections that were kept open for the election, the node
-                // is still in the learner state that it used for them.
+                // Replacing the tree may have closed the client connections that were kept open for the
+                // election. The node is then still in the learner state that it had while it held them, and
+                // has to return to LOOKING.
                 self.cx.node.start_looking_unless_holding(now);
                 let readiness = electing.reloaded(window, &mut self.cx);
                 self.start_election_if_ready(readiness, now);
@@ -151,7 +152,7 @@ impl Member {
         }
         match state {
             StorageState::Failed => self.withdraw(RoleEnd::StorageFailed, now),
-            // `Full` has two degrees. If operations are waiting, the log cannot be written at all. Otherwise
+            // `Full` covers two cases. If operations are waiting, the log cannot be written at all. Otherwise
             // free space is only low.
             StorageState::Full if waiting > 0 => self.handle_log_full(now),
             StorageState::Full => self.handle_disk_nearly_full(now),

@@ -46,8 +46,8 @@ enum MemberPhase {
 struct StorageHealth {
     state: StorageState,
     /// Whether this member has tried to transfer the leadership since its disk became nearly full. It tries
-    /// only once. If it is elected again, the other members are no better off, and further attempts would
-    /// only cause more elections.
+    /// only once. If this member is elected again, the other members are presumably short of space too, and
+    /// further attempts would only cause more elections.
     has_tried_hand_over: bool,
 }
 
@@ -91,8 +91,9 @@ impl Member {
             membership,
             config,
         };
-        // A node starts with an unlimited lease on client output, which suits a standalone server. A member
-        // of an ensemble has no lease until it has had contact with a leader or a quorum.
+        // A node may send to its clients only while it has a *lease*. A new node's lease is unlimited, which
+        // suits a standalone server. A member of an ensemble has no lease until it has had contact with a
+        // leader or a quorum.
         cx.node.renew_lease(Contact::default());
         cx.activate_site();
         cx.update_config_znode();
@@ -208,9 +209,9 @@ impl Member {
             }
             _ => {}
         }
-        // The last-copy rules see the notification before the election does. If it shows that another voter
-        // has data, an empty member withdraws its own vote before that vote can help to elect an empty
-        // candidate.
+        // The rules in `last_copy` see the notification before the election does. If the notification shows
+        // that another voter has data, an empty member withdraws its own vote before that vote can help to
+        // elect an empty candidate.
         if self.cx.membership.quorums().is_voter(from) {
             self.cx.committed.record_notification(from, note);
             if let Some(survey) = self.cx.history.survey() {
@@ -231,7 +232,7 @@ impl Member {
             survey.peer_lost(peer);
         }
         // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
-        // because it stops waiting for that peer's vote.
+        // because the election stops waiting for that peer's vote.
         self.reconsider_vote(now);
         self.cx.election.lost(peer, now.mono);
     }
@@ -273,8 +274,8 @@ impl Member {
         };
         // The node may have reached the zxid at which a learner's snapshot has to be taken.
         source.send_due_snapshots(&mut self.cx.node, &mut self.cx.outbox, now);
-        // The two can trigger each other: an election result starts a role, and the end of a role starts an
-        // election.
+        // The role and the election can trigger each other: an election result starts a role, and the end of
+        // a role starts an election.
         loop {
             let role_progressed = self.process_role_outputs(now);
             let election_progressed = self.process_election_outputs(now);
@@ -387,8 +388,8 @@ impl Member {
         self.cx.node.abandon(request);
     }
 
-    /// Returns the link that the I/O layer should not read from for now, because the disk is installing the
-    /// snapshot received on it.
+    /// Returns the link that the I/O layer should not read from for now, because the disk is installing a
+    /// snapshot or truncating the log in response to a packet from that link.
     pub(crate) fn installing(&self) -> Option<LinkId> {
         match &self.phase {
             MemberPhase::Learning(learning) => learning.installing(),

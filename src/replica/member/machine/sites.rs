@@ -52,8 +52,8 @@ impl Member {
         });
     }
 
-    /// Makes the other site active again if it has the most recent data and no member of this site may
-    /// therefore lead.
+    /// Makes the other site active again if that site has the most recent data, so that no member of this
+    /// site is allowed to lead.
     pub(super) fn return_votes_if_outdated(&mut self, now: Now) {
         self.update_sites(now, |sites| {
             if let Some(generation) = sites.fallback_generation() {
@@ -70,15 +70,16 @@ impl Member {
         let was_confirmed = sites.is_confirmed();
         let had_leader = sites.has_leader();
         let result = change(sites);
-        // `Sites::update` also expires old state, but it runs too late. If the confirmation of the generation
-        // has lapsed, the code below must see that in order to withdraw this member's vote.
+        // `Sites::update` also expires old state, but it is not called until `send_heartbeat`, at the end of
+        // this function. If the confirmation of the generation has lapsed, the code below must see that in
+        // order to withdraw this member's vote.
         sites.expire(now.mono);
         let affects_election = sites.is_confirmed() != was_confirmed || (sites.has_leader() && !had_leader);
         if sites.generation() != generation {
             self.enter_generation(now);
         } else if affects_election && let MemberPhase::Electing(electing) = &self.phase {
             // Start a new round now instead of waiting for the election to resend its notifications. After a
-            // long outage, it does that only once a minute.
+            // long outage, the election resends only once a minute.
             electing.restart_round(&mut self.cx, now);
         }
         if let MemberPhase::Leading(leading) = &mut self.phase

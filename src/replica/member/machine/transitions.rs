@@ -46,7 +46,7 @@ impl Member {
                 }
                 // Learners use the zxid in the leader's vote to determine where its history ended when it was
                 // elected (see `CommittedBound`), so it must be the real last zxid. A vote that came from a
-                // reconfiguration, or that another member echoed back, may contain an earlier one.
+                // reconfiguration, or that another member echoed back, may contain an earlier zxid.
                 let vote = Vote { zxid: *cx.promises.last_zxid.get(), ..vote };
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
@@ -95,8 +95,8 @@ impl Member {
         // longer exist.
         cx.election.resign();
         // Decide what happens to the client connections: `hold` keeps them open through the election, and
-        // `look` closes them. If the node is still holding them from an earlier role, this role never served,
-        // and the original deadlines continue to apply.
+        // `start_looking` closes them. If the node is still holding them from an earlier role, this role
+        // never served, and the original deadlines continue to apply.
         match holdable_epoch {
             _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.start_looking(now),
             _ if cx.node.is_holding() => cx.node.keep_holding(),
@@ -114,8 +114,8 @@ impl Member {
         }
         self.flush_delayed_inputs(delayed_inputs, now);
         // The disk has a single queue, so `Settle` completes after every operation of the role, and reports
-        // the final end of the log. The election waits for that. If it started earlier, the log could still
-        // grow after the member had voted with its last zxid.
+        // the final end of the log. The election waits for that. If the election started earlier, the log
+        // could still grow after the member had voted with its last zxid.
         self.cx.outbox.disk(DiskOp::Settle);
         self.cx.report_no_leader(ServerRole::Looking, cause);
         if mutant::on("log-runs-on") {
