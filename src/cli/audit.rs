@@ -72,7 +72,8 @@ pub(crate) fn run(args: &AuditArgs) -> i32 {
     i32::from(!report.findings.is_empty())
 }
 
-/// Escapes text for printing. File names and contents are untrusted, because they are what is being verified.
+/// Escapes text for printing. The names and contents of the files are untrusted, because they may have been
+/// tampered with.
 fn printable(text: &impl std::fmt::Display) -> String {
     escaped(&text.to_string(), '\t')
 }

@@ -135,8 +135,8 @@ fn backup(args: &BackupArgs) -> Result<(), CommandError> {
             )));
         }
     }
-    // Lower this process's priority so that a server on the same machine runs first. If that fails, the rate
-    // limit is the only protection, so the error is ignored.
+    // Lower this process's priority so that a server on the same machine runs first. A failure is ignored,
+    // because the rate limit still protects the server.
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, BACKUP_NICENESS.max(own));
     let rate = Some(args.rate << 20).filter(|r| *r > 0);
@@ -219,10 +219,11 @@ fn backup_to_directory(
     print_summary(&notices, &manifest, &snapshots, &mut output::stdout())
 }
 
-/// Calls `plan`, and retries if it fails while the server's set of files changes.
+/// Calls `plan`, and retries if it fails during a purge.
 ///
-/// The server may purge a file while `plan` is reading it. If the oldest log and the newest snapshot are the
-/// same as before the attempt, the failure has another cause and is returned at once.
+/// The server may purge a file while `plan` is reading it. If the oldest log and the oldest snapshot are the
+/// same as before the attempt, nothing was purged. The failure then has another cause and is returned at
+/// once.
 fn plan_with_retries(
     disk: &RealDisk,
     dirs: &Dirs,
@@ -318,8 +319,8 @@ fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
 
 /// Returns the current time, formatted for the manifest.
 ///
-/// It must be called before the server's files are listed, because `restore --at` relies on the backup
-/// containing everything that was logged up to this time.
+/// Call this before listing the server's files. `restore --at` assumes that the backup contains everything
+/// that was logged up to the returned time.
 fn now() -> String {
     rfc3339(clock::wall_ms())
 }

@@ -43,7 +43,8 @@ fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, S
 
 /// Returns the location and name of the configuration key that a warning is reported against.
 ///
-/// This is the key whose file the warning mentions, or else the key store setting with the given prefix.
+/// This is the key whose value is a path that the warning mentions. If there is no such key, it is the
+/// `keyStore.location` key with the given prefix.
 fn key_for_notice(keys: &[KeyReport], prefix: &str, notice: &str) -> (ConfigLocation, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
     let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));

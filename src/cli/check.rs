@@ -69,8 +69,8 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     if args.directories {
         return print_directories(&loaded);
     }
-    // `check_startup` discards the settings if it finds an error. They are still needed to connect to the
-    // ensemble, so the connection is prepared first.
+    // `check_startup` discards the settings if it finds an error. The settings are still needed to connect to
+    // the ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
     check_startup(&mut loaded);
     ports::check(&mut loaded);
@@ -241,8 +241,8 @@ fn check_startup(loaded: &mut LoadedConfig) {
     }
 }
 
-/// Finds the key whose path appears in the error message `text`, marks it as invalid, and returns its
-/// location and name.
+/// Finds the key whose path appears in the error message `text`, marks that key as invalid, and returns the
+/// key's location and name.
 ///
 /// If several paths appear, the longest one wins. If none does, the error is attributed to startup in
 /// general.

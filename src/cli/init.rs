@@ -107,8 +107,8 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
             data.join("myid").display()
         ))?,
     }
-    // The ZooKeeper server looks for this file in `dataLogDir`, but its script creates it in `dataDir`.
-    // Create it in both.
+    // The ZooKeeper server looks for the `initialize` file in `dataLogDir`, but `zkServer-initialize.sh`
+    // creates it in `dataDir`. Create it in both.
     for directory in distinct_directories(&data, &log) {
         write_synced(directory, "initialize", "")?;
     }
@@ -137,8 +137,8 @@ fn prepare(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Removes the files that describe the deleted history, such as the durable marks. The server would otherwise
-/// mistake the empty database for a loss of data.
+/// Removes the files that describe the deleted history, such as the marks that record how far the logs were
+/// synced. The server would otherwise mistake the empty database for a loss of data.
 fn remove_history_metadata(dirs: &Dirs) -> io::Result<()> {
     for file in history_metadata_files(dirs) {
         ignore_not_found(fs::remove_file(file))?;

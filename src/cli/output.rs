@@ -50,8 +50,8 @@ pub(crate) fn stderr() -> impl Write {
 /// whether it reported anything.
 ///
 /// A closed pipe is not reported, because the reader has chosen to stop reading (`| head`). A command whose
-/// purpose is its output should fail if this returns `true`. A command whose exit status is a verdict keeps
-/// that status, so that a script can still act on it when the disk is full.
+/// purpose is its output should fail if this returns `true`. A command whose exit status reports the result
+/// of a check should keep that status, so that a script can still act on it when the disk is full.
 pub(crate) fn report_write_error(command: &str, written: io::Result<()>) -> bool {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => {

@@ -96,8 +96,8 @@ pub(crate) trait ZnodeSelector {
     fn visit_unselected(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String>;
 }
 
-/// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid that it is
-/// current to.
+/// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid of the last
+/// transaction that the tree reflects.
 pub(crate) fn rebuild<D: Disk, W: ZnodeSelector>(
     disk: &D,
     base: &ReplayRange,
@@ -225,9 +225,9 @@ impl<W: ZnodeSelector> SnapshotVisitor for SelectiveLoader<'_, W> {
             return self.tree.node(node).map_err(|e| e.to_string());
         }
         let open = [Acl::open()];
-        // A fuzzy snapshot can refer to an ACL id that is missing from its ACL table. The log then sets that
-        // ACL, which normally means that the znode is selected and does not get here. If it does, it is
-        // passed on with an empty list.
+        // A fuzzy snapshot can refer to an ACL id that is missing from its ACL table. A transaction in the
+        // log then sets the znode's ACL, so the znode is normally selected and has been handled above. If it
+        // is not selected, the selector receives it with an empty ACL.
         let acl = match node.acl {
             crate::tree::OPEN_ACL_ID => &open[..],
             id => self.acls.get(&id).map(Vec::as_slice).unwrap_or_default(),

@@ -27,12 +27,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the command prints that it is still waiting for the active site to time out.
 const WAIT_NOTICE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long to wait before reporting that a planned switch has failed. This is longer than the switch
-/// timeout, because the leader can still hand over until it learns that the request has expired.
+/// How long to wait before reporting that a planned switch has failed. This is longer than
+/// `SWITCH_TIMEOUT_MS`, because the leader of the active site can still hand over until it learns that the
+/// request has expired.
 const PLANNED_SWITCH_WAIT: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
 
-/// The minimum time to wait for an answer, regardless of `--timeout`. It is longer than the time for which
-/// the server itself waits for the member's state machine to answer.
+/// The minimum time to wait for an answer, regardless of `--timeout`. It is longer than `RESCUE_TIMEOUT_MS`,
+/// which is how long the server itself waits for its state machine to answer.
 const MIN_ANSWER_TIMEOUT: Duration = Duration::from_millis(RESCUE_TIMEOUT_MS + 1000);
 
 const REQUEST_EXPIRED: &str = "either a majority of this site did not answer in time, or the active site became reachable again; \
@@ -116,8 +117,8 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
     loop {
         let report = send_request(args, Promotion { dry_run: true, ..Promotion::default() })
             .map_err(|e| e.report("promote", "Nothing was changed."))?;
-        // Only a temporary refusal is worth waiting for. The caller's own request will report any other
-        // result.
+        // Only a temporary refusal is worth waiting for. Any other result is reported when the caller sends
+        // the actual request.
         let (PromotionVerdict::Refused(why), true) = (&report.verdict, report.is_temporary) else {
             return Ok(());
         };
@@ -151,8 +152,9 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
             PromotionVerdict::Serving => {
                 return Ok(format!("this site is serving after {:.1} s", begun.elapsed().as_secs_f64()));
             }
-            // A refusal is not final here. Members do not report their last zxid while they write the new
-            // generation to disk, so a dry run can be refused during a successful promotion.
+            // A refusal is not final here. Members do not report their last zxid while they record the
+            // promotion (a new site generation) on disk, so a dry run can be refused during a successful
+            // promotion.
             PromotionVerdict::Refused(why) => why,
             PromotionVerdict::UnderWay | PromotionVerdict::Possible => {
                 "its members are still electing a leader or synchronizing with it: check their logs"

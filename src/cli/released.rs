@@ -3,7 +3,7 @@
 //! This covers commands and their flags, configuration keys, metrics, four-letter words, paths of the admin
 //! server, and exit codes.
 //!
-//! `tests/data/released/offered.txt` has one line for each item that the releases 36c7ec9 and 6af762f
+//! `tests/data/released/offered.txt` has one line for each item that the released commits 36c7ec9 and 6af762f
 //! offered. When making a release, run `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new
 //! items.
 

@@ -142,8 +142,8 @@ pub(crate) fn run(args: &ServeArgs) -> i32 {
 /// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
 pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 {
     // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
-    // is safe only before the first thread starts. So this comes before logging is set up, and a failure is
-    // reported afterwards.
+    // is safe only before the first thread starts. The file is therefore selected before logging is set up,
+    // and a failure to select it is reported afterwards.
     let loaded = args.load(additions);
     let krb5_conf = loaded.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
     let chosen = krb5_conf.map_or(Ok(()), use_krb5_conf);

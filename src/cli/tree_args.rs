@@ -44,7 +44,6 @@ pub(crate) struct TreeArgs {
 pub(crate) struct VisitedZnode<'a> {
     /// The absolute path of the znode.
     pub path: &'a str,
-    /// The znode's ACL.
     pub acl: &'a [Acl],
     /// The length of the znode's data in bytes.
     pub data_len: usize,

@@ -73,7 +73,7 @@ pub(crate) fn run(words: &[String]) -> i32 {
     execute(file, &flags, &mut io::stdin().lock(), &mut BufWriter::new(flags.destination.stdout()))
 }
 
-/// Chops or dumps `file`, flushes `out`, and returns the exit status.
+/// Runs `chop` or `dump` on `file`, flushes `out`, and returns the exit status.
 fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &mut dyn Write) -> i32 {
     let done = match flags.zxid.filter(|_| flags.chop) {
         Some(zxid) => chop(file, zxid, out).map(drop),

@@ -12,7 +12,6 @@ use std::time::Duration;
 /// The id and password of a session. With them, any process can resume the session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct SessionCredentials {
-    /// The session id.
     pub id: SessionId,
     /// The session password. The `Debug` output omits it.
     pub password: [u8; PASSWORD_LENGTH],

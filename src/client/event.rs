@@ -52,7 +52,6 @@ impl EventType {
 pub struct WatchedEvent {
     /// The state of the session at the time of the event.
     pub state: KeeperState,
-    /// The type of the event.
     pub kind: EventType,
     /// The path of the znode, relative to the chroot. `None` for a state change.
     pub path: Option<String>,

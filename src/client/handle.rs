@@ -1,8 +1,8 @@
 //! [`Client`], the application's handle to a session, with a method for each operation of the protocol.
 //!
 //! A method validates its path as the Java client does, prepends the chroot, encodes the request and passes
-//! it to the session task through a queue. A parameter named
-//! `mine` is a client path, which is relative to the chroot.
+//! it to the session task through a queue. A parameter named `mine` is a client path, which is relative to
+//! the chroot. One named `theirs` is a server path, which includes the chroot.
 //!
 //! # Invariants
 //!
@@ -115,8 +115,8 @@ impl Client {
 
     /// Closes the session, which deletes its ephemeral znodes. Requests made earlier are completed first.
     ///
-    /// If the client is not connected, it only stops reconnecting, and the session remains on the server
-    /// until it times out.
+    /// If the client is not connected, this method only stops it from reconnecting, and the session remains
+    /// on the server until it times out.
     pub async fn close(&self) {
         let (done, closed) = oneshot::channel();
         if self.control.send(Control::Close(done)).await.is_ok() {
@@ -142,8 +142,8 @@ impl Client {
         wait_for_reply(&self.commands, reply).await.unwrap_or_else(|| Err(self.end_reason()))
     }
 
-    /// Sends a request and returns the body of its reply. If the server returns an error code, the error
-    /// names the client path `mine`.
+    /// Sends a request and returns the body of its reply. If the server returns an error code, the resulting
+    /// error contains the client path `mine`.
     pub(super) async fn request(
         &self,
         op: OpCode,
@@ -173,7 +173,8 @@ impl Client {
 /// queue has ended without replying.
 ///
 /// Waiting on `answer` alone could hang. A message that is sent while the queue's receiver is being dropped
-/// can stay in the queue for as long as any sender exists, and with it the sending half of `answer`.
+/// can stay in the queue for as long as any sender exists. That message holds the sending half of `answer`,
+/// so `answer` would never be closed.
 pub(crate) async fn wait_for_reply<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T>) -> Option<T> {
     // The reply is polled first, so that it is not lost if the task ends directly after sending it.
     tokio::select! {

@@ -1,5 +1,4 @@
-//! The `multi` request, which applies several operations as one transaction, and the `multiRead` request,
-//! which batches several reads.
+//! The `multi` request, which applies several operations as one transaction.
 //!
 //! On the wire, a failed multi still has a result for each operation. This module returns an error instead,
 //! so that a caller cannot mistake those results for success.

@@ -1,6 +1,6 @@
 //! The I/O loop of a connected session. It sends requests and pings, and dispatches replies and watch events.
 //!
-//! The session task creates an `ClientConnection` after each successful handshake and calls `serve`, which
+//! The session task creates a `ClientConnection` after each successful handshake and calls `serve`, which
 //! runs until the connection ends.
 //!
 //! # Invariants
@@ -146,8 +146,8 @@ impl ClientConnection {
         wire::request(&mut self.out, xid::PING, OpCode::Ping.number(), &[]);
     }
 
-    /// Returns when the next ping is due: after half of the read timeout without sending anything, but no
-    /// later than `CLIENT_PING_MAX_MS` after the last write.
+    /// Returns the time at which the next ping is due. This is half of the read timeout after the last write,
+    /// or `CLIENT_PING_MAX_MS` after it if that is sooner.
     fn ping_at(&self) -> Instant {
         self.last_sent + (self.read_timeout / 2).min(Duration::from_millis(CLIENT_PING_MAX_MS))
     }
@@ -195,7 +195,8 @@ pub(crate) async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> Conn
 
 /// Writes some of `bytes` and returns their number. If `bytes` is empty, flushes and returns `None`.
 ///
-/// Both share one branch of the `select!` in [`serve`], so that replies are still read while a flush waits.
+/// Writing and flushing share one branch of the `select!` in [`serve`], so that replies are still read while
+/// a flush waits.
 async fn write_or_flush(
     stream: &mut WriteHalf<Box<dyn ByteStream>>,
     bytes: &[u8],
@@ -289,8 +290,8 @@ fn tick(s: &mut SessionTask, c: &mut ClientConnection) -> Option<ConnectionEnd> 
     poll_read_write_search(s, c, now)
 }
 
-/// Returns when the next probe for a read-write server is due. Without a search it returns the read deadline,
-/// which causes no extra wake-up.
+/// Returns the time at which the next probe for a read-write server is due. If no search is running, returns
+/// the read deadline, which causes no extra wake-up.
 fn next_probe_deadline(c: &ClientConnection) -> Instant {
     c.rw_search.as_ref().map_or_else(|| c.last_heard + c.read_timeout, |seek| seek.next_probe_at)
 }
@@ -413,8 +414,9 @@ fn on_reply(s: &mut SessionTask, c: &mut ClientConnection, reply: Reply) -> Resu
         }
         return Err(ConnectionEnd::Lost(why));
     }
-    // The client sends the last zxid when it reconnects. The new server uses it to refuse the connection if
-    // it lags behind the client, and to trigger the watches that fired in the meantime.
+    // The client sends this zxid when it reconnects. A server that has not reached the zxid refuses the
+    // connection. Any other server uses the zxid to trigger the watches whose znodes have changed in the
+    // meantime.
     if reply.header.zxid.0 > 0 {
         s.last_zxid = reply.header.zxid.0;
     }
@@ -435,7 +437,8 @@ fn apply_reply(s: &mut SessionTask, effect: WatchEffect, mut reply: Reply) -> Re
     let ok = reply.header.err == 0;
     match effect {
         WatchEffect::Remove { path, kind, local } if ok || local => {
-            // From here on, the result depends on whether the client itself had such a watch.
+            // The server's error code is replaced: the request succeeds if the client's own table had such a
+            // watch, and fails with `NoWatcher` otherwise.
             let removed = s.watches.remove(&path, kind);
             if removed.is_empty() {
                 reply.header.err = Code::NoWatcher.number();

@@ -109,7 +109,7 @@ pub fn multi(body: &[u8]) -> Result<Result<Vec<OpResult>, (usize, Code)>, Client
         return Ok(Ok(results.into_iter().filter_map(Result::ok).collect()));
     }
     // In a failed multi, every result is an error result. The operations before the one that failed have the
-    // code 0, so the first other code is the cause.
+    // code 0, so the first nonzero code is the cause.
     let index = results.iter().position(failed).unwrap_or(0);
     let code = results.get(index).and_then(|r| r.as_ref().err()).and_then(|c| Code::from_number(*c));
     Ok(Err((index, code.unwrap_or(Code::SystemError))))

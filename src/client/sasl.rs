@@ -48,7 +48,7 @@ struct ClientSaslExchange(ExchangeState);
 impl SaslSession for ClientSaslExchange {
     fn step<'a>(&'a mut self, challenge: Option<&'a [u8]>) -> BoxFuture<'a, Result<SaslStep, String>> {
         let challenge = challenge.map(<[u8]>::to_vec);
-        // The state moves to the blocking thread. If the step fails or is cancelled, the exchange stays in
+        // The state moves to the blocking thread. If the step fails or is canceled, the exchange stays in
         // `Finished`.
         let state = std::mem::replace(&mut self.0, ExchangeState::Finished);
         Box::pin(async move {

@@ -25,7 +25,7 @@ pub(crate) type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
 pub(crate) enum SessionCommand {
     /// Sends a request with the next xid.
     Request {
-        /// The opcode, which does not have to be a known one.
+        /// The opcode, as the number that is sent on the wire.
         op: i32,
         /// The encoded request, without its header.
         record: Vec<u8>,
@@ -105,7 +105,8 @@ pub(crate) struct SessionTask {
     pub(super) xid: i32,
     /// The session state that is reported in watch events.
     pub(super) keeper_state: KeeperState,
-    /// Set once the application has asked to close the session. It is notified when the task ends.
+    /// Set once the application has asked to close the session. The task notifies the application through
+    /// this sender when it ends.
     pub(super) closing: Option<oneshot::Sender<()>>,
     /// `None` until a server has granted the session, unless an existing session is being resumed.
     pub(super) credentials: Option<SessionCredentials>,

@@ -101,7 +101,8 @@ impl SessionTask {
         self.report_state(connected);
         if est.sasl {
             self.report_state(KeeperState::SaslAuthenticated);
-            // `SaslAuthenticated` is reported only once. Later watch events must carry the connection state.
+            // `SaslAuthenticated` is a single event, not a lasting state. Later watch events must carry
+            // `SyncConnected` or `ConnectedReadOnly`.
             self.keeper_state = connected;
         }
         ClientConnection::new(self, est.stream, est.timeout, est.read_only)

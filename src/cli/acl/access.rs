@@ -1,4 +1,4 @@
-//! Explains which permissions an ACL gives to an identity. `acl can` and its alias `doctor acl` print these
+//! Explains which permissions an ACL gives to an identity. Both `acl can` and `doctor acl` print these
 //! explanations.
 //!
 //! Every decision is made by the server's own check, [`any_of`]. This module only identifies the entry that

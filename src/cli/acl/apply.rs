@@ -128,7 +128,7 @@ fn apply_batch(
     undo.save(&todo)?;
     for (change, _, version) in todo {
         // Passing the version that was read makes the request fail if another client has changed the ACL
-        // since then. The undo file would not restore that client's ACL.
+        // since then. That client's ACL would otherwise be lost, because it is not in the undo file.
         match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
             Ok(_) => done.set += 1,
             Err(ClientError::Refused { code, .. }) => {

@@ -105,8 +105,9 @@ impl<'a> PlanFile<'a> {
         writeln!(self.out, "{}", change.to_line()).map_err(|e| self.write_error(&e))
     }
 
-    /// Syncs the plan and passes on the result of the audit. If either has failed, removes the file: an
-    /// incomplete plan could be applied by mistake, and would keep the command from being repeated.
+    /// Syncs the plan and returns `audited`, the result of the audit. If the audit or the sync has failed,
+    /// removes the file. An incomplete plan could be applied by mistake, and a second run of the command
+    /// would refuse to overwrite it.
     fn finish<T>(mut self, audited: Result<T, CommandError>) -> Result<T, CommandError> {
         let finished = audited.and_then(|value| {
             let synced = self.out.flush().and_then(|()| self.out.get_ref().sync_all());

@@ -75,8 +75,8 @@ impl AclChange {
 /// Rejects a scheme that is malformed, or that differs from a built-in one only in case or surrounding
 /// whitespace.
 ///
-/// Servers compare schemes exactly, so such an entry would otherwise be refused when the plan is already
-/// partly applied. Any other name is accepted, because it may belong to a custom provider.
+/// Servers compare schemes exactly. Without this check, the server would refuse such an entry only after part
+/// of the plan had been applied. Any other name is accepted, because it may belong to a custom provider.
 fn check_scheme(text: &str) -> Result<(), String> {
     const KNOWN: [&str; 6] = ["world", "auth", "digest", "ip", "sasl", "x509"];
     let meant = text.trim().to_lowercase();

@@ -86,8 +86,8 @@ impl CopyThrottle {
     /// Records that `bytes` were transferred, and sleeps if the transfer is ahead of the allowed rate.
     pub(crate) fn consume(&mut self, bytes: usize) {
         let Some(rate) = self.rate else { return };
-        // The limit applies to the average over the whole transfer. Charging every block at the start time
-        // lets the transfer catch up after a slow phase.
+        // The limit applies to the average over the whole transfer. Every block is charged to the bucket as
+        // if it had been transferred at `self.begun`, so that the transfer can catch up after a slow phase.
         self.bucket.take(bytes as u64, rate, self.begun);
         let ahead = self.bucket.wait(rate, clock::mono());
         // Let small delays accumulate, instead of sleeping after every record.

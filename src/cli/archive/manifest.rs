@@ -103,8 +103,8 @@ pub struct LogMember {
     /// If set, transactions may be missing between this zxid and `first`.
     ///
     /// This is only used when `first` is the first zxid of an epoch. Such a zxid can follow any earlier one,
-    /// so the zxids alone do not reveal a gap. Earlier releases refuse a manifest that has this field, which
-    /// keeps them from restoring across the gap.
+    /// so the zxids alone do not reveal a gap. Earlier releases do not know this field and refuse a manifest
+    /// that has it, so they cannot restore across the gap by mistake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_after: Option<HexZxid>,
 }

@@ -20,7 +20,6 @@ pub struct Archive<D: Disk> {
     pub disk: ArchiveDisk<D>,
     /// The data directories on `disk`.
     pub dirs: Dirs,
-    /// The archive's manifest.
     pub manifest: Manifest,
     /// The path of the backup directory or tar file.
     pub path: PathBuf,

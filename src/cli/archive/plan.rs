@@ -38,8 +38,8 @@ pub(crate) struct PlannedMember<D: Disk> {
     head: Vec<u8>,
     /// The ranges of the file to copy, as offset and length.
     extents: Vec<(u64, u64)>,
-    /// The checksums that the copy must have, computed during planning. This is `None` for a snapshot, which
-    /// has been verified and never changes.
+    /// The checksums that the copy must have, computed during planning. This is `None` for a snapshot,
+    /// because a snapshot is verified during planning and its file never changes.
     expected: Option<FileSums>,
     /// The member's path in the archive.
     pub name: String,
@@ -159,7 +159,8 @@ pub(crate) fn incremental<D: Disk>(
     let hidden_gap = next
         .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
     let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
-    // A member that was synchronized with a snapshot from the leader may have newer data, but no log for it.
+    // A server that received a snapshot from the leader may have data after `known`, but no log that contains
+    // those transactions.
     let newer = || {
         Ok::<_, CommandError>(
             names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last),
@@ -356,7 +357,7 @@ struct LogMemberBuilder {
     extents: Vec<(u64, u64)>,
 }
 
-/// A complete log member, with the byte ranges of its segment that it consists of.
+/// A complete log member, and the byte ranges to copy from its segment.
 struct FinishedLogMember {
     segment: usize,
     member: LogMember,
@@ -366,8 +367,9 @@ struct FinishedLogMember {
 /// Receives the transactions of the log in order, and builds one archive member from each segment.
 struct LogPlanner {
     known: Option<PreviousBackup>,
-    /// Whether the log goes back to before the previous backup's last transaction, or has a different
-    /// transaction with that zxid. In both cases, the histories match only if `found_previous_end` is set.
+    /// Whether the log should contain the previous backup's last transaction. This is set if the log has an
+    /// earlier zxid, or has that zxid with a different checksum. If it is set but `found_previous_end` is
+    /// not, the server's history differs from the archive's.
     expects_previous_end: bool,
     /// Whether the previous backup's last transaction was found, with a matching checksum if one is known.
     found_previous_end: bool,

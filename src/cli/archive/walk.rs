@@ -11,8 +11,9 @@
 //!   its existing log file.
 //! * A duplicate record is visited only once. ZooKeeper followers log a transaction again if the leader sends
 //!   it again.
-//! * The newest segment ends at its last complete record. If the server appends records while the walk is
-//!   checking that end, they are read as well, and are not mistaken for valid records after a damaged one.
+//! * The newest segment ends at its last complete record. The server may append records while the walk
+//!   examines the rest of the file. The walk then reads those records too, instead of reporting the
+//!   incomplete record before them as damage.
 
 use crate::disk::Disk;
 use crate::limits::{BACKUP_RESCANS, LOG_REPEATS};
@@ -32,7 +33,6 @@ use std::path::Path;
 pub(crate) struct WalkedRecord<'a> {
     /// The index of the segment that contains the record.
     pub segment: usize,
-    /// The record itself.
     pub entry: SegmentRecord<'a>,
     /// The file offset directly after the record's terminating byte.
     pub end: u64,
@@ -46,8 +46,8 @@ pub(crate) type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<Contr
 /// `base` is the zxid of the snapshot that the logs continue, or zero if there is none. Transactions up to
 /// `base` are visited too, if the logs contain them.
 ///
-/// If the log ends with a torn write, which does not count as damage, returns a notice about it for the
-/// operator.
+/// Returns a notice for the operator if the log ends with a torn write. A torn write does not count as
+/// damage.
 pub(crate) fn walk<D: Disk>(
     disk: &D,
     logs: &[SegmentFile],
@@ -95,8 +95,9 @@ pub(crate) fn walk<D: Disk>(
                 // The server was probably writing at this offset while it was read, and has finished by now.
                 // Scan the segment again.
                 Some(_) if next.is_none() && grew && attempt < BACKUP_RESCANS => {}
-                // All valid records are close enough to belong to the same group commit, whose writes a crash
-                // can persist in any order. So this is a torn write too.
+                // The valid records that follow the invalid one are close enough to belong to the same group
+                // commit. A crash can leave any part of a group commit unwritten, so this is a torn write
+                // too.
                 Some(_) if next.is_none() && behind.far.is_none() => {
                     return Ok(Some(torn_write_notice(&log.path, end.offset)));
                 }

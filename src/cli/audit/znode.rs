@@ -1,8 +1,9 @@
 //! `oxkeeper audit znode`: shows who did what to a znode, based on audit files and the transaction log.
 //!
 //! The two sources complement each other. An audit file identifies the user, but contains only the writes of
-//! clients that were connected to that member, and includes zxids only in the `json` layout. The transaction
-//! log of any member contains every write with its zxid, but identifies only the session.
+//! clients that were connected to the member that wrote the file, and includes zxids only in the `json`
+//! layout. The transaction log of any member contains every write with its zxid, but identifies only the
+//! session.
 
 use std::collections::HashSet;
 use std::io::{self, Write as _};

@@ -70,8 +70,8 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         |line| ConfigLocation { source: line.source.clone(), line: line.line },
     );
     for host in own.addresses.iter().map(|address| address.host.as_str()) {
-        // An IP address is taken to be intentional. If all members have the same host name, the ensemble runs
-        // on one machine, where a loopback address works.
+        // A literal IP address is assumed to be intentional and is not checked. If all members have the same
+        // host name, the ensemble runs on one machine, where a loopback address works.
         let is_shared =
             members.values().all(|member| member.addresses.iter().any(|other| other.host == host));
         if host.parse::<IpAddr>().is_ok() || is_shared {

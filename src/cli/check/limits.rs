@@ -1,7 +1,8 @@
 //! The part of `oxkeeper check` that warns about `limit.<name>.who` rules that no client can match.
 //!
 //! `security.auth_to_local` can map any principal to any short name, so almost any id might belong to a real
-//! client. A rule is therefore reported only if the form of its id rules out every principal.
+//! client. A limit is therefore reported only if no client can use its scheme, or if its id has a form that
+//! no client's id can have.
 
 use crate::auth::names::NamePolicy;
 use crate::config::fair_share::LimitSubject;
@@ -117,8 +118,8 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
             return Some(Mismatch::new(reason, "use a principal that can authenticate"));
         }
     };
-    // A different result is not enough for a warning, because a mapping rule could produce this id from
-    // another principal. Warn only if the realm or host part also contradicts the
+    // It is not enough for a warning that `actual` differs from `id`, because a mapping rule could produce
+    // `id` from another principal. Warn only if the realm or host part also contradicts the
     // `kerberos.remove*FromPrincipal` settings.
     let realm_differs = realm.is_some() == auth.kerberos_remove_realm_from_principal;
     let host_differs = id.contains('/') && auth.kerberos_remove_host_from_principal;

@@ -37,8 +37,8 @@ fn mark_invalid(line: &mut KeyReport) -> ConfigLocation {
     ConfigLocation { source: line.source.clone(), line: line.line }
 }
 
-/// Returns whether a ZooKeeper server answers on the client port. A reply that `srvr` is not in the
-/// whitelist, or that the server is not serving requests, also counts.
+/// Returns whether a ZooKeeper server answers on the client port. A reply also counts if it only says that
+/// `srvr` is not in the whitelist or that the server is not serving requests.
 fn zookeeper_answers(settings: &Settings) -> bool {
     let client = &settings.client;
     let host = client.client_port_address.as_deref().unwrap_or("127.0.0.1");

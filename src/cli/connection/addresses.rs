@@ -1,8 +1,8 @@
 //! Derives the client addresses of an ensemble's members from a configuration.
 //!
 //! A server line can include the member's plaintext client port, but never its TLS port. If a member's port
-//! is unknown, it is assumed to be the same as the local member's. That cannot be true of members that share
-//! a host, so their ports are never guessed.
+//! is unknown, it is assumed to be the same as the local member's. Members that share a host cannot have the
+//! same port, so their ports are never guessed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! Chooses the SASL credentials for a command.
 //!
 //! Credentials given by the user always take precedence. If there are none and the member's configuration
-//! requires SASL, the command uses the `Client` section of the server's JAAS file. Failing that, it uses the
-//! server's keytab, or the user's own tickets if the keytab is not readable.
+//! requires SASL, the command uses the `Client` section of the server's JAAS file. If there is no such
+//! section, the command uses the server's keytab, or the user's own tickets if the keytab is not readable.
 
 use std::path::{Path, PathBuf};
 

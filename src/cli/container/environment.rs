@@ -252,8 +252,8 @@ impl SectionMapping {
         let written = variables.secret(self.users)?.unwrap_or_default();
         let users = unquote(&written);
         let passwords = variables.secret(self.passwords)?.unwrap_or_default();
-        // Quotes may be part of a password. Strip them only if the user names are quoted too, which shows
-        // that the operator quotes all values.
+        // Quotes may be part of a password. Strip them only if the list of users is quoted too, which
+        // suggests that the operator quotes all values.
         let passwords = if users == written.trim() { &passwords } else { unquote(&passwords) };
         match self.side {
             SectionRole::Client if users.is_empty() => Ok(String::new()),

@@ -62,8 +62,8 @@ impl Volumes {
             ImageFlavor::Official => official_data,
             ImageFlavor::Bitnami => bitnami_data,
         });
-        // For the same reason, keep using existing transaction logs in `/datalog`. A container that set only
-        // `ZOO_DATA_DIR` wrote them there.
+        // Likewise, keep using existing transaction logs in `/datalog`, so that their transactions are not
+        // lost. A container that set `ZOO_DATA_DIR` but not `ZOO_DATA_LOG_DIR` wrote its logs there.
         let logs_stay = has_logs(&official_log) && data.join("version-2").is_dir() && !has_logs(&data);
         let default_log = (image == ImageFlavor::Official || logs_stay).then_some(official_log);
         let data_log = variables.text("ZOO_DATA_LOG_DIR")?.map(PathBuf::from).or(default_log);

@@ -123,8 +123,8 @@ fn generate(
 
 /// Warns about variables that have no effect because `config` already exists.
 ///
-/// Unlike in the other images, `/conf` is a volume here, so a generated file can outlive the variables that
-/// it was generated from.
+/// Unlike the official image and the Bitnami image, the Oxkeeper image makes `/conf` a volume, so a generated
+/// file can outlive the variables that it was generated from.
 fn warn_of_ignored_variables(config: &Path, directory: &Path, variables: &ContainerEnv, image: ImageFlavor) {
     // The variables are not used when the file exists, so an invalid one must not prevent the server from
     // starting.

@@ -96,8 +96,8 @@ impl ContainerEnv {
         Ok(self.boolean(name)? == Some(true))
     }
 
-    /// Returns JVM flags. Quotes that enclose several flags are removed, because they would turn them into a
-    /// single flag.
+    /// Returns JVM flags. Quotes that enclose several flags are removed, because the quoted text would
+    /// otherwise be parsed as a single flag.
     pub(crate) fn flags(&self, name: &str) -> Result<Option<String>, ContainerError> {
         Ok(self.raw(name)?.map(|value| {
             let inner = unquote(&value);

@@ -59,7 +59,7 @@ fn sorted_znodes<D: Disk>(
     let mut rest = UntouchedZnodeSink { touched, sorter: Sorter::new(tmp), failed: None };
     let rebuilt = rebuild(disk, base, &mut rest, progress);
     let UntouchedZnodeSink { mut sorter, failed, .. } = rest;
-    // `rebuild` only sees a sorter error as text, so report the original error first.
+    // An error from the sorter also makes `rebuild` fail, but only as a string. Return the original error.
     if let Some(fault) = failed {
         return Err(fault);
     }

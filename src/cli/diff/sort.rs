@@ -198,7 +198,8 @@ fn decode(from: &mut dyn Read) -> io::Result<Option<ZnodeSummary>> {
     let kind = long()?;
     let owner = long()?;
     let len = long()?;
-    // `version` and `aversion` were written as two adjacent `i32` values, and are read together as one `i64`.
+    // The `Stat` fields follow. `version` and `aversion` were written as two adjacent `i32` values, and are
+    // read together as the `i64` `versions`.
     let czxid = long()?;
     let mzxid = long()?;
     let pzxid = long()?;

@@ -138,7 +138,7 @@ impl Diagnosis<'_> {
     /// fenced the znode, the ACL lists the user under another form of the name, or the ACL does not grant
     /// them to the user at all.
     ///
-    /// Also reports an ACL that no client can change any more.
+    /// Also reports an ACL that no client can change, because it grants ADMIN to no one.
     fn report_causes(&self, lacks: i32, report: &mut DoctorReport) {
         if !self.list.is_empty() && !grants_admin(self.list) {
             let what = format!("{}: no ACL entry grants the ADMIN permission (a)", self.path);

@@ -29,7 +29,7 @@ pub(crate) struct DoctorContext {
     pub settings: Settings,
     /// The parsed `krb5.conf`.
     pub krb5: Krb5Conf,
-    /// The paths from which `krb5.conf` was to be read. They may not exist.
+    /// The paths that were selected for `krb5.conf`. The files may not exist.
     pub krb5_paths: Vec<PathBuf>,
     /// Why those paths were chosen, for the report.
     pub krb5_source: String,

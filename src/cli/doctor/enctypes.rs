@@ -13,8 +13,8 @@ pub(crate) const ALL: [i32; 8] = [18, 17, 20, 19, 26, 25, 23, 16];
 /// The types that current Java and Kerberos releases reject: DES, triple DES and RC4.
 pub(crate) const WEAK: [i32; 5] = [1, 3, 16, 23, 24];
 
-/// Returns the types that clients on this machine accept, and whether they come from `permitted_enctypes` and
-/// not from the default list.
+/// Returns the types that clients on this machine accept. The flag is `true` if they come from
+/// `permitted_enctypes`, and `false` if they are the default list.
 pub(crate) fn permitted(conf: &Krb5Conf) -> (Vec<i32>, bool) {
     match conf.first(&["libdefaults", "permitted_enctypes"]) {
         Some(list) => (parse(list), true),

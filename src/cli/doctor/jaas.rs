@@ -317,7 +317,8 @@ impl SectionCheck<'_> {
     /// Checks that the keytab has a key for `principal` and that the KDC knows the principal.
     fn check_keytab(&self, file: &Path, principal: &str, report: &mut DoctorReport) {
         let name = keytab::qualified(principal, self.here);
-        // Java reports an unreadable keytab as "Unable to obtain password from user".
+        // `open` adds a finding if the keytab is unreadable. In that case, Java itself only reports "Unable
+        // to obtain password from user".
         let Some(keytab) = keytab::open(file, report) else { return };
         // Java matches principal names in a keytab case-insensitively.
         let name = match keytab.find_principal(&name) {
@@ -330,8 +331,8 @@ impl SectionCheck<'_> {
         let Some((local, realm)) = name.rsplit_once('@') else { return };
         let Some(kdc) = kdcs::find(self.here, realm) else { return };
         match kdc.knows(local, realm) {
-            // In Active Directory, a service principal name is not known as a client, so this is not an
-            // error.
+            // Active Directory reports a service principal name as an unknown client. That is not an error if
+            // the keytab also contains the account that the name belongs to.
             Some(false) if keytab::account_of(&name, &keytab, self.here).is_some() => {}
             Some(false) => keytab::report_unknown_principal(&name, &kdc, report),
             Some(true) => report

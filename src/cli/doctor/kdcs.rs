@@ -21,7 +21,7 @@ use crate::kerberos::kdc::{
 const DEFAULT_PORT: u16 = 88;
 /// Maximum number of KDCs to probe per realm.
 const MAX_KDCS: usize = 16;
-/// Clock offset, in seconds, from which a finding is reported.
+/// The smallest clock offset, in seconds, that is reported as a finding.
 const SKEW_WARNING_SECS: i64 = 60;
 /// Bytes of padding that make a request larger than one Ethernet frame, to detect networks that drop
 /// fragmented UDP.

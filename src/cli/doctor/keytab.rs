@@ -398,8 +398,9 @@ impl PrincipalCheck<'_> {
 
     /// Returns the version number and encryption type of the principal's key at the KDC.
     ///
-    /// The MIT KDC omits the version number from the client's part of a reply, but includes it in tickets. So
-    /// if it is missing, this requests a ticket with the principal itself as the service.
+    /// The MIT KDC omits the version number from the client's part of a reply, but includes it in tickets. If
+    /// `reply` has no version number, this function therefore requests a ticket with the principal itself as
+    /// the service.
     fn kdc_key_version(&self, reply: &AsReply) -> (Option<u32>, i32) {
         if reply.client_kvno.is_some() {
             return (reply.client_kvno, reply.client_enctype);

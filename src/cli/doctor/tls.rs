@@ -159,8 +159,8 @@ fn check_expiry(what: &str, ends: i64, report: &mut DoctorReport) {
     }
 }
 
-/// Tries a handshake with each TLS version, and checks the certificate that `server` presents. It must be
-/// valid for the host in `server`, for its IP address, or for one of `aliases`.
+/// Tries a handshake with each TLS version, and checks the certificate that `server` presents. The
+/// certificate must be valid for the host in `server`, for its IP address, or for one of `aliases`.
 fn check_port(server: &str, aliases: &[&str], report: &mut DoctorReport) {
     let Some((host, port)) = server.rsplit_once(':').and_then(|(h, p)| Some((h, p.parse().ok()?))) else {
         return report.add_finding(Finding::error(

@@ -90,7 +90,7 @@ pub(crate) fn run(args: &DumpArgs) -> i32 {
     };
     match done.and_then(|()| out.flush().map_err(DumpError::Output)) {
         Ok(()) => 0,
-        // The reader has seen enough, as with `| head`. This is not a failure.
+        // The reader has closed the pipe (`| head`). This is not a failure.
         Err(DumpError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 0,
         Err(DumpError::Output(e)) => {
             eprintln!("cannot write the output: {e}");

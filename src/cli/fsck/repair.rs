@@ -23,8 +23,8 @@ type RepairResult<T> = std::result::Result<T, FsckError>;
 /// Size in bytes of the buffer used to copy a file.
 const COPY_BUFFER_SIZE: usize = 1 << 20;
 
-/// Backs up all files, then discards damaged data until a server would start, and finally removes the rest of
-/// `damaged_snapshots`. Returns `false` if a server still would not start.
+/// Backs up all files, then discards damaged data until a server would start, and finally removes any of
+/// `damaged_snapshots` that are left. Returns `false` if a server still would not start.
 pub(super) fn repair<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -38,7 +38,8 @@ pub(super) fn repair<D: Disk>(
     for _ in 0..=most {
         let e = match examine(disk, dirs, &StorageRules::default(), &mut FsckLoader::new()) {
             Ok(examined) => {
-                // A snapshot that was reported because of a transient read error may have loaded this time.
+                // A snapshot that was reported as damaged because of a transient read error may have loaded
+                // this time. Recovery then depends on it, so it must not be removed.
                 let loaded = examined.snapshot.map(|info| info.zxid);
                 let unused = damaged_snapshots.iter().filter(|snapshot| Some(snapshot.zxid) != loaded);
                 return remove_snapshots(disk, dirs, unused, out).map(|()| true);
@@ -58,8 +59,9 @@ pub(super) fn repair<D: Disk>(
     Ok(false)
 }
 
-/// Removes those of `snapshots` that still exist. The marks are kept, because a server would start without
-/// these snapshots, so no transaction is lost with them.
+/// Removes those of `snapshots` that still exist. A server would start without these snapshots, so removing
+/// them loses no transaction. Unlike `discard_damage`, this function therefore keeps the marks that record
+/// how far the logs were synced.
 fn remove_snapshots<'a, D: Disk>(
     disk: &D,
     dirs: &Dirs,

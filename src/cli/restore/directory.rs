@@ -42,8 +42,8 @@ pub(crate) fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result
     Ok(())
 }
 
-/// Renames the files that describe the old history, such as the durable marks, so that the server ignores
-/// them at startup.
+/// Renames the files that describe the old history, such as the marks that record how far the logs were
+/// synced, so that the server ignores them at startup.
 pub(crate) fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), CommandError> {
     for record in history_metadata_files(dirs).into_iter().filter(|record| record.exists()) {
         fs::rename(&record, with_suffix(&record, suffix))

@@ -6,10 +6,11 @@
 //!
 //! # Invariants
 //!
-//! * A directory from which a server would start is not changed. A higher epoch would let that server win
-//!   elections that it must lose.
-//! * The new epoch is durable before the records of the newer history are moved aside, because they may be
-//!   the only remaining evidence of the old epoch. An interrupted run can therefore be repeated.
+//! * If a server can already start from the directory, nothing is changed. Raising the epoch would let that
+//!   server win an election against members that have newer data.
+//! * The new epoch is durable before the records of the newer history are moved aside, because those records
+//!   may be the only remaining evidence of the highest epoch that was used. An interrupted run can therefore
+//!   be repeated.
 
 use super::RestoreArgs;
 use super::directory::{
@@ -44,8 +45,9 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
         if let Some(epoch) = epoch {
             write_epochs(&disk, &dirs.snap(), epoch)?;
         }
-        // The witness file states that `dataLogDir` contains marks. That is no longer true once they are
-        // moved aside, and the server would conclude that it has lost its log directory.
+        // The witness file states that `dataLogDir` contains the marks that record how far the logs were
+        // synced. The marks are about to be moved aside. If the witness file remained, the server would
+        // conclude that it has lost its log directory.
         let witness = log_witness::path(&dirs);
         match std::fs::remove_file(&witness) {
             Err(e) if e.kind() != ErrorKind::NotFound => {

@@ -235,8 +235,8 @@ fn no_snapshot_error(snapshots: &[SnapshotMember], target: Zxid) -> CommandError
     ))
 }
 
-/// Returns the zxid of the transaction that precedes the first one later than `time`. Fails if the archive
-/// may be missing transactions from before `time`.
+/// Finds the first transaction that is later than `time`, and returns the zxid of its predecessor. Fails if
+/// the archive may be missing transactions from before `time`.
 fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, CommandError> {
     let manifest = &archive.manifest;
     check_covered(manifest, time)?;
@@ -254,8 +254,8 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Command
     let resumes_at = match next {
         Some(next) if follows(last, next) && !is_after_gap(next) => return Ok(last),
         Some(next) => next,
-        // A snapshot follows the archive's last log, and a snapshot does not record when its transactions
-        // happened.
+        // The archive ends with a snapshot that is newer than its last log. A snapshot does not record when
+        // its transactions happened, so some of them may be from before `time`.
         None if manifest.last() > last => manifest.last(),
         None => {
             println!(
@@ -290,8 +290,8 @@ fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), CommandError> {
     )))
 }
 
-/// Returns the zxids on either side of `time`. The second is that of the first transaction later than `time`,
-/// and the first is that of its predecessor in the archive.
+/// Returns the zxids on either side of `time`. The result is `(last, next)`, where `next` is the first
+/// transaction later than `time`, and `last` is the transaction before `next` in the archive.
 fn neighbours<D: Disk>(
     archive: &Archive<D>,
     time: i64,

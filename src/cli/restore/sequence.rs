@@ -19,8 +19,8 @@ use crate::types::{CreateMode, Owner, Stat};
 /// The name of the child that is created and deleted.
 const FILLER: &str = "oxkeeper-restore-sequence";
 
-/// The sequence counter of a znode whose value in the backup is higher than the number of children that are
-/// restored.
+/// A znode's sequence counter that may have to be advanced, because its value in the backup is higher than
+/// the number of children that are restored.
 pub(crate) struct SequenceCounter<'t> {
     /// The path of the znode in the ensemble.
     path: String,

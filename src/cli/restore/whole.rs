@@ -223,8 +223,9 @@ fn copy_member(
 /// Replaces the `version-2` directories with the staging directories, and returns the new name of the old
 /// ones.
 ///
-/// The snapshot directory is replaced first. Until the log directory has been replaced too, it still holds
-/// the old logs, whose transactions continue up to the end of the old history.
+/// The snapshot directory is replaced first. If the log directory is separate, there is a moment in which the
+/// restored snapshot is in place but the log directory still holds the old logs. Their transactions continue
+/// up to the end of the old history.
 fn exchange(dirs: &Dirs) -> Result<String, CommandError> {
     let aside = unused_suffix(dirs);
     move_records_aside(dirs, &aside)?;

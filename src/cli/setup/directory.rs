@@ -20,8 +20,8 @@ use super::plan::{Member, SetupPlan};
 pub(crate) const HOSTS: &str = "hosts";
 pub(crate) const CA_KEY: &str = "ca/ca.key";
 pub(crate) const CA_CERTIFICATE: &str = "ca/ca.pem";
-/// The directory of client settings. It is the only one that other users may read, because it holds no
-/// secrets and is copied to hosts where other accounts need it.
+/// The directory of client settings. It is the only directory that other users may read. It holds no secrets,
+/// and is copied to hosts where other accounts need to read it.
 pub(crate) const CLIENTS: &str = "clients";
 const PLAN: &str = "setup.json";
 

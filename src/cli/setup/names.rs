@@ -3,8 +3,8 @@
 //! # Invariants
 //!
 //! * A name consists of ASCII letters, digits, `.`, `-` and `_`, and does not start with `.` or `-`. It
-//!   therefore has no special meaning in a shell word, a kadmin command, or a properties, JAAS or XML file,
-//!   and it is a single path component. The templates rely on this instead of escaping.
+//!   therefore needs no quoting in a shell word, a kadmin command, or a properties, JAAS or XML file, and it
+//!   is a single path component. The templates rely on this instead of escaping.
 //! * Names that are read back from files go through the same checks.
 
 use std::fmt;

@@ -74,8 +74,8 @@ impl SetupPlan {
         Ok(Member { id: highest + 1, host: host.clone() })
     }
 
-    /// Returns the `server.N` lines. With `reconfig`, the `joiner` starts as an observer and is promoted once
-    /// it has the data.
+    /// Returns the `server.N` lines. `joiner` is the member that is being added, if any. With `reconfig`, it
+    /// starts as an observer and is made a voter once it has the data.
     pub(crate) fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
         let line = |member: &Member| {
             let role = if self.reconfig && Some(member) == joiner { ":observer" } else { "" };

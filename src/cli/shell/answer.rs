@@ -65,8 +65,8 @@ pub(crate) struct ShellPrinter {
 impl ShellPrinter {
     /// Prints one item. Write errors are ignored, so a closed pipe does not make the command fail.
     pub(crate) fn print(self, answer: &ShellOutput) {
-        // Data that is piped to a program bypasses `render`, which would escape it and cannot return invalid
-        // UTF-8.
+        // Data that is piped to a program must arrive unchanged, so it bypasses `render`. That method escapes
+        // control characters, and returns a `String`, which cannot hold invalid UTF-8.
         if let ShellOutput::Data(Some(data), DataFormat::Plain, stat) = answer
             && !self.json
             && Destination::of_stdout() == Destination::Program
@@ -249,8 +249,8 @@ pub(crate) fn perms_text(bits: i32) -> String {
 /// The failure of a shell command: the message to print and the exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ShellError {
-    /// The message to print. It is empty for an error created by `bad_arguments` until the usage text is
-    /// filled in.
+    /// The message to print. An error created by `bad_arguments` has an empty message until `or_usage` fills
+    /// in the usage text.
     pub message: String,
     /// The exit code of the shell if this was its last command.
     pub exit: i32,

@@ -33,7 +33,8 @@ pub(crate) fn children_of(client: Client) -> ChildLister {
     Box::new(move |path| {
         let client = client.clone();
         let path = path.to_owned();
-        // The line editor calls this synchronously, so the timeout needs a runtime of its own.
+        // The line editor calls this closure outside any tokio runtime, so a runtime is created to drive the
+        // timeout.
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_time().build() else {
             return Vec::new();
         };

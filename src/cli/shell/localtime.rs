@@ -1,7 +1,7 @@
 //! Formats dates in the machine's time zone, like Java's `Date.toString`.
 //!
 //! If the time zone cannot be determined, or the year has more than four digits, a date is printed in UTC and
-//! labelled as such.
+//! labeled as such.
 
 use crate::types::java::java_date;
 use jiff::Timestamp;

@@ -76,8 +76,9 @@ pub(crate) fn run(args: &[String]) -> i32 {
         voice.print(&ShellOutput::Line("usage", text.trim_end_matches('\n').to_owned()));
         return 0;
     }
-    // This must happen before the first thread is started. The Kerberos library learns the path of its
-    // `krb5.conf` only from the environment, which cannot be changed safely once there are other threads.
+    // This must happen before the first thread is started. `connection` selects `krb5.conf`. The Kerberos
+    // library takes that path only from the environment, which cannot be changed safely once there are other
+    // threads.
     let servers = match startup.connection() {
         Ok(connection) => connection.connect_string(),
         Err(why) => {

@@ -84,8 +84,8 @@ pub(crate) fn default_config() -> PathBuf {
     find_in_dirs(&CONFIG_DIRS, &name)
 }
 
-/// The directories to search for the configuration: `conf` in the working directory, which holds the sample,
-/// and then the directories that the start scripts search, in the same order.
+/// The directories to search for the configuration: `conf` in the working directory, which holds the sample
+/// configuration, and then the directories that the start scripts search, in the same order.
 const CONFIG_DIRS: [&str; 3] = ["conf", "/etc/oxkeeper", "/etc/zookeeper/conf"];
 
 /// Returns the path of `name` in the first directory that contains it, or in the last directory if none does.
@@ -187,7 +187,8 @@ fn query_configured_server(
 ) -> Result<String, String> {
     let settings = read_settings(config).ok();
     let mut properties = [properties_of_environment(), properties.to_vec()].concat();
-    // Without loaded settings or TLS properties from the user, fall back to the raw `ssl.*` keys of the file.
+    // If the settings could not be loaded and the user gave no TLS properties, fall back to the raw `ssl.*`
+    // keys of the file.
     if settings.is_none() && !properties.iter().any(|property| property.starts_with("zookeeper.ssl.")) {
         let of_tls = keys.iter().filter(|(key, _)| key.starts_with("ssl."));
         properties.extend(of_tls.map(|(key, value)| format!("zookeeper.{key}={value}")));

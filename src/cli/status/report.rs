@@ -3,8 +3,8 @@
 //!
 //! # Invariants
 //!
-//! * A member counts towards a quorum only if its response shows that it is in sync. Anything unknown counts
-//!   against stopping a member.
+//! * A member counts towards a quorum only if its response shows that it is in sync. Missing information is
+//!   never treated as evidence that a member can be stopped.
 //! * Quorums are decided by [`Quorum`], the same rule that the servers use.
 
 use std::collections::BTreeSet;
@@ -122,7 +122,8 @@ pub(crate) struct EnsembleHealth {
     pub members: Vec<ReportedHealth>,
     /// Problems of the ensemble as a whole.
     pub problems: Vec<String>,
-    /// The members that can be stopped now. This holds for each of them alone, not for several at once.
+    /// The members that can be stopped now. Stopping any one of them is safe, but stopping several at once
+    /// may not be.
     pub can_stop: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_to_stop: Option<StopVerdict>,

@@ -83,7 +83,7 @@ pub(crate) fn run(
     let settings = connection.settings();
     let configured = settings.map(|settings| settings.quorum.ensemble.clone()).unwrap_or_default();
     // First query every server whose address is already known. Their responses may reveal the actual member
-    // list, whose remaining members are queried below.
+    // list. Any further members in that list are queried below.
     let mut first = given;
     first.extend(surveyor.addresses(&configured).into_values());
     if first.is_empty() {
@@ -173,7 +173,7 @@ impl Surveyor<'_> {
         let settings = self.connection.settings();
         let may_be_outdated = settings.is_none_or(|settings| settings.quorum.reconfig_enabled);
         // Opening a session is a write. In an idle ensemble, that write exposes a follower that has lost
-        // contact with the leader, because the follower falls behind. It is therefore worth doing before a
+        // contact with the leader, because the follower falls behind. A session is therefore opened before a
         // member is stopped, even if `conf` has already listed the members.
         let opens_session = self.request.confirms_members || (may_be_outdated && of_conf.is_none());
         let of_znode = opens_session.then(|| self.read_znode());

@@ -57,8 +57,8 @@ impl MembershipPlan {
 
 /// Returns whether every quorum of `old` shares a voter with every quorum of `new`.
 ///
-/// If not, members that run with different server lines can elect two leaders. Returns `false`, the cautious
-/// answer, if there are too many voters to enumerate.
+/// If two quorums are disjoint, the members with the old server lines and those with the new ones can each
+/// elect a leader. Returns `false`, the cautious answer, if there are too many voters to enumerate.
 pub(crate) fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
     let voters: BTreeSet<u64> = old.participants().chain(new.participants()).collect();
     if voters.len() > MAX_ENUMERATED_VOTERS {
