@@ -23,7 +23,7 @@ pub struct ConnectRequest {
     pub session_id: i64,
     /// The password of the session to resume.
     pub password: Vec<u8>,
-    /// Whether the client accepts a read-only server. It is `None` for clients older than 3.4.
+    /// Whether the client accepts a read-only server. `None` for clients older than 3.4.
     pub read_only: Option<bool>,
 }
 

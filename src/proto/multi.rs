@@ -12,7 +12,7 @@ use crate::jute::{JuteError, Reader, Sink, Writer};
 use crate::limits::{MULTI_AT_ONCE, MULTI_OPS};
 use crate::types::CreateMode;
 
-/// The type in the header of the end marker and of an error result.
+/// The value of `MultiHeader::kind` for the end marker and for an error result.
 pub const MULTI_END: i32 = -1;
 
 /// Estimated size of a typical part including its header, used to size the vector of parts.

@@ -51,7 +51,7 @@ pub(super) fn applied(
         TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => return,
     };
     let Some(asked) = &origin.audited else { return };
-    // Without this, dropping the request would report the write as unconfirmed.
+    // Otherwise, dropping the `AuditedWrite` would report the write as unconfirmed.
     asked.set_result_recorded();
     let base = base_decision(origin, asked, &record.header);
     let request = || decode_request(origin.op, &asked.record);
@@ -110,8 +110,8 @@ fn base_decision<'a>(origin: &Origin, asked: &'a AuditedWrite, header: &TxnHeade
     Decision { zxid: Some(header.zxid), ..Decision::new(who, operation_of(origin.op), Code::Ok, 0) }
 }
 
-/// Returns whether a multi failed. Every result of a failed multi is an error, so the first one is enough to
-/// check.
+/// Returns whether a multi failed. Every result of a failed multi is an error, so it is enough to check the
+/// first one.
 fn has_failed(results: &[(i32, TxnResult)]) -> bool {
     results.first().is_some_and(|(of, _)| *of == kind::ERROR)
 }
@@ -214,7 +214,7 @@ pub(crate) fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>
 pub(super) fn refused(shared: &Shared, request: &Request, code: Code) {
     let Some(op) = request.op else { return };
     let base = Decision::new(who(&request.conn, &request.identities), operation_of(op), code, 0);
-    // A refused write or `sync` is always reported. For any other request, it depends on the error.
+    // A refused write or `sync` is always reported. Any other request is reported only for certain errors.
     if !op.is_ordered() && !base.is_audited() {
         return;
     }

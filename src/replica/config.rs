@@ -20,8 +20,8 @@ pub struct ReplicaConfig {
     pub server_id: u8,
     /// `tickTime`.
     pub tick: Duration,
-    /// `leader.epochEnd`: a leader steps down rather than use this value of the zxid counter. The default is
-    /// the end of the counter's range.
+    /// `leader.epochEnd`: a leader steps down when the counter (the low 32 bits) of its next zxid would reach
+    /// this value. The default is the end of the counter's range.
     pub epoch_end: u32,
     /// The minimum session timeout, in milliseconds.
     pub min_session_timeout: i32,

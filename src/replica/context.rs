@@ -12,10 +12,10 @@ use super::work::WorkMeter;
 use crate::types::Now;
 use std::sync::Arc;
 
-/// Borrows of the state that admission, applying and expiry have in common.
+/// Borrows of the state that the `Admitter`, the `Applier` and the `Expirer` all use.
 ///
-/// None of these fields has unfinished work that depends on another field, and none calls back into the
-/// components. A component can therefore use them at any point.
+/// No field has unfinished work that depends on another field, and none calls back into those three
+/// components. A component can therefore use any field at any point.
 pub(super) struct Context<'a> {
     pub shared: &'a Shared,
     pub role: &'a mut RoleState,

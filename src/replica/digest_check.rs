@@ -2,11 +2,11 @@
 //!
 //! A plain comparison would raise false alarms, because a ZooKeeper leader (3.6 and later) sometimes records
 //! a wrong digest. It predicts each digest from the changes that it has proposed but not yet applied. It
-//! stores a pending write to the root under the key `/`, but a pending change to the root as the parent of a
-//! top-level znode under the empty string. While both are pending, neither sees the other, so the predicted
-//! digest is wrong although every server's tree is correct. Each later prediction builds on the previous one
-//! and is wrong by the same offset. The error disappears once the leader has no pending changes, because it
-//! then predicts from its tree again.
+//! keeps those changes by path, and uses two keys for the root: `/` for a write to the root itself, and the
+//! empty string when the root changes as the parent of a top-level znode. While one change of each kind is
+//! pending, neither takes the other into account, so the predicted digest is wrong although every server's
+//! tree is correct. Each later prediction builds on the previous one and is wrong by the same offset. The
+//! error disappears once the leader has no pending changes, because it then predicts from its tree again.
 //!
 //! A mismatch is treated as such a *misprediction* only if all of these conditions hold:
 //!
@@ -73,7 +73,8 @@ impl DigestCheck {
             return DigestVerdict::Equal;
         }
         let time = record.header.time;
-        // If the mismatch fits the pattern of a misprediction, find the time at which that began.
+        // If the mismatch fits the pattern of a misprediction, find the time at which the misprediction
+        // began.
         let since = match self.previous {
             // The misprediction may have begun before the first comparison, so this transaction does not have
             // to change the root.

@@ -8,8 +8,8 @@
 //!
 //! * A snapshot that the leader streams while it applies writes is fuzzy: it may already contain some later
 //!   transactions. Digests are not compared until the leader has declared the learner up to date.
-//! * If the tree mismatches again before the new snapshot has matched even one digest, another snapshot would
-//!   not help. The member then reports the mismatch and keeps serving, as ZooKeeper does.
+//! * If the tree from the new snapshot mismatches before it has matched even one digest, fetching another
+//!   snapshot would not help. The member then reports the mismatch and keeps serving, as ZooKeeper does.
 
 use super::digest_check::{DigestCheck, DigestVerdict};
 use super::observe::Event;
@@ -78,8 +78,8 @@ pub(super) struct DigestState {
     /// The last transaction after which the digests matched.
     last_match: Option<Zxid>,
     check: DigestCheck,
-    /// Whether a misprediction has been logged. Only the first one is, because ordinary client writes can
-    /// cause any number of them.
+    /// Whether a misprediction (see `digest_check`) has been logged. Only the first one is logged, because
+    /// ordinary client writes can cause any number of them.
     misprediction_reported: bool,
     /// Whether the tree has been replaced because of an earlier divergence.
     resynced: bool,

@@ -26,7 +26,8 @@ pub enum DiskOp {
     SetAcceptedEpoch(u32),
     /// Writes `currentEpoch`, which records that all earlier appends are part of this epoch's history.
     SetCurrentEpoch(u32),
-    /// Saves a copy of the history, because a leader of this generation is about to truncate or replace it.
+    /// Saves a copy of the history, because a leader of the given generation is about to truncate or replace
+    /// the history.
     Preserve(Generation),
     /// Saves a copy of the history, which ends at this zxid, because it may contain committed transactions
     /// that the leader lacks.

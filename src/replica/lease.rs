@@ -7,10 +7,10 @@
 //!
 //! The member's *confirmed* time is the last moment at which the leader is known to have heard from the
 //! member and to have had a quorum. No leader expires the session of a live client earlier than `T` after
-//! that moment: a later leader starts every timeout after it, and the current leader waits for a learner that
-//! has gone silent ([`crate::session::LearnerReports`]). The member therefore sends only until `T/4` after
-//! the confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and the
-//! remaining `T/12` allows for clock drift and for the network delay of the last bytes.
+//! that moment: a later leader starts every timeout later still, and the current leader waits for a learner
+//! that has gone silent ([`crate::session::LearnerReports`]). The member therefore sends only until `T/4`
+//! after the confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and
+//! the remaining `T/12` allows for clock drift and for the network delay of the last bytes.
 //!
 //! The lease is checked against the current time whenever bytes are taken from a connection's queue. It
 //! therefore expires even if the core loop is stuck or the process was paused. The lease only delays output:
@@ -50,8 +50,8 @@ impl Contact {
     }
 
     /// Returns the contact with a leader that does not send confirmations, such as a ZooKeeper leader. A
-    /// packet from such a leader shows only that it is running. It pings twice per tick, so the last packet
-    /// can be correspondingly old.
+    /// packet from such a leader shows only that it is running. It pings only twice per tick, so output is
+    /// allowed for at least one tick after its last packet.
     pub(crate) fn heard_at(heard: Instant, tick: Duration) -> Contact {
         Contact { confirmed: heard, usual_age: tick.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
     }

@@ -17,7 +17,7 @@
 //! | `admit` | checking a write against the tree and the unapplied writes | `OutstandingChanges` |
 //! | `propose` | ordering admissions, assigning zxids and encoding log entries | `Admitter`, `Proposer` |
 //! | `apply` | applying committed transactions; notifications and replies | `Applier` |
-//! | `session` | opening, renewing and expiring sessions | `Sessions`, `Expirer` |
+//! | `session` | opening, renewing and expiring sessions | `SessionRegistry`, `Expirer` |
 //! | `role` | state that only a leader or only a learner needs | `RoleState` |
 //! | `lease` | limiting how long a partitioned member keeps answering clients | `Lease` |
 //! | `node` | owning these components, routing inputs and scheduling work | [`Node`] |

@@ -117,8 +117,8 @@ pub enum Event<'a> {
     /// A round of applying committed transactions has finished. This event follows the end of
     /// [`TimedWork::Round`].
     Round(RoundStats),
-    /// A leader that has no quorum yet is giving up, because a member that voted for it has started a new
-    /// election.
+    /// A leader that has no quorum yet is abandoning its attempt to lead, because a member that voted for it
+    /// has started a new election.
     LeftByVoter,
     /// The state of the connections that are held open through an election has changed.
     Hold(HoldEvent),

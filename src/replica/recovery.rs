@@ -10,7 +10,7 @@
 //!
 //! ZooKeeper may write the trailer while it is partway through the next transaction, in which case the
 //! snapshot contains part of that transaction and does not match the trailer's digest. Every digest covers
-//! the whole tree, so a mismatch at the trailer is withdrawn if the tree matches a later transaction's
+//! the whole tree, so a mismatch at the trailer is not reported if the tree matches a later transaction's
 //! digest.
 
 use super::digest_check::{DigestCheck, DigestVerdict};
@@ -52,7 +52,8 @@ pub(crate) struct Rebuild {
     trailer: Option<(Zxid, i64)>,
     check: DigestCheck,
     differences: Vec<DigestDifference>,
-    /// Whether the only mismatch so far is the one at the trailer, which a later match withdraws.
+    /// Whether the only mismatch so far is the one at the trailer. That mismatch is discarded if a later
+    /// digest matches.
     only_trailer_differs: bool,
     transactions: u64,
 }
@@ -183,8 +184,8 @@ impl Rebuild {
     }
 
     fn record_difference(&mut self, zxid: Zxid, recorded: i64, computed: i64) {
-        // A tree that has diverged mismatches every later digest. The first few are enough to show where it
-        // began.
+        // A tree that has diverged mismatches every later digest. The first few mismatches are enough to show
+        // where the divergence began.
         if self.differences.len() < 16 {
             self.differences.push(DigestDifference { zxid, recorded, computed });
         }

@@ -23,7 +23,7 @@ use std::sync::Arc;
 pub struct Request {
     pub(super) conn: Arc<Conn>,
     pub(super) xid: i32,
-    /// `None` for an op code that no client may send.
+    /// `None` if the op code is unknown, or if clients may not send it.
     pub(super) op: Option<OpCode>,
     /// The bytes after the request header.
     pub(super) record: Bytes,
@@ -137,8 +137,8 @@ impl Origin {
     /// If the request's body was not kept, the connection is returned as the error.
     pub(crate) fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
         let Origin { conn, xid, op, audited: asked, request, .. } = self;
-        // The resubmitted request is audited instead of this one. A request on a closed connection is not
-        // resubmitted, so it is still reported as unconfirmed.
+        // The resubmitted request is audited instead of the first submission. A request on a closed
+        // connection is not resubmitted, so it is still reported as unconfirmed.
         if let Some(asked) = asked.filter(|_| conn.phase() != ConnPhase::Closed) {
             asked.set_result_recorded();
         }
@@ -165,8 +165,8 @@ pub(super) enum TxnSource {
 }
 
 impl TxnSource {
-    /// Returns the connection whose in-flight count includes this transaction's request, unless the request
-    /// is still in a session's queue.
+    /// Returns the connection whose in-flight count includes this transaction's request. Returns `None` if
+    /// there is no such connection, or if the request is still in a session's queue.
     pub(crate) fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
             TxnSource::Client(origin) => Some(origin.conn),

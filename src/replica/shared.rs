@@ -16,8 +16,8 @@
 //! watch while it holds both. When the core notifies watchers, it therefore has to release the watches before
 //! it locks the connections.
 //!
-//! The session tracker may be locked while the store is held, but no other lock may be taken while the
-//! tracker is held. The `conn` module describes the order of the locks inside a connection.
+//! The session tracker may be locked while the store is held, but none of these four locks may be taken while
+//! the tracker is held. The `conn` module describes the order of the locks inside a connection.
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;

@@ -44,7 +44,7 @@ impl SubtreeLimits {
         all
     }
 
-    /// Replaces the limits. Those that do not restrict the size of a subtree are ignored.
+    /// Replaces the limits. Limits that do not restrict the size of a subtree are ignored.
     pub(crate) fn set(&self, limits: &[Limit]) {
         let mut subtrees = BTreeMap::<Arc<str>, Capacity>::new();
         for Limit { subject, allowances: figures, .. } in limits {

@@ -132,7 +132,7 @@ impl<const N: usize> Rotation<N> {
             is_taken = run(self.tasks[position]);
         }
         // If the last task holds the resource, the task after it is the one that ran first, so the order
-        // stays the same. Otherwise no task is waiting, and the default order applies again.
+        // stays the same. If the resource is free, no task is waiting, and the default order applies again.
         if is_taken { self } else { Rotation::new(self.tasks) }
     }
 }

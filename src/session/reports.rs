@@ -7,19 +7,19 @@
 //! and the learner keeps answering the client for a short while. Expiring the session `T` after the last
 //! reported activity would be too early, because the client could still consider its session valid.
 //!
-//! A session therefore expires on time only if the reports of every learner cover the `T/2` after the
-//! session's last known activity. A live client is never silent for that long, and in a healthy ensemble
-//! these reports arrive long before `T` has passed. If a learner's report is missing, the timeout starts at
-//! that learner's last reply instead. The leader does not know for certain which member a client is connected
-//! to, so this rule applies to all global sessions.
+//! A session therefore expires `T` after its last known activity only if the reports of every learner cover
+//! the first `T/2` of that time. A live client is never silent for that long, and in a healthy ensemble these
+//! reports arrive long before `T` has passed. If a learner's report is missing, the timeout starts at that
+//! learner's last reply instead. The leader does not know for certain which member a client is connected to,
+//! so this rule applies to all global sessions.
 
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, ServerId, mutant};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The number of interrupted reports that are remembered. The list can be short because an interruption
-/// matters for only one session timeout, and it should be short because every expiry check scans it.
+/// The maximum length of `LearnerReports::interrupted`. The list can be short because an interruption matters
+/// for only one session timeout, and it should be short because every expiry check scans it.
 const INTERRUPTIONS_KEPT: usize = 16;
 
 /// What one reply from a learner shows about its sessions. Both times are on the leader's clock.
@@ -68,8 +68,9 @@ impl LearnerReports {
     /// Returns the time at which the timeout of a global session starts, if its last known activity was at
     /// `heard`.
     pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
-        // A learner whose reports are complete up to this time would have seen a live client. `None` is less
-        // than any `Some`, so a learner that has just joined counts as missing.
+        // If a learner's reports are complete up to this time, they would have included any live client of
+        // that learner. `None` is less than any `Some`, so the report of a learner that has just joined
+        // counts as missing.
         let proves_silence = Some(heard + timeout / 2);
         let missing = self
             .learners

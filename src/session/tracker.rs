@@ -13,9 +13,9 @@
 //!
 //! # Invariants
 //!
-//! * Every live session has exactly one valid bucket entry, and that bucket is never later than the one for
-//!   its actual deadline. The stale entries of closed or moved sessions are dropped when their bucket becomes
-//!   due.
+//! * Every live session has exactly one valid bucket entry, and that entry's bucket is never later than the
+//!   bucket of the session's actual deadline. The stale entries of closed or moved sessions are dropped when
+//!   their bucket becomes due.
 
 use super::{LearnerReport, LearnerReports, SessionSilence};
 use crate::types::{Instant, ServerId, SessionId, mutant};
@@ -127,7 +127,7 @@ struct InheritedSessions {
     timeouts: Timeouts,
     /// When the sessions were inherited.
     since: Instant,
-    /// How long they had already been silent, if this member also led the previous epoch.
+    /// How long the sessions had already been silent, if this member also led the previous epoch.
     silence: Option<Box<SessionSilence>>,
 }
 
@@ -240,8 +240,8 @@ impl SessionTracker {
         if session.is_local() {
             self.locals.insert(session.id);
         }
-        // The stored bucket refers to a previous tracker. Reset it so that an entry is always added to this
-        // one.
+        // The stored bucket refers to a previous tracker. Reset it, so that `move_to_bucket` always adds an
+        // entry to this tracker.
         session.bucket_ms.store(0, Ordering::Relaxed);
         self.move_to_bucket(session, self.expiry_bucket(self.status(session)));
         self.sessions.insert(session.id, session.clone());
@@ -347,8 +347,8 @@ impl SessionTracker {
         self.last_check
     }
 
-    /// Returns one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot close
-    /// any sessions must call it again by then, or the delay may be mistaken for a pause.
+    /// Returns the time one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot
+    /// close any sessions must call it again by then, or the delay may be mistaken for a pause.
     pub(crate) fn next_tick(&self) -> Instant {
         Instant::from_millis(self.last_check.millis().saturating_add(self.tick_ms))
     }
@@ -361,7 +361,8 @@ impl SessionTracker {
     /// anything from its clients. No session expires in that case, and every timeout starts again from `now`.
     pub(crate) fn expire(&mut self, now: Instant, limit: usize) -> Vec<SessionId> {
         // If the previous call left due entries behind because of `limit`, the next call was due immediately.
-        // That must not make this call look late, so the delay is measured from the regular tick instead.
+        // Missing that immediate deadline does not indicate a pause, so lateness is then measured from the
+        // regular tick instead.
         let first = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
         let due = if first <= self.last_check.millis() { self.next_tick() } else { self.next_check() };
         let late = now.millis().saturating_sub(due.millis());

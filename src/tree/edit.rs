@@ -192,7 +192,7 @@ impl Tree {
     /// Handles a replayed create whose path already exists, because the fuzzy snapshot contains this node or
     /// a later node with the same path.
     ///
-    /// The node gets the ACL of this create, which later transactions in the log may change again. The
+    /// The node gets the ACL from this create. Later transactions in the log may change the ACL again. The
     /// parent's cversion and pzxid are advanced as usual. In this situation ZooKeeper advances them only for
     /// the `create` opcode. Oxkeeper does it for all create opcodes, because the digests in the log come from
     /// servers that applied these creates normally and so counted all of them.
@@ -232,7 +232,7 @@ impl Tree {
     /// Removes all descendants of a node that is being deleted.
     ///
     /// A deleted node normally has no children. It can have some when a log is replayed over a fuzzy
-    /// snapshot. They then belong to a later node with the same path, and later transactions in the log
+    /// snapshot. Those children belong to a later node with the same path, and later transactions in the log
     /// create them again.
     fn remove_descendants(&mut self, top: u32, top_path: &str) {
         if self.store.children(top).is_empty() {

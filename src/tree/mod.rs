@@ -1,8 +1,8 @@
 //! The in-memory data tree: znodes with their ACLs, ephemeral owners, quotas and digest.
 //!
 //! [`Tree`] is the state that results from applying transactions, and corresponds to ZooKeeper's `DataTree`.
-//! One thread applies transactions while many threads read. The tree does not lock itself for that: its owner
-//! wraps it in a read-write lock.
+//! One thread applies transactions while many threads read. The tree does not synchronize them itself: its
+//! owner wraps it in a read-write lock.
 //!
 //! * The `store` module holds the structure. Each node takes 96 bytes and has a 32-bit ID. Names and data
 //!   live in a slab allocator, and a hash index maps (parent ID, name) to the ID of the child.
@@ -14,8 +14,8 @@
 //!
 //! * The contents of the tree depend only on the transactions applied to it, and match ZooKeeper's tree byte
 //!   for byte. There are two exceptions. Children may be listed in a different order. And replaying a log
-//!   over a fuzzy snapshot gives the tree that the server would have had without the restart, where ZooKeeper
-//!   may keep remnants of the snapshot.
+//!   over a fuzzy snapshot gives the tree that the server would have had without the restart, whereas
+//!   ZooKeeper may keep remnants of the snapshot.
 //! * Reads take `&self` and never change a znode.
 //! * Whenever a method returns, the tree digest is the sum of the current node digests.
 
@@ -231,8 +231,8 @@ impl Tree {
         self.last_zxid
     }
 
-    /// Sets the last zxid without applying a transaction. A new leader does this when it starts its epoch,
-    /// and a learner when it receives NEWLEADER.
+    /// Sets the last zxid without applying a transaction. A restore does this so that the restored tree's
+    /// zxid is not lower than one that clients have already seen.
     pub(crate) fn set_last_zxid(&mut self, zxid: Zxid) {
         self.last_zxid = zxid;
     }

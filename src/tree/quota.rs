@@ -174,8 +174,8 @@ pub(super) fn quota_of(parent: &str) -> Option<&str> {
 }
 
 impl Tree {
-    /// Returns the soft and hard limits that a change to `path` would exceed, the node limit before the byte
-    /// limit.
+    /// Returns the soft and hard limits that a change to `path` would exceed. The limit on nodes is listed
+    /// before the limit on bytes.
     ///
     /// `bytes_diff` is the change in data length. `count_diff` is 1 for a create and 0 for a `setData`. As in
     /// ZooKeeper, the check considers only applied transactions, not writes that are still in flight.

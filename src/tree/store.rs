@@ -5,8 +5,8 @@
 //!
 //! * Every live node except the root is in the index under (parent ID, name), and in its parent's child list
 //!   at the index `Node::position`.
-//! * While a barrier is set, freed IDs below it are not reused. Every node created since then therefore has
-//!   an ID at or above the barrier, which is how snapshots recognize new nodes.
+//! * While a barrier is set, freed IDs below it are not reused. Every node created since the barrier was set
+//!   therefore has an ID at or above the barrier, which is how snapshots recognize new nodes.
 //! * For each child list, `totals` has the number of the parent's descendants and the total size of their
 //!   data.
 //! * `cached_parent` is a live node, and `cached_parent_path` is its path.
@@ -62,7 +62,7 @@ struct SubtreeTotals {
 /// Restricts the reuse of node IDs while snapshots are in progress.
 #[derive(Debug, Default)]
 struct Barrier {
-    /// IDs from this one on belong to nodes created after the barrier was set.
+    /// This ID and all higher ones belong to nodes created after the barrier was set.
     from: u32,
     /// Freed IDs at or above `from`, which may be reused.
     fresh: Vec<u32>,

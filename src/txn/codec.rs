@@ -140,7 +140,7 @@ pub(crate) fn decode_lazily(
     let mut r = Reader::new(bytes);
     let header = header(&mut r)?;
     let count = if header.kind == kind::MULTI { usize::try_from(r.clone().i32()?).unwrap_or(0) } else { 0 };
-    // A multi with too many parts also takes this path, so that `body` reports the error.
+    // A multi with too many parts also takes this branch, so that `body` reports the error.
     if count <= most || count > MULTI_OPS {
         let txn = body(header.kind, &mut r, false)?;
         return Ok((Record { header, txn, digest: digest(&mut r)? }, None));

@@ -6,8 +6,8 @@
 //! # Invariants
 //!
 //! * If a record is reported as complete with `n` bytes, its decoder consumes exactly `n` bytes.
-//! * If more bytes are requested, the number is greater than the number available, so a caller always waits
-//!   for new input before it tries again.
+//! * The length in `Measure::NeedMore` is always greater than the number of bytes available, so a caller
+//!   always waits for new input before it tries again.
 
 use super::snapshot::{END_MARK, encode_signature};
 

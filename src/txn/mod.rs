@@ -3,8 +3,8 @@
 //! # Invariants
 //!
 //! * Decoding a transaction that ZooKeeper wrote and encoding it again yields the same bytes. The exceptions
-//!   are two legacy forms that ZooKeeper itself upgrades: `CreateTxnV0`, and a session close without a list
-//!   of paths.
+//!   are the legacy `CreateTxnV0`, which ZooKeeper itself upgrades to the current form, and a null list,
+//!   which is encoded as an empty one.
 //! * A transaction is self-contained: applying it needs nothing but the tree.
 
 mod codec;
@@ -101,7 +101,8 @@ pub enum Txn {
     CloseSession {
         /// The ephemerals to delete, in order. Any that [`limit_close_paths`] omitted are deleted after them.
         ///
-        /// This is `None` in logs from ZooKeeper 3.5 and older, and with `closeSessionTxn.enabled=false`.
+        /// This is `None` in logs from ZooKeeper 3.5 and older, with `closeSessionTxn.enabled=false`, and if
+        /// the list would make the transaction too large.
         paths: Option<Vec<String>>,
     },
     /// Creates a znode (type 1, or type 15 for `create2`).
@@ -137,7 +138,7 @@ pub enum Txn {
     Check {
         /// Path of the node.
         path: String,
-        /// The version that the client expected.
+        /// The node's version at the time of the check, plus one.
         version: i32,
     },
     /// A failed operation (type -1). It has no effect, but still uses up a zxid.
@@ -202,7 +203,8 @@ pub struct Record {
     pub header: TxnHeader,
     /// The body of the transaction.
     pub txn: Txn,
-    /// The digest. It is absent if `digest.enabled=false`, and in logs from before ZooKeeper 3.6.
+    /// The digest. It is absent if `digest.enabled=false`, and in logs from before ZooKeeper 3.6. Oxkeeper
+    /// also omits it from error transactions, and from a close whose list of paths was too large.
     pub digest: Option<TxnDigest>,
 }
 

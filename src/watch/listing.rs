@@ -1,11 +1,11 @@
-//! Incremental listings of the data table, grouped by path (`wchp`) or by connection (`wchc`). A listing is
-//! produced in batches, so that the caller can release the lock in between.
+//! Incremental listings of the table of data watches, grouped by path (`wchp`) or by connection (`wchc`). A
+//! listing is produced in batches, so that the caller can release the lock in between.
 //!
 //! # Invariants
 //!
 //! * A watch that exists for the whole duration of a listing appears exactly once, regardless of what changes
 //!   between batches.
-//! * Dead connections are not listed.
+//! * Closed connections are not listed.
 
 use super::{DATA, Watches};
 use crate::types::ConnId;
@@ -82,8 +82,8 @@ impl Watches {
                 out.push(ListingEntry::Conn(conn.id));
             }
             // There is nothing to list here: the record is unused, or its connection has closed. If a
-            // different connection has taken over the record, it arrived after the listing began and may be
-            // skipped.
+            // different connection has taken over the record, that connection arrived after the listing began
+            // and may be skipped.
             _ => {
                 listing.current_conn = None;
                 return false;

@@ -86,7 +86,7 @@ pub struct Watches {
     state: FixedState,
     /// Incremented for each triggered event. See [`Watcher::notified_round`].
     round: u64,
-    /// Number of dead connections' watches to sweep each time a watch or a connection is removed.
+    /// How many watches of dead connections are swept each time a watch or a connection is removed.
     sweep_per_removal: usize,
     /// See [`Watches::take_swept`].
     swept: u64,

@@ -9,9 +9,9 @@
 //! When a transaction is applied, its records become *obsolete*. They are then removed in batches, and an
 //! entry is freed along with its last record.
 //!
-//! Closing a session is a special case, because a session can have millions of ephemerals. Those that have no
-//! entry do not get one. Instead, the session is added to `closed_sessions`, which hides its ephemerals in
-//! the tree until the close is applied.
+//! Closing a session is a special case, because a session can have millions of ephemerals. No entries are
+//! created for these ephemerals. Instead, the session is added to `closed_sessions`, which hides its
+//! ephemerals in the tree until the close is applied.
 //!
 //! # Invariants
 //!
@@ -20,8 +20,9 @@
 //! * [`OutstandingChanges::digest`] is the digest that the tree will have once all admitted transactions are
 //!   applied.
 //! * A failed multi leaves no trace, because its changes are undone in reverse order.
-//! * Nothing is removed while a multi or a close is being admitted ([`OutstandingChanges::pin`]). Undoing a
-//!   multi could otherwise restore a change whose record is gone, and that change would never be removed.
+//! * No record is removed while a multi or a close is being admitted ([`OutstandingChanges::pin`]).
+//!   Otherwise, undoing a multi could restore a change whose record is gone, and that change would never be
+//!   removed.
 //! * A [`ChangeSlot`] stays valid until the next change to its own path.
 //! * `owned` lists exactly the entries whose znode has an owner. The cost of closing a session therefore
 //!   depends only on that session, however many other changes are outstanding.
@@ -44,8 +45,8 @@ pub(crate) struct NodeState {
     pub stat: StatPersisted,
     pub children: i64,
     /// The number for the next sequential child. It equals `stat.cversion` until the counter overflows. After
-    /// that they differ, because the tree never lowers its counter, whereas ZooKeeper's admission lets it
-    /// wrap around for as long as the znode has outstanding changes.
+    /// that they differ: the tree never lowers `cversion`, whereas `sequence` wraps around for as long as the
+    /// znode has outstanding changes, as it does in ZooKeeper's admission.
     pub sequence: i32,
     pub acl: AclList,
     /// The znode's digest ([`digest::of`]) for this stat.
@@ -130,8 +131,8 @@ pub(crate) struct OutstandingChanges {
     /// The sessions whose ephemerals in the tree are hidden, because their close is admitted but not yet
     /// applied.
     closed_sessions: BTreeSet<i64>,
-    /// The same sessions in zxid order, each with the number of ephemerals that its close deletes without a
-    /// change record.
+    /// The closes of `closed_sessions`, in zxid order. Each is a zxid, the session, and the number of
+    /// ephemerals that the close deletes without a change record.
     closes: VecDeque<(Zxid, i64, usize)>,
     /// The total number of ephemerals that `closes` accounts for.
     unrecorded_deletes: usize,
@@ -496,7 +497,7 @@ impl OutstandingChanges {
     }
 
     /// Hides the session's ephemerals in the tree until the transaction `zxid` is applied. `unrecorded` is
-    /// the number of those ephemerals.
+    /// the number of ephemerals that the close deletes without a change record.
     pub(crate) fn record_close(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
         if unrecorded > 0 {
             self.closed_sessions.insert(session);

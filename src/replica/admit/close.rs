@@ -6,8 +6,8 @@
 //!
 //! Admission has to visit every ephemeral to compute the digest and the parents' child counts, which can take
 //! several steps. Committed transactions are applied between those steps, but the set of ephemerals to visit
-//! stays stable. No change record is removed until the close is admitted, and no outstanding transaction
-//! touches a znode that has no record.
+//! does not change, for two reasons. No change record is removed until the close is admitted. And a znode
+//! without a record is not affected by any outstanding transaction.
 
 use super::{Admission, parent_of};
 use crate::limits::CLOSE_PATHS_BYTES;
@@ -81,7 +81,7 @@ impl Admission<'_> {
         } else {
             // The list would make the transaction too large. Fall back to the format of ZooKeeper 3.5, which
             // has no body: every version can read it, and finds the ephemerals by their owner. The digest
-            // must be omitted too, because a reader would mistake it for the list.
+            // must be omitted too, because ZooKeeper would mistake it for the list.
             let header = self.header(kind::CLOSE_SESSION);
             Record { header, txn: Txn::CloseSession { paths: None }, digest: None }
         };
@@ -115,7 +115,7 @@ impl Admission<'_> {
         most: usize,
         visited: &mut usize,
     ) -> bool {
-        // An earlier close of the same session has already accounted for them.
+        // An earlier close of the same session has already accounted for these ephemerals.
         if self.outstanding.has_outstanding_close(self.session.0) {
             return true;
         }

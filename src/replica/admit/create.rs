@@ -53,8 +53,8 @@ impl Admission<'_> {
         } else {
             self.txn_pool.path(new.path)
         };
-        // The path is validated with its sequence number, so the path in a sequential request may end in a
-        // slash.
+        // The path is validated after the sequence number has been appended, so the path in a sequential
+        // request may end in a slash.
         validate_path(&path)?;
         let at = self.outstanding.slot(&path);
         if self.outstanding.exists(&self.store.tree, &path, at) {

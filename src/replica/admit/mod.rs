@@ -12,6 +12,7 @@
 //!   sees.
 //! * A failed operation still takes a zxid and is logged as an error transaction. There are two exceptions: a
 //!   request other than a multi that cannot be decoded, and a write that is refused because the disk is full.
+//!   Even these are logged if a learner has forwarded them.
 //! * Admission never changes the tree. It updates [`OutstandingChanges`], marks sessions as closing in the
 //!   tracker, and remembers the last proposed configuration.
 

@@ -33,7 +33,7 @@ pub(crate) struct OpenMulti {
     wall_ms: i64,
 }
 
-/// How far the admission of a multi has got.
+/// The progress of a multi's admission.
 struct MultiAdmission {
     cursor: MultiCursor,
     savepoint: Savepoint,

@@ -5,8 +5,8 @@
 //!
 //! * Only one reconfiguration is in progress at a time. Another one is refused until the first is committed.
 //! * The version of a configuration is the zxid of the transaction that creates it.
-//! * A configuration is refused unless this leader and the learners that are in sync with it form a quorum of
-//!   that configuration.
+//! * A configuration is refused unless this leader and its in-sync learners form a quorum of that
+//!   configuration.
 
 use super::changes::NewData;
 use super::{Admission, AdmissionError};
@@ -105,7 +105,8 @@ fn next_config(
     if next.voters() < least {
         return Err(Code::BadArguments);
     }
-    // Without a quorum of its own voters in sync, the new configuration could not commit anything.
+    // The new configuration could not commit anything unless a quorum of its voters is in sync with the
+    // leader.
     let quorum = Quorum::new(&next);
     let mut here = standing.synced.clone();
     here.insert(standing.me);

@@ -3,8 +3,8 @@
 //! A transaction can be much larger than its request: an `auth` ACL entry expands to all of the client's
 //! identities, and each invalid UTF-8 byte in an id becomes a three-byte replacement character. ZooKeeper
 //! rejects any log record or proposal that is larger than `jute.maxbuffer` plus `jute.maxbuffer.extrasize`.
-//! Oxkeeper must never write one, so that it stays compatible with ZooKeeper members and its data can be
-//! handed back to ZooKeeper.
+//! Oxkeeper must never write such a transaction, so that ZooKeeper servers can be members of the same
+//! ensemble and can take over Oxkeeper's data.
 
 use super::AdmissionError;
 use crate::error::Code;

@@ -9,8 +9,9 @@
 //!   change. A one-shot watch is removed whether or not the notification is sent.
 //! * A connection gets one event per change, even if it had both a data watch and a child watch on a deleted
 //!   znode.
-//! * While notifications are left, the node answers no request and applies no transaction. No client can
-//!   therefore see the change, or its zxid, before it gets the event, and no watch can be added in between.
+//! * While notifications remain to be queued, the node answers no request and applies no transaction. No
+//!   client can therefore see the change, or its zxid, before it gets the event, and no watch can be added in
+//!   between.
 
 use crate::auth::rules::event_bits;
 use crate::limits::CHANGES_AT_ONCE;
@@ -25,11 +26,11 @@ use crate::types::{ConnId, mutant};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The number of notifications that count as one unit of work. The first notification for each connection
-/// counts twice.
+/// The number of notifications that count as one unit of work. The first notification for a connection since
+/// it was last woken counts twice.
 ///
-/// Waking the connection is not charged here. The core loop has a separate budget for wake-ups, and if they
-/// ended the step, the same connections would be woken again for every transaction.
+/// Waking the connection is not charged here, because the core loop has a separate budget for wake-ups. If
+/// their cost could end the step, the same connections would be woken again for every transaction.
 const EVENTS_PER_UNIT: usize = 16;
 
 /// The number of ancestors and watches that a watch lookup can visit for the cost of one notification.
@@ -77,8 +78,8 @@ impl Delivery {
         }
         let (finished, work) = self.step(shared, changes);
         if finished == changes.len() {
-            // Everything fit into this step. The caller holds the write lock throughout, so `delivering` does
-            // not have to be set.
+            // Everything fit into this step. The caller holds the write lock throughout, so
+            // `Shared::delivering` does not have to be set.
             wakeups.append_marked(&mut self.to_wake);
         } else {
             self.collect(&changes[finished..]);
@@ -95,7 +96,7 @@ impl Delivery {
     }
 
     /// Schedules the collected changes for delivery in the next steps, and stops connection threads from
-    /// answering reads until then. The caller must hold the store's write lock.
+    /// answering reads until the delivery is complete. The caller must hold the store's write lock.
     pub(crate) fn begin_collected(&mut self, shared: &Shared) {
         if !self.collected.is_empty() && !mutant::on("event-lost") {
             self.remaining = std::mem::take(&mut self.collected).into_iter();
@@ -146,16 +147,16 @@ impl Delivery {
         let mut queued = 0;
         let mut lookups = 0;
         for change in changes.iter().take(CHANGES_AT_ONCE) {
-            // If watchers are left from the previous step, they belong to this change. Its watches must not
-            // be triggered a second time.
+            // Trigger the watches of this change only if no watchers are left from the previous step. Any
+            // that are left belong to this change, whose watches have then been triggered already.
             if self.handled == self.watchers.len() {
                 if lookups >= limit {
                     break;
                 }
                 self.watchers.clear();
                 (self.handled, self.notified, self.withheld) = (0, 0, 0);
-                // The watchers are only collected here. The watches come after the connections and their
-                // queues in the lock order, so this lock must be released before anything is queued.
+                // The watchers are only collected here. `shared.watches` comes after the connections and
+                // their queues in the lock order, so it must be unlocked before anything is queued.
                 let visits = shared
                     .watches
                     .lock()

@@ -6,8 +6,8 @@
 //! ended. No client sees these transactions, because the member does not serve again until a new leader has
 //! either committed or truncated them.
 //!
-//! A member that holds its connections through the election does not apply these transactions. They stay in
-//! the pipeline until the new leader has committed or truncated them.
+//! The exception is a member that holds its connections through the election, which does not apply the
+//! uncommitted transactions. They stay in the pipeline until the new leader has committed or truncated them.
 
 use super::Applier;
 use super::in_progress::{CommittedTxn, InProgress, LongTxn, is_long};
@@ -30,7 +30,8 @@ impl Applier {
     /// because they may still be committed.
     pub(crate) fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
         // A request in flight is in the pipeline, in a session's queue on a learner, or in the operation in
-        // progress. It is in only one of these places, so it is subtracted from the counts exactly once.
+        // progress. It is in only one of these places, so it is subtracted from the in-flight counts exactly
+        // once.
         let mut waiting = self.pipeline.detach_requests();
         if let Some(learner) = cx.role.learner_mut() {
             waiting.extend(learner.stop());

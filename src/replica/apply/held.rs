@@ -2,8 +2,8 @@
 //!
 //! A learner answers reads itself, but forwards writes and syncs to the leader. To keep each session's
 //! requests in order, a read that follows a forwarded request is *held* until that request is complete. The
-//! read must then be answered before the session's next write is applied, or it would see a change that its
-//! client made after sending it.
+//! read must then be answered before the session's next write is applied. Otherwise the read would see a
+//! write that the client sent later. (Held reads are unrelated to holding connections through an election.)
 //!
 //! If more reads are ready than fit in a step, their session is *postponed*, and [`Task::HeldReads`]
 //! continues with it in a later step.
@@ -42,8 +42,8 @@ impl Applier {
             // An earlier request of this session is in flight. This one is answered after it.
             learner.push(session, entry);
         } else if self.is_occupied() || sets_watches {
-            // The tree is in use, or this is a `setWatches` that may need several steps. No commit will
-            // trigger the reply, so it has to be scheduled.
+            // An operation in progress occupies the tree, or this is a `setWatches` that may need several
+            // steps. No commit will trigger the reply, so the session is postponed to a later step.
             learner.push(session, entry);
             learner.postpone(session);
         } else {
@@ -68,7 +68,7 @@ impl Applier {
     }
 
     /// Takes a transaction's request out of its session's queue and makes it the transaction's source. Any
-    /// requests before it in the queue are answered first, because they must not see this transaction.
+    /// earlier requests in the queue are answered first, because they must not see this transaction.
     pub(super) fn claim(
         &mut self,
         cx: &mut Context<'_>,

@@ -42,7 +42,7 @@ impl Applier {
         let header = &pending.record.header;
         let most = shared.config.parts_at_once;
         let mut store = shared.store_mut();
-        // The store was unlocked since the last step, so the cached value may be out of date.
+        // The store was unlocked since the last step, so a connection thread may have added a watch.
         self.has_watchers = None;
         let mut changes = self.changes(shared);
         match &pending.record.txn {

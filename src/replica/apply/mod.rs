@@ -10,7 +10,7 @@
 //!
 //! While committed entries are waiting for a later step, the applier is *behind*: the tree shows a committed
 //! state, but not the latest one. Anything that must reflect every commit then has to wait for the tree to
-//! catch up. That applies to the reply to a `sync`, to a snapshot for a learner, and to the end of a
+//! catch up. The operations that wait are the reply to a `sync`, a snapshot for a learner, and the end of a
 //! leadership handover.
 //!
 //! # Invariants

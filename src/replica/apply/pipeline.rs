@@ -7,7 +7,7 @@
 //! Entries leave strictly in the order in which they were added, and an uncommitted transaction blocks
 //! everything after it. A read therefore sees the earlier writes of its session and none of the later ones,
 //! and replies are sent in request order. A learner keeps its clients' requests in a queue per session
-//! instead (`held`).
+//! instead (see the `held` module).
 
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;

@@ -59,7 +59,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applie
     if origin.op == OpCode::CloseSession {
         origin.conn.close_after_flush();
     }
-    // Nothing is counted if the session was refused or the connection was already closing.
+    // No statistics are recorded if the session was refused or the connection was already closing.
     let Some(bytes) = bytes else { return };
     origin.conn.record_reply(origin.op, origin.xid, zxid, pending.stages.received, now.mono);
     let mut stages = pending.stages;

@@ -30,7 +30,8 @@ impl Applier {
         self.change_and_step(cx, |applier| applier.committed = applier.committed.max(upto));
     }
 
-    /// Records that a quorum has confirmed this leader for the oldest unconfirmed `sync`.
+    /// Records that a quorum has confirmed that this server is still the leader, which releases the oldest
+    /// unconfirmed `sync`.
     pub(crate) fn confirm_sync(&mut self, cx: &mut Context<'_>) {
         self.change_and_step(cx, |applier| applier.pipeline.confirm_sync());
     }
@@ -57,8 +58,9 @@ impl Applier {
         }
         match self.take_in_progress() {
             None => self.run_tree_tasks(cx),
-            // No other task runs in this step, even if the transaction finishes. Its reply may be large, and
-            // the snapshot thread needs a moment at which no transaction is partly applied.
+            // No other task runs in this step, even if the transaction finishes. Encoding a large reply may
+            // already be a full step's work, and the snapshot thread needs a moment at which no transaction
+            // is partly applied.
             Some(InProgress::Txn(txn)) => self.resume_txn(cx, txn),
             Some(InProgress::Notify(unanswered)) => {
                 self.resume_delivery(cx, unanswered);
@@ -152,7 +154,7 @@ impl Applier {
         assert!(!self.is_occupied(), "a read must not overtake an event or see a partly applied transaction");
         let shared = cx.shared;
         self.metrics.count_read();
-        // The read may add a watch, which invalidates the cached value.
+        // The read may add a watch, so `has_watchers` has to be computed again.
         self.has_watchers = None;
         // Any paths of a `setWatches` that are still left must be registered before the reply.
         while let Some(work) = request.set_watches(shared, store) {
@@ -177,8 +179,8 @@ impl Applier {
         }
         let bytes = request.conn.outgoing_len().saturating_sub(queued);
         cx.meter.charge(1 + (bytes / BYTES_PER_UNIT) as u64);
-        // This must come after the reply is queued. Once nothing is in flight, the connection's thread
-        // answers later reads itself.
+        // Finish the request only after its reply is queued. Once nothing is in flight, the connection's
+        // thread answers later reads itself, and their replies must follow this one.
         cx.finish_request(&request.conn);
     }
 

@@ -1,4 +1,4 @@
-//! Computes the cost of applying a transaction, and reports the znodes that it wrote to the metrics.
+//! Computes the cost of applying a transaction, and reports the written znodes for the metrics.
 
 use crate::limits::BYTES_PER_UNIT;
 use crate::replica::observe::Event;
@@ -6,8 +6,8 @@ use crate::replica::shared::Shared;
 use crate::txn::{SubTxn, Txn};
 use crate::types::path;
 
-/// Returns the units of work for applying a transaction. `deleted` is the number of znodes by which it has
-/// shrunk the tree.
+/// Returns the units of work for applying a transaction. `deleted` is the number of znodes by which the
+/// transaction has shrunk the tree.
 pub(super) fn apply_cost(txn: &Txn, deleted: usize) -> u64 {
     let data = |txn: &Txn| written_znode(txn).map_or(0, |(_, bytes)| bytes / BYTES_PER_UNIT);
     let (parts, data) = match txn {

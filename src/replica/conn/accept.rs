@@ -109,7 +109,7 @@ fn request(
     // A ping or a `closeSession` is never refused because of a limit.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
     // Replies must be sent in request order. The core lowers the in-flight count only after it has queued a
-    // reply, so at zero a reply from this thread cannot overtake an earlier one.
+    // reply, so when the count is zero, a reply from this thread cannot overtake an earlier one.
     let waits = (conn.in_flight() > 0 && !mutant::on("read-overtakes-write")) || shared.is_holding();
     // `setWatches` registers as many paths as it can on this thread. Any that are left go to the core with
     // the request.
@@ -146,8 +146,8 @@ fn request(
     // Everything else goes to the core. That includes reads with long replies, which the core builds in
     // steps.
     conn.set_long_read(long);
-    // Each part of a multi costs about as much as a whole request, so a long multi counts as more than its
-    // size towards the limit on outstanding bytes.
+    // Each part of a multi costs about as much as a whole request, so the size of a long multi is weighted
+    // more heavily in the limit on outstanding bytes.
     let weight =
         if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
     shared.begin_request(conn, body.len() * weight);

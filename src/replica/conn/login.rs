@@ -13,7 +13,7 @@
 //! * If authentication is required and fails, a session that the connection has just opened is ended. A
 //!   session that the connection has resumed may belong to an authenticated client, so it stays alive until
 //!   its timeout.
-//! * With `allowSaslFailedClients`, a connection stays open for only a few failures, because some clients
+//! * With `allowSaslFailedClients`, a connection is still closed after a few failures, because some clients
 //!   retry forever.
 //! * A client that fails after the server has sent its first token gets the reply immediately, but is
 //!   disconnected only after a delay. Such a client may believe that it has authenticated, and would
@@ -128,13 +128,14 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &AuthRefusal) -> Sasl
     }
     let code = if secure { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
     reply(conn, xid, shared.config.error_codes.translate(code), None);
-    // Only a new session is ended, and only if the client has not authenticated with another accepted scheme.
-    // Such a client keeps its session and may resume it.
+    // Only a new session is ended. A client that has already authenticated with another accepted scheme keeps
+    // even a new session, and may resume it.
     let stranger =
         secure && !meets_auth_requirement(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
     conn.login.rejected.store(stranger, Ordering::Release);
     if conn.login.challenged.load(Ordering::Relaxed) {
-        // Setting only the phase stops reading, but lets the queued reply be sent without closing the socket.
+        // Unlike `close_after_flush`, setting the phase only stops reading. The queued reply is sent, and the
+        // socket stays open.
         conn.set_phase(ConnPhase::Closed);
         return SaslProgress::RefusedCloseLater(refusal.reason);
     }

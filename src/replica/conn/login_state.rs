@@ -17,7 +17,7 @@ pub(crate) struct LoginState {
     pub(super) new_session: AtomicBool,
     /// Whether the session has to end when the connection closes.
     pub(super) rejected: AtomicBool,
-    /// The number of SASL failures that `allowSaslFailedClients` was applied to.
+    /// The number of SASL failures that have counted against the allowance of `allowSaslFailedClients`.
     pub(super) tolerated_failures: AtomicU32,
     pub(super) login: RwLock<Option<Arc<SaslLogin>>>,
 }

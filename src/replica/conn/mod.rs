@@ -13,7 +13,7 @@
 //! 3. `identities`
 //!
 //! For example, a read encodes its reply with `queue` locked and may consult the cached ACL results in
-//! `lazy`. Withholding an event compares `identities` with `lazy` locked. The store and the table of
+//! `lazy`. Withholding an event reads `identities` while `lazy` is locked. The store and the table of
 //! connections come before all three: see `replica::shared`.
 //!
 //! # Invariants
@@ -140,8 +140,8 @@ impl OutgoingQueue {
 
     /// Returns whether the queued bytes may be sent now. `may_send` checks the lease.
     ///
-    /// The final bytes of a closing connection are never held back, because the close that follows them
-    /// alerts the client immediately.
+    /// The final bytes of a closing connection are never held back. The close follows them immediately, so
+    /// they cannot make the client believe that it is still in contact with the ensemble.
     #[inline]
     fn is_sendable(&self, may_send: impl FnOnce() -> bool) -> bool {
         self.len() == 0 || self.close || may_send()
@@ -261,7 +261,7 @@ pub struct Conn {
     has_large: AtomicBool,
     /// Whether the last request that was passed to the core is a read with a long reply.
     long_read: AtomicBool,
-    /// Whether events that the client may not read yet are saved for later: see [`reconnect`].
+    /// Whether events that the client is not yet permitted to read are saved for later: see [`reconnect`].
     is_reconnecting: AtomicBool,
     /// The units of work spent on ACL checks on the connection's own thread since it last yielded: see
     /// [`permissions`].
@@ -455,7 +455,7 @@ impl Conn {
     pub(super) fn begin_large(&self, bytes: usize) {
         let mut busy = self.lazy.lock();
         let large = &mut busy.get_or_insert_default().large;
-        // The request is the last one in flight, so it is finished after that many further replies.
+        // This request is the newest one in flight, so it is finished after `in_flight()` further replies.
         large.waiting.push_back((large.answered + u64::from(self.in_flight()), bytes));
         self.has_large.store(true, Ordering::Release);
     }
@@ -472,8 +472,8 @@ impl Conn {
         let Some(large) = held.as_deref_mut().map(|busy| &mut busy.large) else { return 0 };
         large.answered += 1;
         let mut freed = 0;
-        // When no request is left in flight, all sizes are released regardless of the count, so none can be
-        // leaked.
+        // When no request is left in flight, all sizes are released regardless of `answered`, so that a
+        // miscount cannot leak any.
         while let Some(&(answer, bytes)) = large.waiting.front()
             && (left == 0 || answer <= large.answered)
         {

@@ -5,8 +5,8 @@
 //!
 //! * Each connection caches its most recent results for long ACLs, so repeating a check costs nothing.
 //! * Each connection counts the work of the checks that run on its own thread, and its task yields when it
-//!   has used up its budget. This covers requests for many different ACLs, which the cache does not help
-//!   with.
+//!   has used up its budget. This also limits a client that reads znodes with many different ACLs, where the
+//!   cache does not help.
 //!
 //! Checks that run on the core are charged to the budget of the current step instead.
 
@@ -31,7 +31,7 @@ impl Conn {
         perms: i32,
     ) -> CheckOutcome {
         let check = || CheckOutcome::of(list, perms, AclCaller { providers, identities });
-        // These checks are cheap, so they are not worth a lock and a cache entry.
+        // With a short ACL or with `skipACL`, the check is too cheap to be worth a lock and a cache entry.
         if list.len() < ACL_CACHED_FROM_ENTRIES || providers.skip_acl {
             return check();
         }

@@ -1,4 +1,4 @@
-//! Saves the notifications that a reconnecting client may not read yet because it has not authenticated
+//! Saves the notifications that a reconnecting client is not permitted to read until it has authenticated
 //! again.
 //!
 //! Some clients send `setWatches` before their SASL exchange or their auth packets. An event for a protected
@@ -72,8 +72,8 @@ impl Conn {
         }
     }
 
-    /// Handles an event that the identities `checked` were denied, and saves it if the client is
-    /// reconnecting.
+    /// Handles an event that failed the permission check for the identities in `checked`. The event is saved
+    /// if the client is reconnecting.
     ///
     /// Returns false if the connection's identities have changed since the check. `authenticate` may then
     /// already have gone through the saved events, so saving this one could lose it. The caller must repeat

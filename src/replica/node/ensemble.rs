@@ -180,8 +180,8 @@ impl Node {
         if zxid <= self.proposer.last() {
             return Err(BadProposal::OutOfOrder { zxid, last: self.proposer.last() });
         }
-        // Match the proposal to a local client's request now rather than at commit time. By then a client may
-        // have resumed the session here and sent a different request with the same xid.
+        // Match the proposal to a local client's request now rather than at commit time. By commit time, a
+        // client may have resumed the session here and sent a different request with the same xid.
         let source =
             if learner.match_proposal(&record.header) { TxnSource::Queued } else { TxnSource::Remote };
         self.proposer.set_last_proposed(zxid);

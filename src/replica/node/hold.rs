@@ -55,7 +55,7 @@ impl Node {
     /// Ends a role that served clients in `epoch`, and keeps their connections open for at most `longest`.
     ///
     /// The caller must ensure that the leader of that epoch logged every session move ([`session::moves`]),
-    /// which a ZooKeeper leader does not. If there is no connection to keep, this is the same as
+    /// which a ZooKeeper leader does not do. If there is no connection to keep, this is the same as
     /// [`Node::start_looking`].
     pub(crate) fn hold(&mut self, epoch: u32, longest: Duration, now: Now) {
         assert!(!self.is_holding(), "a role has served clients during a hold");
@@ -97,7 +97,8 @@ impl Node {
         if let Some(request) = parts.admitter.suspend_open(&mut parts.cx) {
             parts.route(Deferred::Client(Input::Request(request)));
         }
-        // During a hold, routing a request only appends it to the hold's list, so this needs no budget.
+        // During a hold, routing a request only appends it to the hold's list, so the work does not have to
+        // be limited.
         parts.route_deferred(Budget::UNLIMITED);
     }
 
@@ -125,8 +126,8 @@ impl Node {
         };
         let established = self.sessions.conns().filter(|conn| conn.phase() == ConnPhase::Established);
         let mut deadlines: Vec<_> = established.filter_map(deadline).collect();
-        // In descending order, overdue connections can be split off the end. The connection id breaks ties so
-        // that the order is deterministic.
+        // Sort in descending order, so that overdue connections can be split off the end. The connection id
+        // breaks ties so that the order is deterministic.
         deadlines.sort_unstable_by_key(|(at, conn)| std::cmp::Reverse((*at, conn.id)));
         deadlines
     }
@@ -262,7 +263,7 @@ impl Node {
         self.shared.set_holding(false);
     }
 
-    /// Closes those of `conns` that are still open, and reports how many there were in one event.
+    /// Closes the connections in `conns` that are still open, and reports their number in a single event.
     fn drop_held<'c>(&mut self, conns: impl IntoIterator<Item = &'c Arc<Conn>>, why: &'static str) {
         let mut connections = 0;
         for conn in conns.into_iter().filter(|conn| conn.phase() != ConnPhase::Closed) {
@@ -296,7 +297,7 @@ impl Node {
 
         // If the member has returned to the same leader, a write may still be on its way there or in the
         // leader's queue. Resubmitting it could apply it twice, so its connection is closed instead. In a
-        // later epoch this cannot happen, because the history of the old epoch is final.
+        // later epoch a write cannot be applied twice, because the history of the old epoch is final.
         if epoch <= hold.epoch && !mutant::on("resubmitted-in-same-epoch") {
             let writers = unanswered.iter().filter_map(QueuedRequest::writer);
             self.drop_held(writers, "it is not known whether the leader has received its write");

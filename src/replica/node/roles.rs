@@ -42,8 +42,8 @@ impl Node {
         }
         // The counter 0 marks the start of the epoch. The first proposal gets the counter 1.
         let first = Zxid::new(epoch, 0);
-        // What this node knew about inactive sessions is valid only for the directly following epoch.
-        // Otherwise another leader may have heard from their clients in between.
+        // What this node knew about inactive sessions is valid only in the epoch directly after the one that
+        // it led. After a gap, another leader may have heard from their clients.
         let silence = self.silence.take_if(|silence| silence.directly_precedes(epoch));
         self.forget_silence();
         let store = self.shared.store();
@@ -140,8 +140,8 @@ impl Node {
         self.expiry = Expirer::new(&self.shared, now.mono);
         let empty = SessionTracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
-        // A leader keeps its tracker in case it is elected again. Any other tracker is passed to `discard`,
-        // because freeing a large one here would delay the election.
+        // A leader keeps its tracker in case it is elected again. Any other tracker is freed on another
+        // thread, because freeing a large one here would delay the election.
         if let Some(leader) = self.role.leader() {
             self.silence = Some(leader.silence(sessions));
         } else {

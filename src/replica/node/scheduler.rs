@@ -5,13 +5,13 @@
 //! and sends the output that is ready. This module is the only place that decides whether work remains. It
 //! caches nothing: [`Node::due`] asks the component that owns each task.
 //!
-//! Two resources can be held for several turns. The tasks that compete for one of them take it in
-//! [`Rotation`](crate::replica::work::Rotation), so that none of them starves:
+//! Two resources can be held for several turns. The tasks that compete for a resource get it in round-robin
+//! order ([`Rotation`](crate::replica::work::Rotation)), so that no task starves:
 //!
 //! | resource | held by | needed by |
 //! |---|---|---|
 //! | the tree | a long transaction, its notifications, or a long read | held reads, commits |
-//! | the next zxid | the admission of a long multi or of a large close | session expiry, node expiry, admission |
+//! | the next zxid | admitting a long multi or a large close | session expiry, node expiry, admission |
 
 use super::{Node, Parts};
 use crate::replica::session::Expirer;
@@ -78,7 +78,7 @@ impl Node {
             parts.run_proposer(Task::Admission);
         } else {
             // If a task leaves a request open, the rotation stops there. The following task goes first once
-            // the zxid is free, so a stream of long multis cannot starve expiry, nor the other way round.
+            // the zxid is free, so a stream of long multis and expiry cannot starve each other.
             self.proposers = rotation.run(false, |task| {
                 parts.run_proposer(task);
                 parts.admitter.is_open()

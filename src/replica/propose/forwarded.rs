@@ -54,9 +54,10 @@ impl Admitter {
             // Any operation that is not a client write becomes `None`, and is refused as unimplemented.
             op => op.filter(|op| is_client_write(*op)),
         };
-        // A session that the tracker does not know may be a local session of that learner, which has no
-        // owner. It may also be a global session that has ended, if the learner forwarded the request before
-        // it saw the close. The list of recently ended sessions distinguishes the two cases.
+        // A session that the tracker does not know may be one of that learner's local sessions, for which the
+        // leader records no owner. It may also be a global session that has ended, if the learner forwarded
+        // the request before it saw the close. The list of recently ended sessions distinguishes the two
+        // cases.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
         let moved = is_known && !leader.claim(session, SessionOwner::Learner(from.server));
         let has_ended = !is_known && leader.has_ended(session);

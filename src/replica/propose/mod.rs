@@ -54,7 +54,7 @@ pub(crate) struct Admitter {
 
 impl Admitter {
     /// Handles a request from a client that is connected to this server. A write becomes a proposal, and any
-    /// other request is queued in the pipeline so that its reply keeps its place in the order.
+    /// other request is queued in the pipeline so that the replies stay in request order.
     pub(crate) fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {
         let entry = match (request.op, request.refusal) {
             // The op code is unknown, or clients may not send it.
@@ -109,9 +109,9 @@ impl Admitter {
             }
         }
         let session = request.conn.session_id();
-        // If the client has resumed its session on another server, this write was sent before the move and
-        // could be applied after newer ones, so admission refuses it. Ownership does not matter for a closing
-        // session, whose writes are refused as expired.
+        // If the client has resumed its session on another server, this write was sent before the move.
+        // Admission refuses it, because it could otherwise be applied after the client's newer writes.
+        // Ownership does not matter for a closing session, whose writes are refused as expired.
         let moved = !is_closing(&request.conn)
             && cx.role.leader_mut().is_some_and(|leader| !leader.claim(session, SessionOwner::Leader));
         let requester = Requester { session, xid: request.xid, moved, identities: &request.identities };
@@ -282,8 +282,8 @@ fn propose(
     received: Option<Instant>,
 ) {
     let zxid = record.header.zxid;
-    // Limit the work that is charged below, so that no change is counted twice. Earlier steps have already
-    // been charged for most changes of a long multi, and for all changes of a close.
+    // Cap the number of changes that are charged as work below, so that none is charged twice. Admission has
+    // already charged most changes of a long multi, and all changes of a close.
     let most = match record.txn {
         Txn::Multi(_) => 2 * cx.shared.config.batch_size("multi-admitted-at-once"),
         Txn::CloseSession { .. } => 0,

@@ -113,8 +113,9 @@ impl Admitter {
     /// Cancels the admission of the open request when a hold begins.
     ///
     /// A multi from a client of this server is returned so that the caller can queue it again. A close from
-    /// such a client goes to its session's queue instead, as a write that has no proposal yet. Its session is
-    /// already marked as closing, and the end of the hold looks for such a write to clear that mark.
+    /// such a client goes to its session's queue instead, as a write that has no proposal yet. The session is
+    /// already marked as closing. When the hold ends, the node finds this write in the queue and clears the
+    /// mark.
     pub(crate) fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
         match self.open.take()? {
             OpenRequest::Multi { sender: WriteSender::Client(request), .. } => return Some(request),
@@ -221,8 +222,8 @@ impl Admitter {
     }
 }
 
-/// Returns whether inputs must wait even though no request is open. This is the case while cleanup lags too
-/// far behind, and on a leader whose epoch has no zxid left.
+/// Returns whether inputs must wait even though no request is open. This is the case while too many obsolete
+/// change records are waiting for removal, and on a leader whose epoch has no zxid left.
 #[inline]
 fn must_wait(cx: &Context<'_>) -> bool {
     must_clean_up(cx) || cx.role.leader().is_some_and(LeaderState::is_exhausted)

@@ -44,7 +44,7 @@ pub(crate) fn is_closing(conn: &Conn) -> bool {
 }
 
 /// Registers a watch for the connection. The caller must have the store locked, so that no transaction is
-/// applied between its read and the watch.
+/// applied between the read and the registration of the watch.
 pub(crate) fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
     shared.watches.lock().add(conn.id, path, kind);
 }

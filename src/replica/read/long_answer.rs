@@ -19,8 +19,9 @@ use crate::tree::NodeId;
 use crate::types::Zxid;
 use bytes::Bytes;
 
-/// Returns the size limit of one piece, in units of work. Each of these counts as one unit: a part (one
-/// operation) of a multi-read, a child name or path in a listing, and 512 bytes of data.
+/// Returns the size limit of one piece. In this module, each of the following counts as one *unit*: a part
+/// (one operation) of a multi-read, a child name or path in a listing, and 512 bytes of data.
+/// `READS_PER_PART` of these units make one unit of the core's work.
 fn piece_size(shared: &Shared) -> usize {
     READS_PER_PART * shared.config.batch_size("long-read-at-once")
 }
@@ -216,7 +217,7 @@ impl LongAnswer {
                 return Err(Code::MarshallingError);
             };
             // A small request can ask for the same large znode many times, so the size of the reply needs its
-            // own limit. It is checked before each new part.
+            // own limit, which is checked before each new part.
             if self.child.is_none() && self.len + out.len() - start > OUTGOING_HARD {
                 return Err(Code::MarshallingError);
             }

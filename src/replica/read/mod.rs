@@ -199,7 +199,7 @@ fn write_body(
     }
 }
 
-/// Converts whether a matching watch exists into the result of `checkWatches` or `removeWatches`.
+/// Returns the result of `checkWatches` or `removeWatches`. `yes` is whether a matching watch was found.
 fn watcher_result(yes: bool) -> Result<(), Code> {
     if yes { Ok(()) } else { Err(Code::NoWatcher) }
 }

@@ -2,13 +2,13 @@
 //! changes that it missed.
 //!
 //! The connection's own thread normally does this. The core takes over if earlier requests of the connection
-//! are still in flight, so that the request keeps its place among them. It also handles any paths that the
-//! connection's thread could not finish.
+//! are still in flight, so that requests stay in order. The core also handles any paths that the connection's
+//! thread could not finish.
 //!
 //! # Invariants
 //!
-//! * Each path is checked for a missed change and gets its watch without releasing the store's lock in
-//!   between, so no change can be lost.
+//! * The store stays locked between checking a path for a missed change and registering its watch, so no
+//!   change can be lost.
 //! * The store is locked for at most [`WATCHES_SET_AT_ONCE`] paths at a time, and for fewer if their ACLs are
 //!   long.
 //! * All paths are handled before the reply is queued.

@@ -94,9 +94,9 @@ impl LearnerState {
 
     /// Queues a write that this node proposed while it was the leader. Used when a hold begins.
     pub(crate) fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
-        // If the transaction did not reach the local log, the next leader may send it back in its logged
-        // form, in which `create2` parts appear as `create`. Record their positions so that the reply has the
-        // right format.
+        // If the transaction did not reach the local log, the next leader may send this member the
+        // transaction in its logged form, in which `create2` parts appear as `create`. Record their positions
+        // so that the reply has the right format.
         if let Some((record, _)) = origin.request.as_ref().filter(|_| origin.op == OpCode::Multi) {
             let mut create2_parts = Vec::new();
             validate_request(origin.op, record, &mut create2_parts);

@@ -3,7 +3,7 @@
 //!
 //! The *owner* of a session is the server that most recently accepted its client. A write that arrives
 //! through any other server was sent before the client moved. Applying it could reorder it after the client's
-//! newer writes, so the leader refuses it with `SESSIONMOVED`.
+//! newer writes, so the leader refuses it with `SessionMoved`.
 
 use crate::limits::LEADER_ENDED_SESSIONS;
 use crate::peer::{Revalidation, Touch};
@@ -133,7 +133,7 @@ impl LeaderState {
         self.reported.insert(server, now);
         for touch in touches {
             // A touch never shortens the timeout. It may describe an earlier connection of a client that has
-            // since resumed its session with a longer timeout, and now relies on that.
+            // since resumed its session with a longer timeout, and now relies on the longer one.
             let current = sessions.get(touch.session).filter(|_| !mutant::on("stale-touch-shortens"));
             let timeout_ms = requested_timeout(touch).max(current.map_or(0, |session| session.timeout_ms));
             renew(sessions, touch.session, timeout_ms, now);

@@ -40,7 +40,7 @@ pub(crate) enum ToLeader {
 #[derive(Debug)]
 pub(crate) enum QueuedRequest {
     /// A forwarded write. `origin` is `None` for the upgrade of a local session, because no client requested
-    /// it.
+    /// the upgrade.
     Write { op: OpCode, xid: i32, origin: Option<Origin>, received: Instant },
     /// A forwarded sync. `done` is set once the leader has responded and the tree has caught up.
     Sync { number: u64, request: Request, done: bool },

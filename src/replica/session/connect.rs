@@ -2,9 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * A client that has seen a later zxid than this server is refused, because it would otherwise see an older
-//!   state than before. The exception is a zxid from an earlier epoch that was discarded by a restore or by
-//!   the promotion of the second site.
+//! * A client is refused if it has seen a zxid that this server has not reached, because it would otherwise
+//!   see an older state than before. The exception is a zxid from an earlier epoch whose transaction was
+//!   discarded by a restore or by the promotion of the second site.
 //! * A client receives the id of a new global session only after the transaction that creates the session has
 //!   been applied.
 //! * Only a client that presents a session's password can resume the session. The connection that currently
@@ -210,8 +210,8 @@ pub(crate) fn revalidate(
     }
 }
 
-/// Proposes the transactions that a future leader needs to know about a resumed session: its timeout, if that
-/// has grown, and the move itself.
+/// Proposes the transactions that record, for a future leader, that a session was resumed: one for the
+/// timeout if it has grown, and one for the move itself.
 fn record_move(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
@@ -249,7 +249,8 @@ pub(crate) fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed:
 }
 
 /// Moves a session to `conn`, sends the connect response, and closes the connection that previously held the
-/// session on this server. Only a move with a zxid after `since` will disconnect `conn` again.
+/// session on this server. A session move that is applied later closes `conn` only if its zxid is greater
+/// than `since`.
 pub(crate) fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     // The connection may have closed while the move was being committed.
     if conn.phase() == ConnPhase::Closed {

@@ -112,7 +112,7 @@ impl Expirer {
         // either case, for the reason given at `poll_tracker`.
         let expired = take_expired(cx, if self.sessions.is_empty() { SESSIONS_AT_ONCE } else { 0 });
         // Once the tracker has processed all sessions inherited from the previous epoch, it no longer needs
-        // the record of their inactivity. That record can be large, so it is passed to `discard`.
+        // the record of their inactivity. That record can be large, so it is freed on another thread.
         let unused = cx.shared.sessions.lock().take_unused_silence();
         if let Some(silence) = unused {
             cx.shared.discard(silence.session_count(), silence);

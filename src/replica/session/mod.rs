@@ -1,8 +1,8 @@
 //! The core's handling of sessions: which connection holds each session, and what happens when a session's
 //! transactions are applied.
 //!
-//! Timeouts are tracked separately by the [`Tracker`](crate::session::SessionTracker), which is shared with
-//! the connection threads.
+//! Timeouts are tracked separately by the [`SessionTracker`](crate::session::SessionTracker), which is shared
+//! with the connection threads.
 
 pub(crate) mod connect;
 mod expiry;
@@ -84,8 +84,8 @@ pub(crate) fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     if mutant::on("watches-go-before-election") {
         cx.meter.charge(watches.count() as u64);
     }
-    // `count` excludes the watches of closed connections. If some of those have not been freed yet, the real
-    // size is unknown, so treat the table as large.
+    // `count` excludes the watches of closed connections. If some of those watches have not been freed yet,
+    // the real size is unknown, so treat the table as large.
     let entries = if watches.needs_sweep() { usize::MAX } else { watches.count() };
     shared.discard(entries, watches);
 }

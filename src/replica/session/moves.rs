@@ -6,8 +6,8 @@
 //! however, and members keep their connections open through an election.
 //!
 //! The leader therefore commits this transaction before the client gets its connect response. Every member
-//! applies the transaction before it serves under a later leader, and closes its older connection for that
-//! session if it has one.
+//! applies the transaction before it serves under a later leader, and closes any older connection that it has
+//! for that session.
 //!
 //! The transaction is encoded as an error transaction with the error code 0, which every version of ZooKeeper
 //! logs and ignores.
