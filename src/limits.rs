@@ -47,7 +47,7 @@ pub(crate) use watches::*;
 pub(crate) const DEFAULT_JUTE_MAX_BUFFER: usize = 0xf_ffff;
 
 /// Maximum number of elements that the decoder allocates for a vector based on its declared length alone. A
-/// longer vector is first scanned to its end, so that a truncated one causes no allocation.
+/// longer vector is first scanned to its end, so that truncated input causes no allocation.
 pub(crate) const VECTOR_AT_ONCE: usize = 64;
 
 /// Maximum length of a string with malformed UTF-8 that is accepted, in bytes. As in Java, each invalid byte
@@ -95,7 +95,7 @@ pub(crate) const REFUSAL_SOURCES: usize = 4096;
 /// Kerberos before 1.18. While the current generation is full, authentications fail. With the default clock
 /// skew, this allows 5,800 authentications per second and takes 70 MB of memory per generation.
 pub(crate) const REPLAY_CACHE_ENTRIES: usize = 3_500_000;
-/// Clock skew of a client from which a warning is logged, in milliseconds. Kerberos rejects clients at a skew
+/// Minimum clock skew of a client that causes a warning, in milliseconds. Kerberos rejects clients at a skew
 /// of 300 seconds.
 pub(crate) const SKEW_WARNING_MS: i64 = 60_000;
 
@@ -105,11 +105,11 @@ pub(crate) const WITHOUT_LOGIN_SWEEP_MS: u64 = 250;
 /// Number of timed-out connections that are closed in one batch. Batches are [`CLOSED_APART_MS`] apart, so
 /// that other clients' requests queue behind a few closes rather than thousands.
 ///
-/// This closes 2,000 connections per second. The rate rises by 1,000 for each second by which the oldest of
-/// them is overdue.
+/// This closes 2,000 connections per second. The rate rises by 1,000 for each second by which the oldest
+/// timed-out connection is overdue.
 pub(crate) const CLOSED_AT_ONCE: usize = 2;
 
-/// Interval between two batches of timed-out connections being closed, in milliseconds.
+/// Delay between batches when timed-out connections are closed, in milliseconds.
 pub(crate) const CLOSED_APART_MS: u64 = 1;
 
 // Input of `oxkeeper doctor`.
@@ -236,14 +236,15 @@ pub(crate) const DEFAULT_LISTEN_BACKLOG: i32 = 1024;
 pub(crate) const ACCEPT_PAUSE_MS: u64 = 50;
 
 /// If a timer fires more than this many milliseconds late, the server concludes that its own process was
-/// paused. It then restarts the clients' idle timeouts, because their silence was not their fault.
+/// paused. It then restarts the clients' idle timeouts, because it could not read from the clients during the
+/// pause.
 pub(crate) const OWN_PAUSE_MS: u64 = 500;
 
 /// Minimum interval between two log lines about the same refusal reason for the same address, in
 /// milliseconds. Refusals in between are only counted.
 pub(crate) const REFUSAL_LINE_MS: u128 = 1000;
 
-/// How often a line that can repeat without bound, such as one about a refused connection, is logged. Further
+/// Maximum rate of a log line that can repeat without bound, such as one about a refused connection. Further
 /// lines of the same kind are suppressed.
 pub(crate) const REPEATED_LOG_LINES: Frequency = Frequency::PerSecond(10);
 
@@ -282,7 +283,8 @@ pub(crate) const SHELL_HISTORY_LINES: usize = 1000;
 /// same interrupted write. Valid records further away mean that the log is damaged.
 pub(crate) const LOG_BATCH_BYTES: usize = 2 << 20;
 
-/// Maximum size of an append, in bytes, for which the space ahead in the log is first filled with zeros.
+/// Size in bytes up to which an append counts as small. Before a small append, the upcoming part of the log
+/// file is filled with zeros.
 ///
 /// The first write to preallocated space also updates the file system's journal, and that cost dominates a
 /// small sync. Zeroing in advance avoids it. For larger appends, it is not worth writing every byte twice.
@@ -315,16 +317,16 @@ pub(crate) const SNAPSHOT_RECORD_BYTES: usize = 1 << 30;
 
 /// Maximum number of entries in one ACL of a snapshot. A snapshot with more counts as damaged.
 ///
-/// A request of the default maximum size holds 60,000 entries, and reaching this limit would take a
-/// `jute.maxbuffer` of 16 MiB. The file's size is no sufficient bound, because an entry takes several times
-/// more space in memory and a long list compresses to almost nothing.
+/// A request of the default maximum size holds 60,000 entries, so reaching this limit would take a
+/// `jute.maxbuffer` of 16 MiB. The size of the file is not a sufficient bound, because an entry takes several
+/// times more space in memory and a long list compresses to almost nothing.
 pub const SNAPSHOT_ACL_ENTRIES: usize = 1 << 20;
 
 /// The compression ratio up to which a snapshot is loaded without being verified first.
 ///
 /// Once a snapshot has expanded to this multiple of its file size plus [`SNAPSHOT_UNVERIFIED_BYTES`], the
-/// whole file is verified in constant memory before loading continues. That means decompressing it twice, so
-/// the value is above typical ratios.
+/// whole file is verified in constant memory before loading continues. Such a file is decompressed twice, so
+/// the value is set above typical compression ratios.
 pub(crate) const SNAPSHOT_UNVERIFIED_RATIO: u64 = 32;
 
 /// Number of decompressed bytes that any snapshot may load without verification, in addition to those allowed
@@ -362,8 +364,8 @@ pub(crate) const MARK_FILE_BYTES: usize = 4096;
 /// dropped first.
 pub(crate) const MARK_SEGMENTS: usize = 24;
 
-/// Bytes of log after which the durable marks are rewritten without a sync. They are synced when the log
-/// rolls over, when it has been idle, at a clean shutdown, and after [`MARK_SYNC_BYTES`].
+/// Bytes of log after which the durable marks are rewritten without a sync. They are synced when a new log
+/// segment is created, when the log has been idle, at a clean shutdown, and after [`MARK_SYNC_BYTES`].
 pub(crate) const MARK_LAZY_BYTES: u64 = 256 << 10;
 
 /// Bytes of log after which the durable marks are rewritten and synced.
@@ -373,12 +375,13 @@ pub(crate) const MARK_SYNC_BYTES: u64 = 16 << 20;
 /// larger file is not read.
 pub(crate) const SMALL_FILE_BYTES: usize = 1024;
 
-/// Size in bytes from which a deleted file is closed on a background thread. The last close frees the file's
-/// blocks, which can be slow for a large file.
+/// Minimum size, in bytes, of a deleted file that is closed on a background thread. The last close frees the
+/// file's blocks, which can be slow for a large file.
 pub(crate) const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 
 /// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
-/// but still accepts deletes and session closes. This leaves room for about 200,000 of those.
+/// but still accepts deletes and session closes. The remaining space is enough to log about 200,000 deletes
+/// or closes.
 pub(crate) const DISK_FULL_BELOW: u64 = 32 << 20;
 
 /// Free space, in bytes, at which a full disk counts as usable again. It is higher than [`DISK_FULL_BELOW`],
@@ -392,7 +395,7 @@ pub(crate) const DISK_RESERVE: u64 = 8 << 20;
 /// Bytes of log after which the free disk space is checked again.
 pub(crate) const DISK_CHECK_BYTES: u64 = 1 << 20;
 
-/// Number of bytes by which the log file grows when there is no room for a full preallocation.
+/// Number of bytes by which the log file grows when there is no room to preallocate the full `preAllocSize`.
 pub(crate) const DISK_SMALL_STEP: u64 = 1 << 20;
 
 // TLS.
@@ -548,8 +551,8 @@ pub(crate) const AUDIT_TEXT: usize = 1 << 10;
 pub(crate) const AUDIT_DIGEST_NAME: usize = 128;
 
 /// Maximum number of digest identities listed in an audit record. If a connection has more, the newest are
-/// listed. With `audit.required`, a connection may not have more, because the record of a write could
-/// otherwise omit the identity that permitted it.
+/// listed. With `audit.required`, this is also the maximum number of digest identities that a connection may
+/// have, because the record of a write could otherwise omit the identity that permitted it.
 pub(crate) const AUDIT_DIGEST_IDENTITIES: usize = 16;
 
 /// Total number of bytes available for the names of digest identities in an audit record. It is divided
@@ -561,8 +564,8 @@ pub(crate) const AUDIT_DIGEST_NAMES: usize = 256;
 pub(crate) const AUDIT_PROVEN_NAMES: usize = 2 << 10;
 
 /// Maximum number of operations of a multi in one audit record of a write request. A larger multi is split
-/// over several records. This is also the maximum number of denied operations of a multi-read that get their
-/// own records.
+/// over several records. This value also limits how many denied operations of one multi-read get a record of
+/// their own.
 pub(crate) const AUDITED_PARTS_PER_RECORD: usize = 100;
 
 /// Threshold for identifying the source of a flood of audit records. A user whose records take up at most 1/N

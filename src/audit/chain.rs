@@ -40,8 +40,8 @@ impl ChainLink {
     pub(crate) fn parse(text: &str) -> Option<ChainLink> {
         let (number, hash) = text.split_once(':')?;
         let plain = number.bytes().all(|b| b.is_ascii_digit()) && (number == "0" || !number.starts_with('0'));
-        // Check every digit here, because `from_str_radix` accepts a sign. The hash does not cover its own
-        // text, so a change from `0a` to `+a` would otherwise go unnoticed.
+        // Check every digit here, because `from_str_radix` accepts a sign. The hash digits are not part of
+        // the hashed text, so a change from `0a` to `+a` would otherwise go unnoticed.
         let digits = hash.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
         if !plain || hash.len() != 64 || !digits {
             return None;
@@ -115,7 +115,7 @@ impl<'a> ChainedLine<'a> {
     /// `chain` field.
     pub(crate) fn parse(line: &'a [u8]) -> Option<ChainedLine<'a>> {
         let line = std::str::from_utf8(line).ok()?;
-        // Parse backwards from the end of the line, where the format is fixed. The content of the record then
+        // Parse backward from the end of the line, where the format is fixed. The content of the record then
         // cannot affect the result.
         let json = line.strip_suffix(link_delimiters(Layout::Json).1);
         let inner = json.unwrap_or(line);

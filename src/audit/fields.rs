@@ -45,7 +45,7 @@ impl<'a> RecordFields<'a> {
     }
 
     /// Returns the value of the first field named `key`, without unescaping it. A JSON value is cut off at
-    /// its first quotation mark, even if that is escaped.
+    /// the first quotation mark in it, even an escaped one.
     pub(crate) fn value(self, key: &str) -> Option<&'a str> {
         if self.layout != Layout::Json {
             return self.pairs().find(|(name, _)| *name == key).map(|(_, value)| value);

@@ -79,7 +79,7 @@ enum Retention {
     Plain,
     /// If one client has flooded the files, the records of everyone else are first copied to the kept files.
     Fair {
-        /// Who caused the records that were appended to the current file since it was opened.
+        /// The bytes appended to the current file since it was opened, broken down by who caused them.
         usage: UsageByCause,
         /// The writer of the kept files. It is opened when the first flood is detected.
         kept: Option<Box<AuditFiles>>,
@@ -184,8 +184,8 @@ impl AuditFiles {
         self.size == self.header_size
     }
 
-    /// Writes complete lines, of which the last has the link `last`. On failure, the file is truncated to its
-    /// previous length.
+    /// Appends `bytes`, which must be complete lines. `last` is the link of the final line. On failure, the
+    /// file is truncated to its previous length.
     fn write(&mut self, bytes: &[u8], last: ChainLink) -> io::Result<()> {
         let Some(file) = &self.file else { return Err(ErrorKind::NotFound.into()) };
         if let Err(e) = file.write_all_at(bytes, self.size) {
@@ -415,8 +415,8 @@ impl AuditFiles {
         let mut batch_bytes = 0;
         let mut copied = 0;
         let damaged = flood.select(file, |record, claim| {
-            // Records of light users may fill only the first half of a kept file. A flood that keeps changing
-            // its user name therefore cannot make the kept files rotate.
+            // Records of light users (see `KeepReason::LightUser`) may fill only the first half of a kept
+            // file. A flood that keeps changing its user name therefore cannot make the kept files rotate.
             if claim == KeepReason::LightUser && self.size + batch_bytes > self.config.max_bytes / 2 {
                 return Ok(());
             }
@@ -431,8 +431,8 @@ impl AuditFiles {
         })?;
         self.append(&mut batch)?;
         if damaged > 0 {
-            // The copies get new, valid hashes. Record the damage, or a modified record would appear to be
-            // intact.
+            // The copies get new, valid hashes. Record the damage, because a modified record would otherwise
+            // appear to be intact.
             self.write_internal_record(
                 Operation::AuditLost,
                 &[("count", &damaged.to_string()), ("why", "damaged")],

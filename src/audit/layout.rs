@@ -65,8 +65,8 @@ impl Layout {
     }
 }
 
-/// Returns whether the record is logged at the `ERROR` level. Like ZooKeeper's `Slf4jAuditLogger`, this
-/// applies to every failure.
+/// Returns whether the record is logged at the `ERROR` level. As in ZooKeeper's `Slf4jAuditLogger`, every
+/// failure is logged at that level.
 pub(crate) fn is_error(decision: &Decision<'_>) -> bool {
     result(decision.outcome) == "failure"
 }
@@ -111,8 +111,8 @@ pub(super) fn push_entry(text: &mut String, entry: &Acl) {
 
 /// Returns an id with its secret part replaced by `x`.
 ///
-/// This applies to two schemes. The hash in a `digest` id allows the password to be guessed. An `auth` id is
-/// ignored by the server, but users often write `auth:<user>:<password>` in an ACL anyway.
+/// This applies to two schemes. The hash in a `digest` id allows the password to be guessed. The server
+/// ignores the id of an `auth` entry, but users often put a password there: `auth:<user>:<password>`.
 pub(super) fn redacted_id<'a>(scheme: &str, id: &'a str) -> std::borrow::Cow<'a, str> {
     match id.split_once(':') {
         Some((user, _)) if matches!(scheme, "digest" | "auth") => format!("{user}:x").into(),

@@ -79,8 +79,8 @@ impl AuditQueue {
 
     /// Like `push`, but keeps the record even if the queue is full and the file is unwritable.
     ///
-    /// This is for a record that a write request is waiting for. The number of such records is bounded,
-    /// because the server accepts no new requests while the file is unwritable.
+    /// Use this for a record that must be durable before a write request can proceed. The number of such
+    /// records is bounded, because the server accepts no new requests while the file is unwritable.
     pub(crate) fn push_awaited(&self, record: String) -> Option<u64> {
         self.insert(record, true)
     }

@@ -100,8 +100,8 @@ struct PathSpellings {
     java: [String; 3],
     /// The same three forms in the `mrs` layout.
     mrs: [String; 3],
-    /// A prefix that all forms have in common. The fields of a line that does not contain it need not be
-    /// parsed.
+    /// A prefix that all forms have in common. Lines that do not contain this prefix are skipped without
+    /// parsing their fields.
     common_prefix: String,
 }
 

@@ -1,9 +1,9 @@
 //! Prevents one busy client from rotating the records of other clients out of the audit files.
 //!
-//! The audit files receive every record in order, and a busy client is neither throttled nor left out. The
-//! protection only applies when a rotation is about to remove the oldest file. If one client has caused more
-//! than half of the bytes in all files, its records count as a *flood*. The other records in the oldest file
-//! are then copied to a second chain of files, `<audit.file>.kept`, before the file is removed.
+//! The audit files receive every record in order. A busy client is not throttled, and none of its records are
+//! omitted. The protection only applies when a rotation is about to remove the oldest file. If one client has
+//! caused more than half of the bytes in all files, its records count as a *flood*. The other records in the
+//! oldest file are then copied to a second chain of files, `<audit.file>.kept`, before the file is removed.
 //!
 //! Clients are identified by IP address, because a client can create any number of sessions and digest user
 //! names. When the server expires a session or deletes a znode by itself, the record has no address, although
@@ -70,7 +70,8 @@ impl UsageByCause {
         }
     }
 
-    /// Returns the address that caused the most bytes and their number, or `("-", 0)` if there is none.
+    /// Returns the address that caused the most bytes, together with that byte count, or `("-", 0)` if there
+    /// is none.
     fn busiest(&self) -> (&str, u64) {
         let all = self.by_address.iter().map(|(address, bytes)| (address.as_str(), *bytes));
         all.max_by_key(|(address, bytes)| (*bytes, *address)).unwrap_or(("-", 0))
@@ -78,8 +79,8 @@ impl UsageByCause {
 
     /// Returns the summary `<busiest address>,<its bytes>,<cleanup bytes>,<total bytes>`.
     ///
-    /// The header record of the next file stores it in the `usage` field. The summary thus survives a
-    /// restart, and flood detection only has to read the first line of each file.
+    /// The header record of the next file stores this summary in its `usage` field. The summary thus survives
+    /// a restart, and flood detection only has to read the first line of each file.
     pub(crate) fn summary(&self) -> String {
         let (address, bytes) = self.busiest();
         format!("{address},{bytes},{},{}", self.cleanup, self.total)
@@ -126,8 +127,8 @@ pub(crate) struct Flood {
 pub(crate) enum KeepReason {
     /// The record is not part of the flood.
     Bystander,
-    /// The record belongs to the flood, but its user caused only a small share of the file. This may be
-    /// another user on the same machine, or the flooding client under a different name.
+    /// The record belongs to the flood, but its user caused only a small share of the file. That user may be
+    /// someone else on the flooding machine, or the flooding client under a different name.
     LightUser,
 }
 

@@ -113,8 +113,9 @@ struct ChainScanner {
     scan: Scan,
     /// The link of the previous record, as written in the file.
     previous_link: Option<ChainLink>,
-    /// After a record that did not match: the link it would have had if only its `chain` field was modified.
-    /// The next record may follow either link, so that one modification is reported only once.
+    /// Set after a record that did not match the chain. This is the link that the record originally had,
+    /// assuming that only its `chain` field was modified. The next record may follow either this link or
+    /// `previous_link`, so that one modification is reported only once.
     alternative_link: Option<ChainLink>,
     /// The lines since the last record that are not records themselves, with their line numbers. They are not
     /// reported yet, because the next record may be an `auditRepair` that accounts for them.
@@ -165,8 +166,8 @@ impl ChainScanner {
                 self.check_record(number, &line);
                 self.scan.records_end = self.scan.bytes;
             }
-            // A repair record accounts for exactly one line, so holding two is enough to know that none can
-            // apply. Further lines are reported immediately.
+            // A repair record accounts for exactly one line, so two unparsed lines are enough to show that no
+            // repair record can apply. Further lines are reported immediately.
             None if self.unparsed_lines.len() < 2 => self.unparsed_lines.push((number, bytes.to_vec())),
             None => self.add_problem(number, ChainProblem::NotARecord),
         }
@@ -194,7 +195,7 @@ impl ChainScanner {
         let Some(at) = self.previous_link else {
             return self.check_first_record(number, line);
         };
-        // The header record does not count towards the period, because in a kept file it is newer than the
+        // The header record does not count toward the period, because in a kept file it is newer than the
         // records that follow it.
         if let Some(time) = RecordFields::of(line.record).time() {
             self.scan.period = Some(Period { from: time.clone(), to: time }.union(self.scan.period.take()));
@@ -219,7 +220,7 @@ impl ChainScanner {
     }
 
     /// Checks the first record of the file. It should be a header record, whose `previous` field holds the
-    /// link that it follows.
+    /// last link of the previous file.
     fn check_first_record(&mut self, number: u64, line: &ChainedLine<'_>) {
         let named = line.value("previous").and_then(ChainLink::parse);
         self.scan.previous = named;
@@ -266,6 +267,6 @@ impl ChainScanner {
 
 /// Returns the value with which an `auditRepair` record identifies a partial line: `<length>:<SHA-256>`.
 pub(crate) fn fragment_fingerprint(bytes: &[u8]) -> String {
-    // This is not a link of the chain. It only uses the same text format.
+    // The fingerprint is not a link of the chain. It only uses the same text format.
     ChainLink { number: bytes.len() as u64, hash: Sha256::digest(bytes).into() }.to_string()
 }

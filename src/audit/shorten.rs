@@ -111,8 +111,8 @@ fn acl(entries: &[Acl]) -> Vec<Acl> {
 
 /// Calls `format` with a copy of `decision` in which all text is within its limits.
 ///
-/// The list of identities is not shortened here. The caller must apply [`identities`] first, because it
-/// derives the user names from the result.
+/// The list of identities is not shortened here. The caller must shorten it with [`identities`] first,
+/// because the caller derives the record's user names from the shortened list.
 pub(crate) fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) -> R) -> R {
     let user = decision.who.user.map(|user| truncate_text(user, 2 * AUDIT_PROVEN_NAMES));
     let principal = decision.who.principal.map(|principal| truncate_text(principal, AUDIT_TEXT));

@@ -50,8 +50,8 @@ pub(crate) trait TrailListener: Send + Sync {
 /// The audit log of a running server.
 pub(crate) struct Trail {
     layout: Layout,
-    /// The server's operating system account or its principal. It is recorded as the user of the actions that
-    /// the server takes by itself.
+    /// The user name recorded for actions that the server takes by itself: the server's operating system
+    /// account or its principal.
     account: String,
     metrics: Arc<Metrics>,
     /// `None` if records go to the server's main log.
@@ -203,8 +203,8 @@ struct AuditWriter {
     required: bool,
     metrics: Arc<Metrics>,
     notices: Arc<dyn TrailListener>,
-    /// Whether the last attempt to write failed. It ensures that each failure and each recovery is reported
-    /// only once.
+    /// Whether the last attempt to write failed. This flag ensures that each failure and each recovery is
+    /// reported only once.
     failing: bool,
     /// Whether a sync has failed. The content of the file on disk is then unknown, and a later successful
     /// sync would not prove that the earlier data was stored. The flag is never cleared, because only a

@@ -35,8 +35,8 @@ impl Synced {
     }
 }
 
-/// A value that is known to be on disk. Code that sends an acknowledgement or a vote requires one, so it
-/// cannot run before the sync.
+/// A value that is known to be on disk. Code that sends an acknowledgement or a vote requires a `Durable`, so
+/// that code cannot run before the sync.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Durable<T>(T);
 
@@ -86,11 +86,11 @@ pub trait Disk: Clone + Send + 'static {
     fn open_write(&self, path: &Path) -> io::Result<Self::File>;
     /// Creates a file and opens it for reading and writing. Fails if the file exists.
     fn create_new(&self, path: &Path) -> io::Result<Self::File>;
-    /// Like [`Disk::create_new`], but for a file that is only appended to, which the implementation may
-    /// optimize for.
+    /// Like [`Disk::create_new`], but for an append-only file. The implementation may optimize for this
+    /// access pattern.
     ///
     /// Each write must start where the previous one ended, or at the point to which the file has since been
-    /// truncated. Everything after that position is zero.
+    /// truncated. All bytes after that position read as zeros.
     fn create_log(&self, path: &Path) -> io::Result<Self::File> {
         self.create_new(path)
     }
@@ -163,8 +163,8 @@ pub trait DiskFile: Send + 'static {
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
-    /// Reads into `buf` from offset `at` and returns the number of bytes read. That is less than `buf.len()`
-    /// only at the end of the file.
+    /// Reads into `buf` from offset `at` and returns the number of bytes read. The count is less than
+    /// `buf.len()` only at the end of the file.
     fn read_at(&self, buf: &mut [u8], at: u64) -> io::Result<usize>;
     /// Writes all of `bytes` at `at`, extending the file if needed.
     fn write_all_at(&mut self, bytes: &[u8], at: u64) -> io::Result<()>;

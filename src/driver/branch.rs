@@ -7,7 +7,7 @@
 //! # Invariants
 //!
 //! * A snapshot that was started before a truncation or an installation is never renamed to its final name
-//!   afterwards.
+//!   afterward.
 //! * No snapshot is started between a replacement of the files and the moment when the node switches to the
 //!   new tree.
 

@@ -2,13 +2,13 @@
 //!
 //! A ZooKeeper leader sends a fuzzy snapshot: it keeps applying transactions while it serializes the tree, so
 //! the snapshot may already contain some transactions after its zxid. When those transactions are replayed,
-//! the tree does not match their digests. It is exact again once the last transaction before NEWLEADER has
-//! been applied.
+//! the tree does not match their digests. The tree is *exact*, that is, it matches the digests again, once
+//! the last transaction before NEWLEADER has been applied.
 //!
 //! The zxid and digest of that transaction are stored in the file `oxkeeper/exact-from` next to the log. At
-//! the next start they are used instead of the digest in the snapshot's trailer. The file applies only to the
-//! snapshot whose zxid it contains. Without the file, recovery warns about digest mismatches before that
-//! transaction, but still produces the correct tree.
+//! the next start they are used instead of the digest in the snapshot's trailer. The file also contains the
+//! snapshot's zxid, and applies only to that snapshot. Without the file, recovery warns about digest
+//! mismatches before that transaction, but still produces the correct tree.
 
 use crate::disk::Disk;
 use crate::storage::{Dirs, Storage, ZxidDigest};
@@ -28,7 +28,7 @@ pub(super) struct ExactFrom {
 }
 
 impl ExactFrom {
-    /// Creates the record for a `snapshot` whose tree is exact from the transaction `last` onwards. Returns
+    /// Creates the record for a `snapshot` whose tree is exact from the transaction `last` onward. Returns
     /// `None` if that transaction has no digest.
     pub(crate) fn new(snapshot: Zxid, last: &Proposal) -> Option<ExactFrom> {
         let digest = txn::decode(&last.bytes).ok()?.digest?;

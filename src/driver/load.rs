@@ -147,7 +147,7 @@ impl DatabaseLoader for DiskLoader<'_> {
     }
 
     fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), RebuildError> {
-        // A fuzzy snapshot from a ZooKeeper leader is exact only from a later transaction onwards. If that
+        // A fuzzy snapshot from a ZooKeeper leader is exact only from a later transaction onward. If that
         // transaction was recorded for this snapshot, its digest replaces the one in the trailer.
         let exact = self.exact.filter(|exact| exact.snapshot == info.zxid).map(|exact| exact.digest);
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
@@ -234,7 +234,7 @@ pub(crate) fn start_member_with_progress<D: Disk>(
 }
 
 /// Starts a member with an empty database, leaving its damaged files in place. The member neither votes nor
-/// counts towards a quorum until a leader has sent it a history.
+/// counts toward a quorum until a leader has sent it a history.
 fn start_damaged_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -244,8 +244,8 @@ fn start_damaged_member<D: Disk>(
 ) -> Result<MemberFiles<D>> {
     let (storage, evidence) = Storage::with_damaged_files(disk, dirs, rules, damage.clone())?;
     let mut load = DiskLoader::new(tree, 0);
-    // This builds an empty tree in memory. Its snapshot is not written, because nothing may be written until
-    // the damaged files have been moved aside.
+    // This builds an empty tree in memory. The snapshot of that tree is not written, because nothing may be
+    // written until the damaged files have been moved aside.
     let _unwritten = load.fresh();
     let (recovered, window) = load.finish();
     let epochs = Epochs::unknown(disk, dirs, &evidence);

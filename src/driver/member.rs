@@ -13,9 +13,9 @@
 //! * While an append is waiting for disk space, all later operations wait too.
 //! * After a permanent failure, no further operation is executed and nothing more is reported as durable. A
 //!   failed search of the log is not such a failure.
-//! * A snapshot received from a leader is *staged*: it changes nothing until its [`DiskOp::Install`]. If an
-//!   append, a write of `currentEpoch` or a `Settle` comes first, the learner has abandoned the snapshot and
-//!   it is freed.
+//! * A snapshot received from a leader is *staged*: it changes nothing until a [`DiskOp::Install`] is
+//!   executed for it. If an append, a write of `currentEpoch` or a `Settle` comes first, the learner has
+//!   abandoned the snapshot, and the worker frees it.
 //! * An I/O error while writing a received snapshot is a permanent failure, like one while writing the log.
 //! * Damaged files stay in place until a leader proposes an epoch. That leader was elected without this
 //!   member's vote, so the other members have every committed transaction. The files are then moved aside
@@ -98,11 +98,11 @@ pub struct MemberWorker<D: Disk> {
     recorded: Zxid,
     /// Whether the permanent failure has been reported to the member.
     is_failure_reported: bool,
-    /// The storage state that was last reported to the member. This can be `Full` because an epoch could not
-    /// be written, even if the log itself was never full. The member must be notified of free space in either
-    /// case.
+    /// The storage state that was last reported to the member. This is `Full` if either the log or an epoch
+    /// file could not be written for lack of space. In both cases, the member must be notified when space is
+    /// available again.
     reported_state: StorageState,
-    /// Whether that report said that operations were waiting for disk space.
+    /// Whether the last report to the member said that operations were waiting for disk space.
     reported_waiting: bool,
 }
 
@@ -160,7 +160,7 @@ impl<D: Disk> MemberWorker<D> {
         self.history_lock.clone()
     }
 
-    /// Keeps a complete snapshot received on `link` until its [`DiskOp::Install`].
+    /// Keeps a complete snapshot received on `link` until a [`DiskOp::Install`] is executed for that link.
     ///
     /// Only the snapshot from the most recent link is kept. The member has abandoned any earlier link, even
     /// if the snapshot from that link is completed later.
@@ -191,8 +191,9 @@ impl<D: Disk> MemberWorker<D> {
     /// Called when a snapshot that was being received could not be written to disk.
     ///
     /// If the disk was full, the member simply requests the snapshot again later. Any other error is a
-    /// permanent failure, as it is for the log. Otherwise the member would request a snapshot from every
-    /// leader and never finish synchronizing, without its broken disk being reported.
+    /// permanent failure, as it is for the log. If such an error were not permanent, the member would request
+    /// a snapshot from every leader and never finish synchronizing, and its broken disk would never be
+    /// reported.
     pub fn snapshot_write_failed(&mut self, e: StorageError) {
         if !e.is_full() && !mutant::on("broken-disk-receives") {
             self.worker.fail(e);
@@ -204,7 +205,8 @@ impl<D: Disk> MemberWorker<D> {
     pub fn handle(&mut self, ops: &mut Vec<DiskOp>) -> Vec<DiskDone> {
         for op in ops.drain(..) {
             match op {
-                // This is recorded later by `refresh`. In the queue, it would split a group commit in two.
+                // `refresh` records the committed zxid later. Queuing this operation would split a group
+                // commit in two.
                 DiskOp::Committed(zxid) => self.committed = Some(zxid),
                 DiskOp::Truncate(_) | DiskOp::Install { .. } => {
                     // A pending committed zxid refers to the history that is about to be replaced, and may be
@@ -233,8 +235,8 @@ impl<D: Disk> MemberWorker<D> {
         let waits = !self.waiting.is_empty() || self.worker.is_waiting_for_space();
         let state = self.worker.state();
         // A disk that is small or fills slowly may stay in the `Full` state, in which the database must not
-        // grow but the log can still be written. A member that withdrew because its log was blocked must be
-        // notified in that case too.
+        // grow but the log can still be written. If the member left the ensemble because its log was blocked,
+        // it must be notified that the log is writable again even though the state is still `Full`.
         let goes_on =
             state == StorageState::Full && self.reported_waiting && self.worker.storage().has_room();
         // Report available space only after the queue has drained, because the member rejoins the ensemble in
@@ -250,13 +252,13 @@ impl<D: Disk> MemberWorker<D> {
         let mut group: Vec<Proposal> = Vec::new();
         while self.worker.failure().is_none() {
             // No operation may overtake an append that is waiting for disk space. In particular,
-            // `currentEpoch` must not be written before the history that it stands for.
+            // `currentEpoch` must not be written before the history of that epoch's leader.
             if self.worker.is_waiting_for_space() && !self.drop_ops_before_settle() {
                 break;
             }
             let op = self.waiting.pop_front();
-            // A learner that is going to install a snapshot does so before any of these operations, so a
-            // snapshot that is still staged has been abandoned.
+            // A learner always queues `Install` before any of these operations. A snapshot that is still
+            // staged at this point has therefore been abandoned.
             if matches!(op, Some(DiskOp::Append(_) | DiskOp::SetCurrentEpoch(_) | DiskOp::Settle)) {
                 let given_up = self.staged.take();
                 self.free(given_up);
@@ -351,14 +353,14 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker.storage_mut().clear_doubtful()?;
                 Ok(DiskDone::CurrentEpochSet(adopted))
             }
-            // If one of these two copies fails, the storage fails. That keeps the following operations from
+            // If `Preserve` or `Copy` fails, the storage fails permanently. That keeps later operations from
             // destroying what may be the only copy of committed data.
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve_before_promotion(generation).map(DiskDone::Preserved)
             }
             DiskOp::Copy(last) => self.worker.storage().preserve_before_resync(last).map(DiskDone::Preserved),
-            // The next two copies are only a precaution, so an error is reported but does not fail the
-            // storage.
+            // `CopyIfPossible` and `SaveTail` are only precautions, so an error is reported but does not fail
+            // the storage.
             DiskOp::CopyIfPossible(last) => Ok(DiskDone::TailSaved(
                 self.worker.storage().preserve_before_resync(last).map_err(Into::into),
             )),
@@ -471,8 +473,8 @@ impl<D: Disk> MemberWorker<D> {
         if self.worker.failure().is_some() {
             return;
         }
-        // A standalone server commits every transaction that it logs. Recording that protects its data if it
-        // later joins an ensemble.
+        // A standalone server commits every transaction that it logs. Recording its last zxid as committed
+        // protects that data if the server later joins an ensemble.
         if self.epochs.is_none() && *self.last.get() != self.recorded {
             self.committed = Some(*self.last.get());
         }

@@ -137,8 +137,7 @@ impl<D: Disk> SnapshotReceiver<D> {
         self.writer.zxid()
     }
 
-    /// Returns the number of bytes consumed so far. The caller can use it to detect whether the transfer is
-    /// making progress.
+    /// Returns the number of bytes consumed so far.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes

@@ -67,8 +67,8 @@ impl SnapshotSender {
         if self.shared.snapshot_chunk(task, budget, out) {
             return Ok(true);
         }
-        // There are no more znodes, either because all were sent or because the tree was replaced. Only in
-        // the first case may the signature follow, because it makes the learner install the snapshot.
+        // There are no more znodes, either because all were sent or because the tree was replaced. The
+        // signature makes the learner install the snapshot, so it is sent only in the first case.
         let complete = task.is_complete();
         self.close_view();
         if !complete {
@@ -78,7 +78,8 @@ impl SnapshotSender {
         Ok(false)
     }
 
-    /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
+    /// Closes the view, so that the tree can free the old versions of znodes that were kept for this
+    /// snapshot.
     fn close_view(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);

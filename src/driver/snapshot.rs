@@ -114,7 +114,8 @@ impl<D: Disk> SnapshotJob<D> {
         }
     }
 
-    /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
+    /// Closes the view, so that the tree can free the old versions of znodes that were kept for this
+    /// snapshot.
     fn close_view(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);

@@ -130,8 +130,9 @@ impl<D: Disk> LogWorker<D> {
     /// Drops the transactions that are waiting for disk space.
     pub(super) fn drop_waiting(&mut self) {
         self.waiting.clear();
-        // The storage must also remove any part of them that was already written, so that it cannot reappear
-        // after a restart. If there is no space even for that, the next append does it.
+        // The storage must also remove any bytes of these transactions that already reached the log, so that
+        // they cannot reappear after a restart. If even the removal fails for lack of space, the next append
+        // retries it.
         if let Err(e) = self.storage.discard_partial_write()
             && !e.is_full()
         {

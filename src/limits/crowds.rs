@@ -1,4 +1,4 @@
-//! Limits on how much work one step of the core may do for large multis, ACL checks, and the expiry of
+//! Limits on how much work one step of the core loop may do for large multis, ACL checks, and the expiry of
 //! sessions and nodes.
 //!
 //! Work that does not fit into a step continues in the next one, which is due immediately. Messages, pings
@@ -15,8 +15,8 @@ pub const STEP_WORK: u64 = 1000;
 /// back or applies. The rest follows in later steps.
 pub const PARTS_AT_ONCE: usize = 1000;
 
-/// Number of read items that cost as much as one operation of a multi. An item is an operation of a
-/// multi-read, a name in a listing, or 512 bytes of a reply.
+/// Number of read items that together cost as much as one operation of a multi. A read item is an operation
+/// of a multi-read, a name in a listing, or 512 bytes of a reply.
 pub const READS_PER_PART: usize = 4;
 
 /// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
@@ -37,7 +37,7 @@ pub(crate) const APPLIED_CHANGES_FACTOR: usize = 8;
 /// Number of ACL entries and identities that a permission check examines per work unit.
 pub(crate) const ACL_ENTRIES_PER_UNIT: usize = 16;
 
-/// Number of bytes in the ID of an ACL entry that are charged as one additional entry, because long IDs take
+/// An ACL entry is charged as one additional entry for every this many bytes of its ID, because long IDs take
 /// longer to compare.
 pub(crate) const ACL_ID_BYTES_PER_ENTRY: usize = 256;
 
@@ -83,7 +83,7 @@ pub(crate) const REAPED_AT_ONCE: usize = 64;
 /// wait, so that client writes do not queue behind many nodes that expire together.
 pub(crate) const REAPED_IN_FLIGHT: usize = 256;
 
-/// Size in bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times its size towards
+/// Minimum size of a *long* multi, in bytes. A long multi counts [`LONG_MULTI_WEIGHT`] times its size toward
 /// [`super::OUTSTANDING_BYTES`].
 pub(crate) const LONG_MULTI: usize = 2048;
 

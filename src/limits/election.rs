@@ -15,7 +15,7 @@ pub(crate) const RECENTLY_LOST_MS: u64 = 2000;
 /// how long such a member can take to find a new leader.
 pub(crate) const NON_VOTER_INTERVAL_MS: u64 = 10_000;
 
-/// Maximum number of non-voting senders whose last notification is remembered. Remembering it keeps two
-/// servers that are not in each other's configuration from answering each other forever. When the table is
-/// full, it is cleared.
+/// Maximum number of non-voting senders whose last notification is remembered. Remembering these
+/// notifications keeps two servers that are not in each other's configuration from answering each other
+/// forever. When the table is full, it is cleared.
 pub(crate) const ELECTION_NON_VOTERS_REMEMBERED: usize = 256;

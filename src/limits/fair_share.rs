@@ -8,13 +8,13 @@ pub(crate) const FAIR_SHARE_LIMITS: usize = 64;
 /// The burst that a rate limit allows after an idle period, expressed as milliseconds' worth of the rate.
 pub(crate) const BURST_MS: u64 = 1000;
 
-/// How far ahead a request may reserve its share of a rate, in milliseconds. A request that has to wait
-/// longer is charged later. As a result, a client that disconnects leaves little debt for other clients under
-/// the same limit.
+/// How far in advance a delayed request is charged against a rate limit, in milliseconds. A request that has
+/// to wait longer is not charged until its turn is this close. As a result, a client that disconnects leaves
+/// little debt for other clients under the same limit.
 pub(crate) const RESERVED_AHEAD_MS: u64 = 1000;
 
-/// Maximum memory for the delayed requests of one connection, in bytes. While it is reached, the server does
-/// not read from the socket.
+/// Maximum memory for the delayed requests of one connection, in bytes. While this limit is reached, the
+/// server does not read from the socket.
 pub(crate) const QUEUED_BYTES: usize = 4 << 20;
 
 /// Delay before a connection's queue of delayed requests is tried again when the server or the client's
@@ -32,8 +32,8 @@ pub(crate) const RELEASED_AT_ONCE: usize = 64;
 pub(crate) const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// The amount added to the nice value of the thread that serves connections that are over a limit. It gives
-/// that thread about a third of the CPU time of a normal thread. With less, pings would be delayed, and so
-/// would any write that waits for this thread to finish reading the tree.
+/// that thread about a third of the CPU time of a normal thread. With a smaller share, pings would be
+/// delayed, and so would any write that waits for this thread to finish reading the tree.
 pub(crate) const OVER_LIMIT_NICENESS: i32 = 5;
 
 /// The multiple of its `watches` limit that a connection may reach through `setWatches`. Beyond it, the

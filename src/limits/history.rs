@@ -30,8 +30,7 @@ pub(crate) const PROGRESS_LOGGED_MS: u64 = 5000;
 pub(crate) const FREED_AT_ONCE: usize = 1 << 14;
 
 /// Interval at which a member records its highest committed zxid on disk, in milliseconds. After a restart,
-/// transactions committed since the last record are not protected against truncation by a leader that lacks
-/// them.
+/// only transactions up to the recorded zxid are protected against truncation by a leader that lacks them.
 pub(crate) const COMMIT_RECORD_MS: u64 = 500;
 
 /// Maximum number of files of each kind in `oxkeeper/cut`, where truncated history is saved. To make room for

@@ -47,7 +47,7 @@ pub(crate) const HTTP_QUEUE_TIMEOUT_MS: u64 = 5_000;
 /// Time allowed for generating and sending a response, in milliseconds. After it, the connection is closed.
 pub(crate) const HTTP_ANSWER_MS: u64 = 60_000;
 
-/// Size in bytes from which a response counts towards [`HTTP_LARGE_ANSWERS`].
+/// Minimum size, in bytes, of a response that counts toward [`HTTP_LARGE_ANSWERS`].
 pub(crate) const HTTP_LARGE: usize = 256 << 10;
 
 /// Maximum number of large responses that may be held in memory while their clients read them. A request for
@@ -65,7 +65,8 @@ pub(crate) const HTTP_CHUNKS_AHEAD: usize = 4;
 pub(crate) const HTTP_STALL_MS: u64 = 15_000;
 
 /// Time allowed for a request whose body or response is streamed, in milliseconds. This is enough for 100 GB
-/// at 30 MB/s. After it, the connection is closed.
+/// at 30 MB/s. After that time, the connection is closed. Once the first chunk of a streamed response has
+/// been sent, only [`HTTP_STALL_MS`] applies.
 pub(crate) const HTTP_STREAM_MS: u64 = 3_600_000;
 
 /// Maximum number of rows in a list in the console. The console indicates when it has omitted further rows.
@@ -78,12 +79,11 @@ pub const CONSOLE_PAGE_ROWS: usize = 50;
 /// ephemerals. Longer text is truncated.
 pub(crate) const CONSOLE_NAME_CHARS: usize = 200;
 
-/// Number of records that a member keeps of sessions that expired or were ended by a server or an operator.
-/// The oldest record is dropped first. With typical names, they take about 3 MB.
+/// Number of ended sessions that a member remembers, counting those that expired or were ended by a server or
+/// an operator. The oldest is forgotten first. With typical names, these records take about 3 MB.
 pub(crate) const ENDED_SESSIONS_KEPT: usize = 10_000;
 
-/// Number of records that a member keeps of sessions that were closed by their clients. The oldest record is
-/// dropped first.
+/// Number of sessions closed by their own clients that a member remembers. The oldest is forgotten first.
 pub(crate) const CLOSED_SESSIONS_KEPT: usize = 1000;
 
 /// Number of live sessions whose client details a member remembers after the client has disconnected from it.
@@ -114,8 +114,8 @@ pub(crate) const INQUIRY_ANSWER_BYTES: usize = 256 << 10;
 /// The window over which the reported utilization of a rate limit is measured, in milliseconds.
 pub(crate) const RATE_WINDOW_MS: u64 = 5000;
 
-/// Maximum total length of the paths in one list of the console or of the `usage` command, in bytes. The list
-/// ends with the row that exceeds it.
+/// Maximum total length of the paths in one list of the console or of the `usage` command, in bytes. The row
+/// that exceeds this limit is the last one in the list.
 ///
 /// The tree stores the name of an ancestor only once, but every row below that ancestor repeats it, so a list
 /// can be far larger than the tree.
@@ -149,7 +149,8 @@ pub(crate) const SEARCH_STEP: usize = 1000;
 /// result is incomplete.
 pub(crate) const SEARCH_ZNODES: usize = 1_000_000;
 
-/// Number of path bytes that a search charges as one additional znode, because it has to copy and hash them.
+/// A search counts one additional znode for every this many bytes of a path, because it has to copy and hash
+/// those bytes.
 pub(crate) const SEARCH_BYTES_PER_ZNODE: usize = 256;
 
 /// Number of rows in the console's usage tables, and the default number of subtrees that the `usage` command

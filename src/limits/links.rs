@@ -30,21 +30,21 @@ pub(crate) const LEARNER_QUEUE_BYTES: usize = 64 << 20;
 
 /// The backlog, in bytes, below which a joining learner switches from the log to the live stream.
 ///
-/// While the leader sends a range of its log, new transactions accumulate. If they amount to no more than
-/// this, the leader sends them immediately, followed by NEWLEADER. Otherwise it sends another range from the
+/// While the leader sends a range of its log, new transactions accumulate. If their total size is within this
+/// limit, the leader sends them immediately, followed by NEWLEADER. Otherwise it sends another range from the
 /// log.
 pub(crate) const LEARNER_GAP_BYTES: u64 = 32 << 20;
 
 /// Maximum bytes of large committed transactions that a follower may be missing before the leader delays
-/// further large commits for it. This equals four full writes of the follower's log, so a follower that keeps
-/// up stays below it.
+/// further large commits for it. This equals four log batches of the maximum size (`LOG_BATCH_BYTES`), so a
+/// follower that keeps up stays below the limit.
 pub(crate) const FLOW_CONTROL_BYTES: usize = 8 << 20;
 
 /// Maximum time for which flow control delays the commit of a large transaction, in milliseconds from its
 /// proposal. A follower that has acknowledged nothing for this long is not waited for at all.
 ///
-/// Even at the maximum delay, [`OUTSTANDING_BYTES`](super::OUTSTANDING_BYTES) per interval allows a
-/// throughput of 40 MB/s.
+/// Even if every commit is delayed for this long, the leader still commits
+/// [`OUTSTANDING_BYTES`](super::OUTSTANDING_BYTES) within each delay, which is a throughput of 40 MB/s.
 pub(crate) const FLOW_CONTROL_MS: u64 = 100;
 
 /// Maximum number of active sessions that a learner reports to the leader in one packet. Longer lists are
@@ -53,7 +53,7 @@ pub(crate) const TOUCHES_PER_STEP: usize = 4096;
 
 /// Period of the timer with which a link detects that the core has stopped sending, in milliseconds. The link
 /// then sends keep-alives on its own. The period is slightly longer than
-/// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends none.
+/// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends no keep-alives.
 pub(crate) const KEEP_ALIVE_TICK_MS: u64 = 125;
 
 /// Number of timer periods, four seconds in total, for which a link sends keep-alives on behalf of a silent

@@ -6,7 +6,7 @@
 pub(crate) const WINDOW_BYTES: usize = 64 << 20;
 
 /// Maximum number of learners that a leader serves at a time. Further connections are closed. Real ensembles
-/// have a few dozen at most.
+/// have a few dozen learners at most.
 pub(crate) const LEADER_LINKS: usize = 4096;
 
 /// Number of recently ended sessions that a leader remembers when local sessions are enabled. The oldest is
@@ -17,8 +17,8 @@ pub(crate) const LEADER_LINKS: usize = 4096;
 /// in that time.
 pub(crate) const LEADER_ENDED_SESSIONS: usize = 65_536;
 
-/// The session timeout divided by this value is the longest time for which a client connection is kept open
-/// during an election. After that, the connection is closed.
+/// During an election, a client connection is kept open for at most its session timeout divided by this
+/// value. After that, the connection is closed.
 ///
 /// Clients give up anyway when they get no reply for a third of the timeout (kazoo, counted from its ping) or
 /// for two thirds of it (the Java and C clients).
@@ -33,9 +33,10 @@ pub(crate) const HELD_HISTORY_BYTES: usize = 128 << 20;
 /// Beyond it, the learner disconnects from the leader and joins again.
 pub(crate) const LEARNER_HELD_BYTES: usize = 256 << 20;
 
-/// Minimum duration of a lease, in milliseconds. For this long after its last confirmed contact with the
-/// leader, a member answers even sessions with very short timeouts. In a healthy ensemble, that contact is at
-/// most four ping intervals old.
+/// Minimum duration of a lease, in milliseconds. A lease is a member's time-limited permission to send to its
+/// clients. For this long after its last confirmed contact with the leader, a member keeps answering clients,
+/// however short their session timeouts are. In a healthy ensemble, that contact is at most four ping
+/// intervals old.
 pub(crate) const SHORTEST_LEASE_MS: u64 = 500;
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in
@@ -54,14 +55,14 @@ pub(crate) const WAITING_PACKETS: usize = 4;
 /// ZooKeeper, the attempts take about half a second in total.
 pub(crate) const DIAL_TRIES: u32 = 10;
 
-/// Time after the first attempt to connect to a leader from which a failed dial is no longer retried, in
-/// milliseconds. The network layer makes several attempts for each dial, so [`DIAL_TRIES`] alone would keep a
-/// member dialling the wrong leader for many seconds.
+/// How long a learner keeps retrying failed dials to a leader, in milliseconds from the first attempt. The
+/// network layer makes several attempts for each dial, so [`DIAL_TRIES`] alone would keep a member dialing
+/// the wrong leader for many seconds.
 pub(crate) const REDIAL_LEADER_MS: u64 = 1500;
 
-/// If a leader closes a connection that has been open for this many milliseconds without sending a packet,
-/// the learner does not dial it again. Such a leader was not merely late; it has resigned or lost the
-/// election.
+/// If a leader keeps a connection open for this many milliseconds and then closes it without having sent a
+/// packet, the learner does not dial that leader again. Such a leader was not merely late; it has resigned or
+/// lost the election.
 pub(crate) const LEADER_RESIGNED_MS: u64 = 500;
 
 /// Half of the delay before the second attempt to connect to a leader, in milliseconds. The delay doubles
@@ -74,18 +75,19 @@ pub(crate) const DIAL_FIRST_MS: u64 = 2;
 /// than this.
 pub(crate) const RELAY_TOUCHES: usize = 1 << 20;
 /// Maximum number of ping replies that each end of a link remembers until the leader has confirmed them.
-/// Beyond it, the newest entry is replaced, which only delays a confirmation.
+/// Beyond it, a new reply replaces the most recent one, which only delays a confirmation.
 pub(crate) const PENDING_ANSWERS: usize = 256;
 /// Maximum interval between two regular rounds of a leader's pings, in milliseconds.
 pub(crate) const PING_INTERVAL_MS: u64 = 100;
-/// How long a disk may leave an operation unanswered before it counts as stalled, in milliseconds. If
-/// `peerSilenceMs` is greater, that value is used instead.
+/// How long a disk operation may take before the disk counts as stalled, in milliseconds. If `peerSilenceMs`
+/// is greater, that value is used instead.
 pub(crate) const DISK_STALL_TIMEOUT_MS: u64 = 1000;
-/// The multiple of the disk stall timeout that an established leader waits before it steps down. It can
-/// afford to wait longer, because a quorum of followers keeps committing without its disk.
+/// The multiple of the disk stall timeout that an established leader waits before it steps down. A leader can
+/// afford to wait longer, because transactions are still committed without the leader's disk if a quorum of
+/// followers logs them.
 pub(crate) const LEADER_DISK_STALL_FACTOR: u32 = 5;
-/// Maximum bytes of transactions that may queue up for a stalled disk. When it is reached, the member ends
-/// its role as leader or learner.
+/// Maximum bytes of transactions that may queue up for a stalled disk. When this limit is reached, the member
+/// ends its role as leader or learner.
 pub(crate) const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 
 /// Minimum interval at which a leader publishes the progress of its learners to the admin server, in

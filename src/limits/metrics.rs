@@ -13,8 +13,8 @@ pub(crate) const METRIC_HISTOGRAM_MAX_BITS: u32 = 40;
 /// needed because clients choose the paths. Further keys are counted together under the key `*`.
 pub(crate) const METRIC_SET_KEYS: usize = 512;
 
-/// Maximum length of a metric's key, in bytes, because each scrape prints it on many lines. Longer keys are
-/// counted under `*`.
+/// Maximum length of a metric's key, in bytes. The limit is needed because each scrape prints the key on many
+/// lines. Longer keys are counted under `*`.
 pub(crate) const METRIC_KEY_BYTES: usize = 256;
 
 /// Interval at which the sliding window of the exported summaries advances, in seconds. ZooKeeper's summaries
@@ -31,9 +31,9 @@ pub(crate) const SLOW_KEPT: usize = 64;
 /// truncated.
 pub(crate) const SLOW_TEXT: usize = 256;
 
-/// Number of keys in each sketch that tracks the busiest clients or paths. A key that accounts for more than
-/// one in this many requests is guaranteed to be in the sketch. When the sketch is full, a new key replaces
-/// the least frequent one.
+/// Number of keys in each sketch (a table of approximate counts) that tracks the busiest clients or paths. A
+/// key that accounts for more than one in this many requests is guaranteed to be in the sketch. When the
+/// sketch is full, a new key replaces the least frequent one.
 pub(crate) const TOP_KEYS: usize = 128;
 
 /// Maximum length of a key in those sketches, in bytes. Longer keys are truncated.

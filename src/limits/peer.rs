@@ -39,18 +39,18 @@ pub(crate) const ELECTION_BIND_PAUSE_MS: u64 = 1000;
 pub const ELECTION_WRITE_MS: u64 = 10_000;
 
 /// When a name resolves to several addresses, the delay between starting to connect to one and to the next,
-/// in milliseconds. This is the "connection attempt delay" of RFC 8305. It avoids a second connection if the
-/// first address works.
+/// in milliseconds. This is the "connection attempt delay" of RFC 8305. The delay avoids a second connection
+/// if the first address works.
 pub(crate) const ADDRESS_HEAD_START_MS: u64 = 100;
 
-/// How much longer to wait for a member's other addresses after one address has refused its last attempt, in
-/// milliseconds.
+/// How much longer a dial waits for a member's other addresses after the final attempt on one address has
+/// been refused, in milliseconds.
 ///
 /// A refusal usually means that the member is not listening, and an unresponsive address should not delay
 /// that conclusion. ZooKeeper allows an address the same time to prove that it is reachable.
 pub(crate) const AFTER_REFUSAL_MS: u64 = 1000;
 
-/// Maximum delay before dialling an address whose previous connection delivered no data, in milliseconds. It
+/// Maximum delay before dialing an address whose previous connection delivered no data, in milliseconds. It
 /// is well below [`AFTER_REFUSAL_MS`], so that the address is still tried when the other addresses refuse.
 pub(crate) const SILENT_ADDRESS_DELAY_MS: u64 = AFTER_REFUSAL_MS / 2;
 
@@ -58,12 +58,12 @@ pub(crate) const SILENT_ADDRESS_DELAY_MS: u64 = AFTER_REFUSAL_MS / 2;
 /// first. The limit is needed because a name may keep resolving to new addresses.
 pub(crate) const SILENT_ADDRESSES: usize = 16;
 
-/// Initial delay before redialling a member for which a notification is waiting, in milliseconds. The delay
+/// Initial delay before redialing a member for which a notification is waiting, in milliseconds. The delay
 /// doubles with each attempt.
 pub const ELECTION_REDIAL_MS: u64 = 50;
 
-/// Number of times that an unreachable member is redialled, which takes about three seconds. After that, it
-/// is not dialled again until there is a new notification for it.
+/// Number of times that an unreachable member is redialed, which takes about three seconds. After that, it
+/// is not dialed again until there is a new notification for it.
 pub(crate) const ELECTION_REDIALS: u32 = 5;
 
 /// Number of election notifications that are accepted from one member in a burst. Beyond it, reading slows
@@ -86,7 +86,7 @@ pub(crate) const LINK_MARK_EVERY: u32 = 64;
 /// Maximum number of bytes that a link takes from its queue, or from a stream, for one write.
 pub(crate) const LINK_WRITE_BYTES: usize = 256 << 10;
 
-/// Maximum number of bytes that the thread that produced them writes directly to a link's socket. Larger
+/// Maximum number of queued bytes that the producing thread writes directly to a link's socket. Larger
 /// amounts are left to the link's task.
 pub(crate) const LINK_INLINE_SEND_BYTES: usize = 8 << 10;
 
@@ -94,8 +94,8 @@ pub(crate) const LINK_INLINE_SEND_BYTES: usize = 8 << 10;
 /// all writes are left to the links' tasks, because the core would have to make them one after another.
 pub(crate) const LINKS_SENT_INLINE: usize = 8;
 
-/// Size in bytes from which a packet is written without being copied. Smaller packets are copied into one
-/// buffer and written together.
+/// Minimum size, in bytes, of a packet that is written without being copied. Smaller packets are copied into
+/// one buffer and written together.
 pub(crate) const LINK_COPY_BYTES: usize = 16 << 10;
 
 /// How long a closing link may take to send its remaining bytes, in milliseconds. After it, the link is
@@ -103,19 +103,19 @@ pub(crate) const LINK_COPY_BYTES: usize = 16 << 10;
 pub(crate) const LINK_HANGUP_MS: u64 = 2000;
 
 /// Interval at which a link reports to the core that a stream or snapshot transfer is making progress, in
-/// milliseconds. It is shorter than any practical tick.
+/// milliseconds. It is shorter than any practical `tickTime`.
 pub(crate) const LINK_PROGRESS_MS: u64 = 100;
 
-/// Maximum bytes of received packets from one link that the core has not processed yet. While it is reached,
-/// the link is not read.
+/// Maximum bytes of received packets from one link that the core has not processed yet. While this limit is
+/// reached, the link is not read.
 pub(crate) const LINK_INBOX_BYTES: usize = 16 << 20;
 
-/// The allowance for a packet's payload in addition to twice `jute.maxbuffer`, in bytes. A larger packet
-/// closes the link.
+/// A packet's payload may be at most twice `jute.maxbuffer` plus this many bytes. A larger packet closes the
+/// link.
 pub(crate) const LINK_PACKET_BYTES: usize = 64 << 20;
 
-/// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. The real
-/// payload has 20 bytes.
+/// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. A valid
+/// first packet has a payload of 20 bytes.
 pub(crate) const LINK_FIRST_PACKET_BYTES: usize = 1024;
 
 /// Size of the buffer that a link allocates for reading, in bytes.

@@ -33,8 +33,8 @@ pub(crate) const BACKUP_SYNC_BYTES: u64 = 256 << 10;
 /// last one, the backup fails.
 pub(crate) const BACKUP_ATTEMPTS: usize = 4;
 
-/// Number of times that the end of a log that is still being written is read again when there are records
-/// after a gap. If the gap persists, it counts as damage.
+/// Number of times that a backup rereads the end of a live log segment if it finds records after a gap. If
+/// the gap persists, it counts as damage.
 pub(crate) const BACKUP_RESCANS: usize = 8;
 
 /// Maximum number of operations in one multi when a subtree is restored.

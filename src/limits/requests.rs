@@ -13,15 +13,16 @@ pub(crate) const IDENTITIES: usize = 256;
 /// AUTHFAILED.
 pub(crate) const IDENTITY_BYTES: usize = 64 << 10;
 
-/// Size in bytes from which a request in flight counts towards [`OUTSTANDING_BYTES`]. Smaller requests are
-/// limited only by their number (`globalOutstandingLimit`).
+/// Minimum size, in bytes, of an in-flight request that counts toward [`OUTSTANDING_BYTES`]. Smaller
+/// requests are limited only by their number (`globalOutstandingLimit`).
 pub(crate) const LARGE_REQUEST: usize = 4 << 10;
 
 /// Maximum total size of the large requests in flight, in bytes. Beyond it, the server stops reading from
 /// connections that have such requests in flight.
 ///
 /// Small writes queue behind the large ones, so the value bounds their delay: 0.2 seconds on a disk that has
-/// slowed to 20 MB/s. It still holds two full writes of the log, which keeps the disk busy.
+/// slowed to 20 MB/s. The value is still large enough for two log batches of the maximum size
+/// (`LOG_BATCH_BYTES`), which keeps the disk busy.
 pub(crate) const OUTSTANDING_BYTES: usize = 4 << 20;
 
 /// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path

@@ -12,7 +12,7 @@ pub(crate) const HEARTBEAT_MS: u64 = 250;
 pub(crate) const SWITCH_HEARTBEAT_MS: u64 = 20;
 
 /// Time without a heartbeat after which `promote` no longer reports the other site as answering, in
-/// milliseconds. It then waits for that site to time out.
+/// milliseconds. Instead, `promote` waits for that site to time out.
 pub(crate) const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
 
 /// Time without a heartbeat after which a member is considered lost, in milliseconds. This equals twelve
@@ -31,8 +31,8 @@ pub(crate) const SWITCH_TIMEOUT_MS: u64 = 5000;
 /// milliseconds. After it, the request expires.
 pub(crate) const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
 
-/// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When it
-/// is reached, every second sample is dropped.
+/// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When
+/// this limit is reached, every second sample is dropped.
 pub(crate) const LAG_SAMPLES: usize = 1024;
 
 /// The burst size of a link with a bandwidth limit, expressed as milliseconds' worth of that bandwidth. Data

@@ -9,8 +9,8 @@
 /// least this often.
 pub(crate) const CORE_TICK_MS: u64 = 1000;
 
-/// Maximum number of packets from another member that the reading thread processes itself if the core is
-/// idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
+/// Maximum number of packets from another member that a link's receiving thread processes itself if the core
+/// is idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
 /// core thread, so that reading continues while they are processed.
 pub(crate) const SUBMITTED_PACKETS: usize = 8;
 
@@ -31,8 +31,8 @@ pub(crate) const SENT_BY_CORE: usize = 4;
 /// with a million ephemerals.
 pub(crate) const CHANGES_KEPT: usize = 4096;
 
-/// Maximum number of operation lists of multis that are pooled for reuse, and also the maximum capacity of a
-/// pooled list. Other lists are freed.
+/// Maximum number of vectors that are pooled for reuse as the operation list of a multi. It is also the
+/// maximum capacity of a pooled vector. Vectors beyond either limit are freed.
 pub(crate) const PARTS_KEPT: usize = 64;
 
 /// Maximum number of path buffers from finished transactions that are pooled for reuse. Further ones are
@@ -51,8 +51,8 @@ pub(crate) const ARENA_BYTES: usize = 64 << 10;
 /// space, in milliseconds.
 pub(crate) const LOG_IDLE_MS: u64 = 1000;
 
-/// Bytes of znodes that a snapshot encodes each time it holds the tree's read lock. This limits how long a
-/// write has to wait for the lock to a fraction of a millisecond.
+/// Bytes of znodes that a snapshot encodes each time it holds the tree's read lock. A write therefore waits
+/// for the lock for only a fraction of a millisecond.
 pub(crate) const SNAPSHOT_STEP: usize = 128 << 10;
 
 /// Maximum rate at which a snapshot is written, in bytes per second. It leaves disk bandwidth for the
@@ -79,7 +79,7 @@ pub(crate) const FINISH_MS: u64 = 4000;
 /// stopping the disk thread. The shutdown then continues with the next stage.
 pub(crate) const FLUSH_MS: u64 = 1500;
 
-/// Minimum number of client connections for which a stopping member closes them gradually. With fewer, it
+/// A stopping member closes its client connections gradually if it has at least this many. With fewer, it
 /// closes them all at once, because the other members can easily absorb that many reconnects.
 pub const DRAIN_MIN_CONNECTIONS: usize = 32;
 
@@ -115,8 +115,8 @@ pub(crate) const STATUS_POLL_MS: u64 = 1000;
 /// status have changed. This avoids flooding the service manager. A change of role is reported immediately.
 pub(crate) const STATUS_POLLS_PER_UPDATE: u32 = 10;
 
-/// Interval at which a member checks whether it is serving clients, in milliseconds, if it delays its
-/// readiness notification until it has a quorum.
+/// Interval at which a member checks whether it is serving clients, in milliseconds. This applies only if the
+/// member delays its readiness notification until it has a quorum.
 pub(crate) const READY_POLL_MS: u64 = 50;
 
 /// How long a restore waits for requests in flight to finish, in milliseconds. After it, the restore fails

@@ -1,8 +1,8 @@
 //! Limits on how much work is done in one step for watches and for long replies.
 
-/// Number of watches of closed connections that are freed each time a watch or a connection is removed. Each
-/// takes about 1.5 microseconds. A connection with only a few watches is therefore freed as soon as it
-/// closes.
+/// The watches of a closed connection are freed gradually. This is the number that are freed each time a
+/// watch or a connection is removed. Each takes about 1.5 microseconds. A connection with only a few watches
+/// is therefore freed as soon as it closes.
 pub(crate) const WATCHES_SWEPT_PER_REMOVAL: usize = 8;
 
 /// Number of watches of closed connections that are freed each time a watch is added. Freeing more than one

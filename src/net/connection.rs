@@ -155,7 +155,7 @@ pub(crate) struct Connection<S, V: Service> {
     /// Total size, including the length prefix, of the frame at which parsing last stopped because the frame
     /// was incomplete or deferred. It is 4 while the length prefix itself is incomplete.
     expected_frame_len: usize,
-    /// Output that has been taken from the service. The bytes from `write_offset` onwards are not written
+    /// Output that has been taken from the service. The bytes from `write_offset` onward are not written
     /// yet.
     write_buffer: Vec<u8>,
     /// Number of bytes at the start of `write_buffer` that the socket has already accepted.
@@ -163,16 +163,16 @@ pub(crate) struct Connection<S, V: Service> {
     /// Set once the connection is due to close. No further frames are processed, and the connection closes
     /// with this reason as soon as its remaining output has been written.
     pending_close: Option<CloseReason>,
-    /// The service has output that it may not release yet
+    /// Whether the service has output that it may not release yet
     /// ([`OutputStatus::withheld`](super::OutputStatus::withheld)). A pending close waits for that output.
     output_withheld: bool,
-    /// The service has further chunks of a long reply. The next one is taken when `write_buffer` has been
-    /// written completely.
+    /// Whether the service has further chunks of a long reply. The next one is taken when `write_buffer` has
+    /// been written completely.
     has_more_chunks: bool,
-    /// The service has deferred the first frame in `leftover`. The task yields, and offers the frame again in
-    /// a later poll.
+    /// Whether the service has deferred the first frame in `leftover`. If so, the task yields, and offers the
+    /// frame again in a later poll.
     frame_deferred: bool,
-    /// [`Service::closed`] has been called, so `Drop` must not call it again.
+    /// Whether [`Service::closed`] has been called, in which case `Drop` must not call it again.
     close_reported: bool,
     /// Lets other threads write replies to the socket without waking this task. Only plaintext TCP
     /// connections have one.
@@ -238,8 +238,8 @@ where
     /// Runs the poll loop described in the module documentation. Returns `Ready` with the reason when the
     /// connection must be closed.
     fn drive(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<CloseReason> {
-        // The task is running and checks for backpressure itself, so direct writers need not wake it for
-        // that.
+        // The task is running and checks for backpressure itself, so direct writers need not wake it when the
+        // backpressure ends.
         self.set_waiting(false);
         for _ in 0..READS_PER_POLL {
             ready!(self.poll_word(cx));
@@ -279,9 +279,10 @@ where
                 }
             }
             if !self.can_process_frames() {
-                // Another thread can lift the backpressure and send its reply directly, and it wakes this
-                // task only if the waiting flag is set. Setting the flag before checking again prevents a
-                // lost wakeup: either that thread sees the flag, or the second check sees its change.
+                // Another thread can lift the backpressure and write the reply directly to the socket. That
+                // thread wakes this task only if the waiting flag is set. Setting the flag before checking
+                // again prevents a lost wakeup: either that thread sees the flag, or the second check sees
+                // its change.
                 self.set_waiting(true);
                 if !self.can_process_frames() {
                     // The socket wakes the task if a write is pending. Otherwise the service does.
@@ -356,9 +357,9 @@ where
             arrived = rest;
             self.parse_leftover(now, &mut batch);
             if !self.needs_more_input() || !self.can_process_frames() {
-                // The frame must wait, and the remaining bytes are appended to it below. This includes an
-                // incomplete frame under backpressure: `parse` does not update `expected_frame_len` then, so
-                // the loop might make no progress.
+                // The frame must wait, so the code below appends the remaining bytes to `leftover`. The loop
+                // also stops for an incomplete frame under backpressure: in that case `parse` does not update
+                // `expected_frame_len`, so another iteration might make no progress.
                 break;
             }
         }
@@ -508,7 +509,7 @@ where
     /// immediately if no word is being answered.
     fn poll_word(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if let ConnectionStage::Word(answer) = &mut self.stage {
-            // If the blocking task panicked or was cancelled, the connection closes with an empty answer.
+            // If the blocking task panicked or was canceled, the connection closes with an empty answer.
             let answer = ready!(Pin::new(answer).poll(cx)).unwrap_or_default();
             self.write_buffer = answer.bytes;
             self.stage = ConnectionStage::Answered(answer.guard);
@@ -552,8 +553,8 @@ where
                 // where it is shared and needs no buffer for this connection.
                 return;
             }
-            // The client has read a chunk. That counts as activity, because its pings wait until the reply is
-            // complete.
+            // The client has read a chunk. That counts as activity, because the client's pings are not read
+            // until the whole reply has been sent.
             self.registration.touch(self.service.now().mono);
         }
         let mut taken = Vec::new();

@@ -38,7 +38,8 @@ pub(super) trait DirectSend: Send + Sync {
 /// The state that coordinates writes between the connection's task and other threads.
 #[derive(Default)]
 pub(super) struct WriteState {
-    /// Some bytes are waiting for the socket to become writable, so only the connection's task may write.
+    /// Whether some bytes are waiting for the socket to become writable. If so, only the connection's task
+    /// may write.
     pub has_unwritten: bool,
     /// The bytes that a direct write took from the queue but could not write. They must be sent before
     /// anything that is still queued.

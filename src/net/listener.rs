@@ -45,8 +45,7 @@ pub(crate) fn bind(at: &ListenAddress) -> io::Result<Listening> {
     reserve(at)?.listen(backlog)
 }
 
-/// Returns the error that would prevent any process from binding this address now, or `None` if there is
-/// none.
+/// Checks whether this address can be bound now. Returns the error if it cannot, and `None` otherwise.
 ///
 /// A permission error is ignored, because the server may have privileges that the calling process lacks. The
 /// check binds the address without listening, so it does not disturb a server that is starting at the same

@@ -1,8 +1,8 @@
 //! Tracks the connections of one listener, and enforces the connection limits and idle timeouts.
 //!
 //! Idle detection costs only one atomic store per read. A connection records the time of its last activity,
-//! and [`Registry::sweep`] examines it only when its deadline is due. If it has been active in the meantime,
-//! it gets a new deadline.
+//! and [`Registry::sweep`] examines it only when its deadline is due. A connection that has been active in
+//! the meantime gets a new deadline.
 //!
 //! If the server process itself was paused, the timeouts restart and no connection is closed. If thousands of
 //! connections time out together, they are closed a few at a time, so that the requests of other clients are

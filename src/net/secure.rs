@@ -133,7 +133,7 @@ impl<V: Service> NegotiatingConnection<'_, V> {
             }
             NegotiatedStream::Tls(stream, identity) => {
                 service.tls_established(place.client(), identity.as_ref());
-                // The time spent in the handshake does not count towards the idle timeout.
+                // The time spent in the handshake does not count toward the idle timeout.
                 place.touch(service.now().mono);
                 ConnectionTask::new(Connection::new(*stream, service, place, limits)).await;
             }

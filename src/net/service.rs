@@ -154,7 +154,7 @@ impl CloseReason {
         )
     }
 
-    /// Returns whether a graceful shutdown of the socket is worth attempting. It is not if the socket has
+    /// Returns whether a graceful shutdown of the socket is worth attempting. Returns false if the socket has
     /// failed, the handshake was refused, or the client is unresponsive.
     pub(crate) fn allows_graceful_shutdown(&self) -> bool {
         !matches!(
@@ -285,7 +285,7 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// `buffer` unchanged if output is already queued.
     fn lend_buffer(&self, client: &Self::Client, buffer: &mut Vec<u8>);
 
-    /// Moves the queued output into `into`, which must be empty. Of a long reply, only the next chunk is
+    /// Moves the queued output into `into`, which must be empty. For a long reply, only the next chunk is
     /// moved.
     ///
     /// For a plaintext connection this may be called from any thread, through [`TaskWaker::send`].

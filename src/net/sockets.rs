@@ -1,7 +1,8 @@
 //! Listening sockets for a host that may have several addresses.
 //!
-//! A ZooKeeper member connects to one address of a name, and clients pick any. A server cannot know which, so
-//! it listens on every address of the name that belongs to this machine.
+//! If a host name has several addresses, a ZooKeeper member connects to just one of them, and a client may
+//! pick any. The server cannot know which address will be used, so it listens on all of the name's addresses
+//! that belong to this machine.
 
 use std::future::poll_fn;
 use std::io;

@@ -2,8 +2,8 @@
 //!
 //! A member uses this zxid to recognize a leader that lacks committed transactions. The value is only a lower
 //! bound, so it is updated in place without a sync. The first value is synced, though: after a power failure
-//! even an outdated bound is enough to show that a leader with an empty database lacks data. If the file is
-//! missing or fails its checksum, no bound is known.
+//! even an outdated bound is enough to show that a leader with an empty database lacks committed
+//! transactions. If the file is missing or fails its checksum, no bound is known.
 //!
 //! The file is removed, and the removal is synced, before the history that it describes is replaced.
 

@@ -5,7 +5,7 @@
 //!
 //! * `log.<zxid>` holds transactions that a leader replaced. It is an ordinary log file that
 //!   `oxkeeper dump log` can read.
-//! * `damaged.<zxid>` holds the raw bytes from an invalid record onwards. Recovery saves them when it cannot
+//! * `damaged.<zxid>` holds the raw bytes from an invalid record onward. Recovery saves them when it cannot
 //!   determine whether the record was damaged or its write was interrupted. The zxid is that of the last
 //!   valid record.
 
@@ -44,7 +44,7 @@ pub(super) fn save_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries
     save(disk, dirs, REPLACED, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
 }
 
-/// Saves the bytes of `segment` from `offset` onwards. `last` is the zxid of the last valid record before
+/// Saves the bytes of `segment` from `offset` onward. `last` is the zxid of the last valid record before
 /// them.
 pub(super) fn save_damaged<D: Disk>(
     disk: &D,
@@ -74,8 +74,8 @@ fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
         disk.create_dir_all(&dir)?;
         let _directory = disk.sync_dir(&dirs.oxkeeper())?;
         let _contents = disk.replace(&incoming, bytes)?;
-        // Old copies are removed only now that the new one is on disk, so a failed write does not cost any of
-        // them.
+        // Old copies are removed only now that the new one is on disk, so a failed write does not destroy any
+        // existing copy.
         for (_, old) in list(disk, &dir, prefix)?.iter().rev().skip(CUT_FILES - 1) {
             disk.remove(old)?;
         }

@@ -57,16 +57,16 @@ impl<D: Disk> Epochs<D> {
     ///
     /// Fails if a file cannot be read or written, or if the epochs contradict each other or `last`.
     pub fn load(disk: &D, dirs: &Dirs, last: Zxid) -> Result<Epochs<D>> {
-        // A negative zxid can only come from a malformed file. Clamp it, or this function would write an
-        // epoch that it cannot read back.
+        // A negative zxid can only come from a malformed file. Clamp it to zero, because this function would
+        // otherwise write an epoch that it cannot read back.
         let of_zxid = last.max(Zxid::ZERO).epoch();
         let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
         let accepted = files.read(ACCEPTED)?;
         let current = files.read(CURRENT)?;
         let mut known = current.unwrap_or(of_zxid);
         let mut write_current = current.is_none();
-        // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted: the
-        // server then crashed while it was synchronizing with that epoch's leader.
+        // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted. In that
+        // case, the server crashed while it was synchronizing with that epoch's leader.
         let interrupted = accepted.is_some_and(|a| a >= of_zxid);
         // `currentEpoch.tmp` is left by a crash during an update of `currentEpoch`. It may be incomplete, so
         // it is ignored if it cannot be parsed or does not fit the log and the accepted epoch.

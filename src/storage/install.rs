@@ -38,10 +38,10 @@ pub(super) fn install<D: Disk>(
     let zxid = writer.zxid();
     // The recorded commit point describes the old history, so it must not survive the switch.
     committed::remove_if_after(disk, dirs, Zxid::ZERO)?;
-    // Record the intent in the marks. Recovery discards the old history only if it finds both this record and
-    // a snapshot with this zxid, so a crash before the rename below leaves the old history in effect. The
-    // marks are written twice to update both copies, because recovery falls back to the older copy if the
-    // newer one is damaged.
+    // Record the pending installation in the marks. Recovery discards the old history only if it finds both
+    // `installing` and a snapshot with that zxid, so a crash before the rename below leaves the old history
+    // in effect. The marks are written twice to update both copies, because recovery falls back to the older
+    // copy if the newer one is damaged.
     marks.change(|m| m.installing = Some(zxid));
     marks.write(true)?;
     marks.write(true)?;
@@ -49,8 +49,8 @@ pub(super) fn install<D: Disk>(
     // between here and the next update of the marks, recovery removes the old files itself.
     let durable = writer.finish(tail.digest, tail.last_zxid)?;
     remove_replaced_history(disk, dirs, zxid)?;
-    // The old files are durably gone. Clear the intent before anything is appended, or the next recovery
-    // would discard the new log segments as well.
+    // The old files are durably gone. Clear `installing` before anything is appended. Otherwise the next
+    // recovery would discard the new log segments as well.
     marks.change(|m| {
         m.installing = None;
         m.segments.clear();

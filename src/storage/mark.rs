@@ -1,9 +1,9 @@
 //! Durable marks, which record how much of each log segment has been synced to disk.
 //!
 //! A record's Adler-32 checksum shows that the record is invalid, but not why. A crash may have interrupted
-//! the write (a *torn* write), in which case the record was never acknowledged and can be dropped. Or the
-//! record was synced, perhaps acknowledged, and damaged later. A mark separates the two cases: an invalid
-//! record before the marked offset is damage, while one after it may be a torn write.
+//! the write (a *torn* write), in which case the record was never acknowledged and can be dropped.
+//! Alternatively, the record was synced, perhaps acknowledged, and damaged later. A mark separates the two
+//! cases: an invalid record before the marked offset is damage, while one after it may be a torn write.
 //!
 //! The marks are stored in two files of one page each, `oxkeeper/mark.0` and `oxkeeper/mark.1`. The files are
 //! overwritten alternately, so a torn write of one leaves the other intact. Of the copies with a valid
@@ -172,8 +172,8 @@ impl MarkSet {
         if lines.next()? != "oxkeeper-mark 1" {
             return None;
         }
-        // Reject a sequence number that is close to overflowing. Later copies could not exceed it and would
-        // never be chosen.
+        // Reject a sequence number that is close to overflowing. After an overflow, newer copies would have
+        // lower numbers and would never be chosen.
         let number = lines.next()?.strip_prefix("number ")?.parse().ok().filter(|n| *n < u64::MAX / 2)?;
         let floor = zxid(lines.next()?.strip_prefix("floor ")?)?;
         let mut lines = lines.peekable();

@@ -27,8 +27,8 @@ const README: &str = "This server held these data when it met a leader that may 
 
 const RESYNC_PREFIX: &str = "before-resync-";
 
-/// Starts the last line of a `README`, which holds the sequence number of the copy. Zxids cannot be used to
-/// order the copies, because a member that follows a new ensemble starts again at a low zxid.
+/// The prefix of the last line of a `README`. That line holds the sequence number of the copy. Zxids cannot
+/// be used to order the copies, because a member that follows a new ensemble starts again at a low zxid.
 const NUMBER_PREFIX: &str = "Copy number: ";
 
 /// Size limit for reading a `README`. The ones that Oxkeeper writes are much smaller.
@@ -50,7 +50,7 @@ pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Resul
          {NUMBER_PREFIX}{number}\n"
     );
     let root = preserve(disk, dirs, root, &text)?;
-    // Remove incomplete copies, and complete ones beyond the limit. The new copy counts towards the limit.
+    // Remove incomplete copies, and complete ones beyond the limit. The new copy counts toward the limit.
     for (age, (number, path)) in others.iter().rev().enumerate() {
         if number.is_none() || age + 1 >= RESYNC_COPIES {
             // The new copy is already durable, so a failed removal must not stop the member. It is retried
@@ -85,8 +85,8 @@ fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(NUMBER_PREFIX))?.parse().ok()
 }
 
-/// Removes a copy. Files that an operator has placed next to its `version-2` are kept, and so is the
-/// directory that contains them.
+/// Removes a copy. Files that an operator has placed next to the copy's `version-2` directory are kept, and
+/// so is the directory that contains them.
 fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
     let readme = root.join("README");

@@ -95,8 +95,8 @@ impl RelearnMarker {
         move_files(disk, &dirs.oxkeeper(), &log, |name| HISTORY_METADATA.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;
-        // This must be durable before new files are created in `version-2`. Otherwise the next recovery would
-        // move those into the set as well.
+        // The `moved` state must be durable before new files are created in `version-2`. Otherwise the next
+        // recovery would move the new files into the set as well.
         self.moved = true;
         self.write(disk, dirs)
     }

@@ -96,8 +96,8 @@ impl<D: Disk> Storage<D> {
     ///
     /// # Errors
     ///
-    /// Returns `reason` with a different remedy if the maximum number of sets of damaged files has been
-    /// reached.
+    /// Fails if the maximum number of sets of damaged files has been reached. The error is `reason`, with a
+    /// remedy that tells the operator to remove the old sets.
     pub(crate) fn with_damaged_files(
         disk: &D,
         dirs: &Dirs,
@@ -201,11 +201,12 @@ impl<D: Disk> Storage<D> {
         committed::read(&self.disk, &self.dirs).filter(|zxid| *zxid <= self.last()).unwrap_or(Zxid::ZERO)
     }
 
-    /// Updates the durable marks and records `committed`, without syncing either.
+    /// Updates the durable marks and records `committed`. Neither is synced, except when the `committed` file
+    /// is first created.
     ///
-    /// A steady trickle of small writes never leaves the log idle, yet takes long to reach the byte count
-    /// that triggers an update of the marks. Without this call the marks would lag by many records, and
-    /// damage to one of those would look like an interrupted write.
+    /// With a steady trickle of small writes, the log is never idle, but it takes a long time to reach the
+    /// byte count that triggers an update of the marks. Without this call the marks would lag by many
+    /// records, and damage to one of those would look like an interrupted write.
     pub(crate) fn refresh(&mut self, committed: Option<Zxid>) -> Result<()> {
         if self.damaged.is_some() {
             return Ok(());
@@ -318,8 +319,7 @@ impl<D: Disk> Storage<D> {
         &self.log.marks_set().segments
     }
 
-    /// Locates `zxid` in the logs. The leader uses this to decide how to synchronize a learner whose history
-    /// ends at `zxid`.
+    /// Locates `zxid` in the logs, as a leader does for a learner whose history ends at `zxid`.
     #[cfg(test)]
     pub(crate) fn position(&self, zxid: Zxid) -> Result<LogPosition> {
         self.reader().position(self.marks(), zxid, self.last())

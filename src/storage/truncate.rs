@@ -49,8 +49,8 @@ pub(super) fn truncate<D: Disk>(
     // The snapshot may be newer than the last remaining log record.
     let last = cut.as_ref().map_or(base.zxid, |c| c.mark.last.max(base.zxid));
     // Lower the recorded commit point and the marks before removing any data. A crash after this step leaves
-    // more data than the marks cover, which is harmless. In the opposite order it would leave less, which
-    // recovery reports as damage.
+    // more data than the marks cover, which is harmless. In the opposite order, a crash would leave less data
+    // than the marks cover, which recovery reports as damage.
     super::committed::remove_if_after(disk, dirs, last)?;
     lower_marks(marks, cut.as_ref(), last)?;
     // Snapshots after `to` contain the effects of the transactions being removed, so they have to go too.
@@ -65,8 +65,8 @@ pub(super) fn truncate<D: Disk>(
     for log in logs.iter().rev().filter(|l| cut.as_ref().is_none_or(|c| l.first > c.log.first)) {
         synced = Some(remove(disk, &log.path, &dirs.log())?);
     }
-    // Shorten the last remaining segment only now. Doing it while later segments exist would also create a
-    // gap.
+    // Shorten the last remaining segment only now. Shortening it while later segments exist would also create
+    // a gap.
     if let Some(c) = cut {
         synced = Some(shorten(disk, &c)?);
     }

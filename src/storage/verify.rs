@@ -80,7 +80,8 @@ pub(crate) fn verify_log<D: Disk>(
         next > last && snapshots.iter().any(|s| *s >= last && (*s >= next || follows(*s, next)))
     };
     while let Some(entry) = reader.next_entry()? {
-        // A ZooKeeper follower may log a transaction a second time. Such a step backwards is not a gap.
+        // A ZooKeeper follower may log a transaction a second time. The zxid then goes backward, which is not
+        // a gap.
         let again = report.first <= Some(entry.zxid) && Some(entry.zxid) <= report.last;
         if let Some(last) = report.last.filter(|l| !follows(*l, entry.zxid) && !again) {
             if !bridges(last, entry.zxid) {

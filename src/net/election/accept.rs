@@ -37,7 +37,7 @@ const WILDCARD_OBSERVER_ID: ServerId = ServerId(i64::MAX);
 /// Binds all addresses in `listen`, making up to `most` attempts (unlimited if `None`) and sleeping between
 /// them.
 ///
-/// After the last attempt, it is enough that one address is bound. The others are logged.
+/// The last attempt succeeds if at least one address is bound. The addresses that failed are logged.
 pub(crate) fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, PortError> {
     if listen.is_empty() {
         return Err(PortError::NoServerLine);
@@ -185,8 +185,8 @@ async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from
 /// Serves a console inquiry and logs a failure.
 async fn serve_inquiry(shared: &ElectionContext, mut conn: PeerConnection, from: SocketAddr) {
     let Some(inquiries) = shared.inquiries.get() else {
-        // Inquiries are not enabled yet. Acknowledge anyway, or the caller would conclude that this member
-        // runs a release that does not support them.
+        // Inquiries are not enabled yet. Acknowledge anyway, because the asking member would otherwise
+        // conclude that this member runs a release that does not support them.
         let _ = conn.write(inquiry::MAGIC).await;
         return;
     };

@@ -2,9 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * A member is dialled at its configured addresses. An address that it announces is used in addition only
-//!   if it resolves to the IP address that the member connected from, so that a peer cannot direct this
-//!   server to a third host.
+//! * A member is dialed at its configured addresses. An address that the member announces is also used, but
+//!   only if that address resolves to the IP address that the member connected from. A peer therefore cannot
+//!   direct this server to a third host.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

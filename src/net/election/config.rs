@@ -35,7 +35,7 @@ pub struct ElectionConfig {
     pub multi_address: bool,
     /// `cnxTimeout`: the time limit for connecting to another member.
     pub connect_timeout: Duration,
-    /// The initial delay before an unreachable member is dialled again. It doubles with each failure.
+    /// The initial delay before an unreachable member is dialed again. It doubles with each failure.
     pub redial_delay: Duration,
     /// `quorumCnxnTimeoutMs`: the time limit for a connecting peer to identify itself and authenticate.
     pub handshake_timeout: Duration,

@@ -118,9 +118,9 @@ async fn run(
             match next_message(&mut conn, peer) {
                 Ok(Some(event)) => {
                     if !std::mem::replace(&mut is_heard, true) {
-                        // The peer is responsive, so the address that was last dialled is not silent. This
-                        // also holds if the peer opened this connection, because it did so in response to a
-                        // call-back request.
+                        // The peer is responsive, so the address that was last dialed is not silent. This
+                        // also holds if the peer opened this connection, because the peer was responding to a
+                        // call-back request sent to that address.
                         shared.peers.history(peer).answered();
                     }
                     event.into_iter().for_each(|event| shared.emit(event));

@@ -173,8 +173,9 @@ impl PeerTable {
         })
     }
 
-    /// Decides whether to keep an incoming connection or to call the peer back. A call-back also closes the
-    /// current connection, because the peer would not ask for one if that connection still worked.
+    /// Decides whether to keep an incoming connection or to call the peer back. In the second case the
+    /// current connection is closed too, because the peer would not ask for a call-back if that connection
+    /// still worked.
     pub(crate) fn incoming(&self, from: ServerId) -> Incoming {
         self.with(from, |peer| {
             let incoming = peer.channel.incoming();
@@ -208,7 +209,7 @@ impl PeerTable {
     ) -> bool {
         let mut all = self.all.lock();
         if !all.peers.contains_key(&of) && !known(of) {
-            // Make room by forgetting unknown peers that are neither connected nor being dialled.
+            // Make room by forgetting unknown peers that are neither connected nor being dialed.
             all.peers.retain(|id, peer| {
                 known(*id) || peer.connection.is_some() || peer.has_dialler || peer.channel.is_dialling()
             });

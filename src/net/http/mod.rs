@@ -45,7 +45,8 @@ pub(crate) enum TransferMode {
     #[default]
     Buffered,
     /// The handler reads the request body itself, or the reply is long. The request may take up to
-    /// [`HTTP_STREAM_MS`](crate::limits::HTTP_STREAM_MS) milliseconds, provided that data keeps flowing.
+    /// [`HTTP_STREAM_MS`](crate::limits::HTTP_STREAM_MS) milliseconds, provided that data keeps flowing. Once
+    /// a streamed reply has started, only the stall timeout applies.
     Streamed,
 }
 

@@ -55,7 +55,7 @@ pub struct Body {
 /// The part of a streamed body that the handler has not received yet.
 #[derive(Debug)]
 struct BodyStream {
-    /// Tells the connection to start reading the body. The first read uses it up.
+    /// Tells the connection to start reading the body. The first read takes this sender and sends the signal.
     start: Option<oneshot::Sender<()>>,
     parts: mpsc::Receiver<io::Result<Bytes>>,
 }

@@ -5,7 +5,7 @@
 //! * With `quorum.auth.serverRequireSasl`, every peer must authenticate. Without it, a peer may skip SASL,
 //!   but a peer that attempts it and fails is still refused.
 //! * A peer that is authorized by the host in its principal may use the id of a configured member only if
-//!   that member is on the same host.
+//!   that host is one of the member's hosts.
 //! * Operations that can block on the KDC, the resolver or the keytab run on blocking threads, never on the
 //!   runtime's worker threads.
 

@@ -25,7 +25,7 @@ pub(crate) struct PeerConnectionLog {
 }
 
 impl PeerConnectionLog {
-    /// Creates a log whose lines are labelled with the port name `port`.
+    /// Creates a log whose lines are labeled with the port name `port`.
     pub(crate) fn new(port: &'static str) -> PeerConnectionLog {
         PeerConnectionLog { port, limiter: IntervalLimiter::default() }
     }
@@ -62,8 +62,8 @@ impl PeerConnectionLog {
         }
     }
 
-    /// Logs that this server closed its connection to a member. The protocol cannot carry the reason, so it
-    /// appears only in this server's log.
+    /// Logs that this server closed its connection to a member. The protocol cannot carry the reason to the
+    /// peer, so the reason appears only in this server's log.
     pub(crate) fn hung_up(&self, member: Option<ServerId>, why: &str) {
         if self.allow_line() {
             info!(port = self.port, "closed the connection to {}: {}", named(member), escape(why));

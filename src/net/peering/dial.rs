@@ -2,7 +2,7 @@
 //!
 //! Names are resolved on every dial, so that a member is still found after its address has changed. An
 //! [`AddressRace`] decides when each name is resolved and each address is tried. The first connection to
-//! succeed is used, and the other attempts are cancelled. An address that the [`AddressHistory`] records as
+//! succeed is used, and the other attempts are canceled. An address that the [`AddressHistory`] records as
 //! silent is tried after a delay.
 
 use std::collections::BTreeMap;
@@ -160,7 +160,8 @@ pub(crate) async fn connect(
                     stream,
                     host: target.name.host,
                     to,
-                    // `failures` has an entry for every known name or address, including this one.
+                    // `failures` has an entry for every known name or address, including the one that
+                    // connected.
                     has_alternative: failures.len() > 1,
                 });
             }

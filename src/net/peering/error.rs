@@ -14,7 +14,7 @@ pub enum PortError {
     /// The address was bound, but another process started to listen on it first.
     #[error("cannot listen on {address}: {cause}")]
     Listen { address: String, cause: io::Error },
-    /// The blocking task that binds the addresses panicked or was cancelled.
+    /// The blocking task that binds the addresses panicked or was canceled.
     #[error(transparent)]
     Task(tokio::task::JoinError),
     /// Concludes a list of [`PortError::Bind`] errors for the quorum or observer port.

@@ -7,7 +7,7 @@
 //!
 //! A connection counts as silent from the moment it is established until the member responds. If the member
 //! never responds, the address therefore stays marked as silent however the connection ends, even if its task
-//! is cancelled.
+//! is canceled.
 
 use std::net::SocketAddr;
 use std::time::Duration;

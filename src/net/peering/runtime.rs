@@ -24,7 +24,7 @@ use super::error::PortError;
 use crate::limits::{PEER_BLOCKING_THREADS, PEER_PRIORITY};
 
 thread_local! {
-    /// The normal nice value of the process, if this thread's priority has been raised above it.
+    /// The normal nice value of the process. It is set only while this thread runs at a raised priority.
     static NORMAL_NICENESS: Cell<Option<i32>> = const { Cell::new(None) };
 }
 

@@ -229,11 +229,11 @@ fn admit(
 
 /// Starts the sending and receiving tasks of a registered link.
 ///
-/// `learns` is true if this member is the learner, that is, if it dialled the connection. `stranger` is the
+/// `learns` is true if this member is the learner, that is, if it dialed the connection. `stranger` is the
 /// peer's address on an accepted connection, and is used to log malformed packets.
 ///
-/// `announce` is called when the link is ready to send, but before anything is read from it. The receiver of
-/// the announcement can therefore send packets and hang up immediately.
+/// `announce` is called when the link is ready to send, but before anything is read from it. The code that
+/// handles the announcement can therefore send packets and hang up immediately.
 pub(crate) fn run_link(
     shared: &Arc<LinksContext>,
     link: super::LinkId,

@@ -1,7 +1,7 @@
 //! Limits the bandwidth of links to the other site (`secondSite.bandwidth`).
 //!
-//! A writer is charged after each write, and pauses before its next write if the total has run ahead of the
-//! rate.
+//! Each write is charged to a shared token bucket after it completes. If the links together have sent more
+//! than the rate allows, the writer pauses before its next write.
 //!
 //! # Invariants
 //!
@@ -56,8 +56,8 @@ impl Bandwidth {
 pub(crate) struct RateLimitedWriter<W> {
     writer: W,
     bandwidth: Arc<Bandwidth>,
-    /// Created once and then reset. A timer can only be created inside the runtime, but threads outside it
-    /// write as well.
+    /// The timer is created once and then reset for each pause, because a timer can only be created inside
+    /// the runtime, and threads outside the runtime also write to the link.
     timer: Pin<Box<Sleep>>,
     is_paused: bool,
 }

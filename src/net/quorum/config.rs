@@ -40,7 +40,7 @@ pub struct LinksConfig {
     pub largest_packet: usize,
     /// `leader.nodelay`: whether to set `TCP_NODELAY` on accepted links.
     pub leader_nodelay: bool,
-    /// `follower.nodelay`: whether to set `TCP_NODELAY` on dialled links.
+    /// `follower.nodelay`: whether to set `TCP_NODELAY` on dialed links.
     pub follower_nodelay: bool,
     /// The members of the other site.
     pub other_site: BTreeSet<ServerId>,

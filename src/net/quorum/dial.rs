@@ -1,8 +1,8 @@
 //! Connects a learner to its leader, or an observer to a follower that serves observers.
 //!
-//! A leader opens its port only once it knows that it has won the election, which may be slightly after a
-//! learner knows. The first retries therefore follow each other quickly. After those come five attempts
-//! spaced by `leaderConnectDelayDuringRetryMs`, as in ZooKeeper.
+//! A leader opens its port only once it knows that it has won the election, and a learner may learn the
+//! result slightly earlier. The first retries therefore follow each other quickly. After those come five
+//! attempts spaced by `leaderConnectDelayDuringRetryMs`, as in ZooKeeper.
 //!
 //! `connectToLearnerMasterLimit` limits the total time of all attempts, including TLS handshakes. SASL
 //! authentication has a separate timeout.

@@ -38,7 +38,7 @@ pub enum LinkError {
     Malformed(#[from] BadPacket),
     #[error("{0}")]
     Stream(StreamError),
-    /// The blocking task that produces or stages a stream panicked or was cancelled.
+    /// The blocking task that produces or stages a stream panicked or was canceled.
     #[error(transparent)]
     Task(#[from] JoinError),
     #[error(

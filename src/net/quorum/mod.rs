@@ -74,7 +74,7 @@ struct LinkEntry {
     outbox: Arc<LinkOutbox>,
     /// The tasks to abort when the link ends.
     tasks: Vec<AbortHandle>,
-    /// The address that was dialled and its history, kept until the first packet arrives. It is set only if
+    /// The address that was dialed and its history, kept until the first packet arrives. It is set only if
     /// the peer has other addresses.
     unanswered: Option<(SocketAddr, Arc<AddressHistory>)>,
 }
@@ -151,7 +151,8 @@ impl LinksContext {
         self.emit(event);
     }
 
-    /// Allocates the id of an accepted link. These ids are even and start at 2.
+    /// Allocates the id of an accepted link. These ids are even and start at 2. The member uses odd ids for
+    /// the links that it dials.
     fn allocate_link_id(&self) -> LinkId {
         LinkId(self.next_accepted_id.fetch_add(2, Ordering::Relaxed))
     }
@@ -296,8 +297,8 @@ impl Links {
         let Some((outbox, links)) = found else { return };
         match outbox.push(out) {
             Err(why) => self.shared.close_link(link, why),
-            // With many links, the caller would spend too long making one write after another, so their tasks
-            // do the writing.
+            // Write directly only if there are few links. With many, the caller would spend too long making
+            // one write after another, so each link's task does the writing.
             Ok(()) if links <= LINKS_SENT_INLINE && send::try_send_directly(&outbox) => {}
             Ok(()) => outbox.notify(),
         }

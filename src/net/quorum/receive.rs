@@ -81,8 +81,8 @@ impl Receiver {
                 }
                 Err(bad) => return LinkError::Malformed(bad),
             }
-            // Wait while reading from this link is paused. This could fail only if the channel's sender were
-            // dropped, and that outlives the link.
+            // Wait while reading from this link is paused. The wait could fail only if the channel's sender
+            // were dropped, but the sender outlives the link.
             let _ = held.wait_for(|held| *held != Some(link)).await;
             if let Err(why) = self.read_more().await {
                 return why;
@@ -134,7 +134,7 @@ impl Receiver {
             }
         }
         if !packets.is_empty() {
-            // Cap the cost at the semaphore's size, or a very large packet could never be delivered.
+            // Cap the cost at the semaphore's size. Otherwise a very large packet could never be delivered.
             let cost = (before - self.read_buffer.len()).clamp(1, LINK_INBOX_BYTES);
             let cost = u32::try_from(cost).unwrap_or(u32::MAX);
             // This waits while the core loop is behind. It cannot fail, because the semaphore is never

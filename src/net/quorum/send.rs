@@ -1,8 +1,8 @@
 //! The sending side of a link.
 //!
 //! A small amount of data is written directly by the thread that queued it. Waking the link's task would cost
-//! as much as the write itself, and a client's update would pay that delay at each of its five steps through
-//! the ensemble. The link's task sends everything else.
+//! as much as the write itself, and a client's update would pay that delay for each of the five messages that
+//! it causes between members. The link's task sends everything else.
 //!
 //! The task combines small packets into one write, and writes large packets without copying them. It produces
 //! a stream chunk by chunk on a blocking thread, and no faster than the peer reads it.
@@ -98,8 +98,9 @@ pub(crate) async fn run(
             Ok(false) => LinkError::HungUp,
             Err(why) => why,
         };
-        // End the link while `sender` still exists. Dropping it closes the connection, the peer then closes
-        // its side, and the receiving task could report that as the reason instead.
+        // End the link while `sender` still exists. Dropping `sender` first would close the connection. The
+        // peer would then close its side, and the receiving task could report the peer's close instead of the
+        // real reason.
         return shared.close_link(link, why);
     }
 }

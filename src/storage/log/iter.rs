@@ -92,8 +92,8 @@ impl<D: Disk> LogIter<D> {
             };
             let zxid = entry.zxid;
             if zxid <= self.at {
-                // Before the first result, this is a record on the way to the starting point. Later it can
-                // only be a duplicate that ZooKeeper logged, and is simply ignored.
+                // Until the first transaction has been yielded, such a record lies at or before the starting
+                // point. After that, it can only be a duplicate that ZooKeeper logged, and is ignored.
                 if !self.started {
                     self.skipped = Some(zxid);
                 }
@@ -103,8 +103,8 @@ impl<D: Disk> LogIter<D> {
             // caller's last transaction is not part of this history.
             let in_place = follows(self.at, zxid) && self.skipped.is_none_or(|p| p == self.at);
             // `follows` accepts the first transaction of an epoch after any earlier zxid, so it cannot detect
-            // a gap at an epoch change. A snapshot between the two zxids indicates one: the server may have
-            // received the transactions up to that snapshot from a leader without ever logging them.
+            // a gap at an epoch change. A snapshot between the two zxids indicates such a gap: the server may
+            // have received the transactions up to that snapshot from a leader without ever logging them.
             let bridged = self.snapshots.iter().any(|s| *s > self.at && *s < zxid);
             if !in_place || bridged {
                 return Err(self.gap_error());

@@ -1,14 +1,15 @@
 //! Locates a zxid in the logs. The leader uses the result to decide whether a learner can catch up from the
-//! log, and whether it has to truncate its own log first.
+//! log, and whether the learner has to truncate its log first.
 //!
 //! Only the immediate neighborhood of the zxid is checked. A gap further on, such as the one that a received
 //! snapshot leaves in a ZooKeeper log, is detected when the log is read (see [`super::iter`]).
 //!
 //! # Invariants
 //!
-//! * A transaction is reported as `floor` only if it is in this history and `next` directly follows it.
-//! * If damage or a gap hides the records at the zxid, there is no `floor`. Otherwise the learner would be
-//!   asked to truncate transactions that only this server's log has lost.
+//! * The `floor` is the last transaction at or before the zxid. A transaction is reported as `floor` only if
+//!   it is in this history and `next` directly follows it.
+//! * If damage or a gap hides the records at the zxid, there is no `floor`. Reporting an earlier transaction
+//!   would make the learner truncate transactions that are missing only from this server's log.
 //! * There is no `floor` either if a segment with transactions after the zxid has been removed. If such a
 //!   segment cannot be opened, the lookup fails.
 //! * Only durable transactions are considered.

@@ -92,8 +92,8 @@ fn search<F: DiskFile>(
         }
         let offset = at + i as u64;
         let far = offset - from > LOG_BATCH_BYTES as u64;
-        // Once the first record is known, only a record beyond the reach of one group commit adds
-        // information.
+        // Once `first` is known, the search only needs to find `far`: a record that is too far away to belong
+        // to the same group commit.
         if found.first.is_some() && !far {
             continue;
         }

@@ -371,8 +371,8 @@ impl<D: Disk> LogWriter<D> {
         Ok(live)
     }
 
-    /// Reopens and empties a segment file that a failed call to `create` left. Fails if the file contains a
-    /// record.
+    /// Reopens and empties a segment file that was left over from a failed call to `create`. Fails if the
+    /// file contains a record.
     fn reuse(&self, path: &std::path::Path) -> Result<D::File> {
         let mut reader = super::read::SegmentReader::open(&self.disk, path)?;
         if reader.next_entry()?.is_some() {

@@ -10,8 +10,8 @@ use crate::storage::log_witness;
 use crate::storage::names::{self, Dirs};
 use std::path::Path;
 
-/// Checks both data directories, and creates missing ones if that is allowed (the constructor of
-/// `FileTxnSnapLog`).
+/// Checks both data directories, and creates missing ones if that is allowed. This corresponds to the
+/// constructor of ZooKeeper's `FileTxnSnapLog`.
 pub(crate) fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules) -> Result<()> {
     prepare(disk, &dirs.log(), "dataLogDir", rules.datadir_autocreate)?;
     prepare(disk, &dirs.snap(), "dataDir", rules.datadir_autocreate)?;

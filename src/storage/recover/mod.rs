@@ -151,7 +151,8 @@ pub fn recover<D: Disk, L: DatabaseLoader>(
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
     let recovered = finish_recovery(disk, dirs, &rules, examined, index)?;
-    // The previous run installed the leader's snapshot, but crashed before it removed the marker.
+    // The previous run installed the leader's snapshot, but crashed before it removed the `relearn` marker
+    // (see `set_aside`).
     if relearns && recovered.storage.database() == Database::Present {
         set_aside::remove_marker(disk, dirs)?;
     }
@@ -260,8 +261,9 @@ fn finish_recovery<D: Disk>(
     let mut known = x.marks;
     let asked_to_install = x.installed.is_some() || known.as_ref().is_some_and(|m| m.installing.is_some());
     if x.replay.doubtful {
-        // Store the flag before the log is truncated below. A truncated log looks intact, so after a crash
-        // between the two steps the next recovery would have no reason to set it.
+        // Store the flag before the log is truncated below. A truncated log looks intact, so with the
+        // opposite order, a crash between the two steps would leave the next recovery with no reason to set
+        // the flag.
         let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), known.unwrap_or_default());
         marks.change(|m| m.doubtful = true);
         marks.sync()?;
@@ -272,7 +274,7 @@ fn finish_recovery<D: Disk>(
                     "a copy of the bytes removed from the end of the log is saved in {}",
                     path.display()
                 ))),
-                // The server must be able to start on a full disk, so it does without the copy.
+                // The server must be able to start on a full disk, so it continues without the copy.
                 Err(e) if e.is_full() => notices.push(Notice(format!(
                     "cannot save a copy of the bytes removed from the end of the log: {e}"
                 ))),
@@ -284,8 +286,8 @@ fn finish_recovery<D: Disk>(
     let (mut set, synced) =
         repair::repair_files(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
     set.doubtful = doubtful;
-    // Remove the old history while the marks on disk still record the installation, so that a crash here
-    // leads back to this point.
+    // Remove the old history while the marks on disk still record the installation, so that after a crash
+    // here the next recovery repeats the removal.
     if let Some(z) = x.installed {
         remove_replaced_history(disk, dirs, z)?;
     }
@@ -383,8 +385,8 @@ fn load_snapshot<D: Disk, L: DatabaseLoader>(
                 return Ok(found);
             }
             Err(e) if e.kind == StorageErrorKind::Bug => return Err(e),
-            // An older snapshot can take its place if the logs cover the difference. The caller checks that
-            // after the replay.
+            // An older snapshot can replace the unusable one if the logs contain the transactions between the
+            // two. The caller checks that after the replay.
             Err(e) => {
                 notices.push(Notice(format!("a snapshot cannot be used, trying an older one: {e}")));
                 if e.kind == StorageErrorKind::Failed {

@@ -2,8 +2,9 @@
 //!
 //! Backup tools for ZooKeeper restore by emptying `version-2` and copying a snapshot into it. The durable
 //! marks are stored outside that directory and still describe the newer history, so recovery treats the files
-//! as damaged. It has to, because a member that lost its logs by accident looks exactly the same. Only an
-//! operator can distinguish the two cases, and confirms a restore with `oxkeeper restore --accept-older`.
+//! as damaged. Recovery must do so, because a member that lost its logs by accident looks exactly the same.
+//! Only an operator can distinguish the two cases. The operator confirms a deliberate restore with
+//! `oxkeeper restore --accept-older`.
 
 use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine_against};
 use crate::disk::Disk;

@@ -72,10 +72,10 @@ pub(super) fn repair_files<D: Disk>(
 ///
 /// `newest` is true for the last segment that contains records.
 fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<()> {
-    // Records after the mark may be ones whose sync failed in the previous run. The kernel can keep such
-    // pages in its cache and flag them as clean, so they are readable but a new sync would skip them. Writing
-    // them again makes the sync cover them. This is unnecessary for an older segment without a mark: another
-    // server wrote it, and synced it before starting the next one.
+    // The sync of the records after the mark may have failed in the previous run. The kernel can keep the
+    // affected pages in its cache and flag them as clean, so they are readable but a new sync would skip
+    // them. Writing them again makes the sync cover them. This is unnecessary for an older segment without a
+    // mark: another server wrote it, and synced it before starting the next one.
     let unsure = s.marked < s.end && (s.marked > 0 || newest);
     if s.torn || unsure {
         let mut file = disk.open_write(&s.path).map_err(|e| StorageError::io("cannot open", &s.path, &e))?;

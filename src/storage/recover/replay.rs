@@ -219,7 +219,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         let in_place = zxid <= self.base
             || follows(self.last, zxid)
             || before.is_some_and(|b| follows(b, zxid) || newest.is_some_and(|n| follows(n, zxid)));
-        // Skip duplicates. Only the first of a run is out of sequence, so each run is reported once.
+        // Skip duplicates. Only the first record in a run of duplicates is out of sequence, so each run is
+        // reported once.
         if newest.is_some_and(|n| zxid <= n) && self.is_duplicate(entry, before) {
             if !in_place {
                 self.notices.push(Notice(format!(
@@ -252,8 +253,9 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
 
     /// Returns whether `entry` is one of the harmless duplicates that ZooKeeper can write.
     ///
-    /// A ZooKeeper follower that rejoins a leader logs the transactions that it is sent again, with identical
-    /// bytes. ZooKeeper may also log a failed request under the zxid of the preceding request.
+    /// When a ZooKeeper follower rejoins a leader, it may receive transactions that it already has, and it
+    /// logs them a second time with identical bytes. ZooKeeper may also log a failed request under the zxid
+    /// of the preceding request.
     fn is_duplicate(&self, entry: &SegmentRecord<'_>, before: Option<Zxid>) -> bool {
         let failed = entry_kind(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
         let place = self.recent.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
@@ -349,8 +351,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         }
         // A segment's preallocated length is synced before its first record is written, so a crash does not
         // normally leave a shorter file that ends in the middle of a record. That can happen only if the disk
-        // was too full to preallocate, or if `preAllocSize` was smaller at the time. In those cases the flag
-        // is a false alarm, which only makes the member wait for a leader.
+        // was too full to preallocate, or if `preAllocSize` was smaller at the time. In those cases the
+        // `doubtful` flag is a false alarm, which only makes the member wait for a leader.
         if ours && end.flaw == Some(RecordFlaw::Short) && reader.len() < self.expected.pre_alloc_size {
             self.doubtful = true;
             let text = "is shorter than preAllocSize and ends in the middle of a record, so it may be damaged; \
@@ -370,8 +372,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// Checks that an older segment has no valid record with a new zxid after the point where reading
     /// stopped.
     ///
-    /// Such a record would be lost unnoticed if the next segment starts a new epoch. Whether the next segment
-    /// continues without a gap is checked when that segment is read.
+    /// Such a record would be lost unnoticed if the next segment starts a new epoch. A gap before the next
+    /// segment is detected when that segment is read.
     fn check_older_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,

@@ -332,7 +332,7 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
     }
 
     /// Returns the length field that starts `at` bytes after the current position, without consuming it. A
-    /// null length (-1) counts as 0, as it does in ZooKeeper's loops.
+    /// null length (-1) counts as 0, as it does when ZooKeeper reads a count.
     fn length_at(&mut self, at: usize) -> Result<usize> {
         self.need(at + 4)?;
         let field = self.buf.get(self.at + at..).and_then(|b| b.first_chunk::<4>());

@@ -69,7 +69,8 @@ pub(crate) struct SnappyBlocks<F: DiskFile> {
     at: usize,
 }
 
-/// Creates an error for invalid data. Its kind is how the caller distinguishes damage from a failing disk.
+/// Creates an error for invalid data. The caller uses the error kind to distinguish damage from a failing
+/// disk.
 fn bad(what: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("snappy stream: {what}"))
 }
@@ -114,8 +115,8 @@ impl<F: DiskFile> SnappyBlocks<F> {
             return Err(bad("the data ends in the middle of a block"));
         }
         let size = snap::raw::decompress_len(&self.packed).map_err(bad)?;
-        // Snappy needs at least two bytes of input for every 64 bytes of output, so a valid block never
-        // expands by more than a factor of 64.
+        // Snappy needs at least two bytes of input for every 64 bytes of output, so a factor of 64 is a safe
+        // upper bound on the expansion of a valid block.
         if size > SNAPPY_MAX_BLOCK_BYTES || size > 64 * length {
             return Err(bad("a block claims an implausible uncompressed size"));
         }
