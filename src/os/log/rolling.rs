@@ -52,15 +52,19 @@ impl RollingFile {
     }
 
     fn roll(&mut self) -> io::Result<()> {
-        // Rename the oldest file first, so that each rename frees the name for the next one.
-        for n in (1..self.keep).rev() {
-            let _ = rename(self.numbered(n), self.numbered(n + 1)); // The file may not exist yet.
-        }
-        if self.keep > 0 {
-            rename(&self.path, self.numbered(1))?;
-            self.file = open(&self.path)?;
-        } else {
+        if self.keep == 0 {
             self.file.set_len(0)?;
+        } else {
+            // The current file is missing if someone deleted it, or if the previous rotation could not create
+            // it. Shifting the older files again would then only discard one of them.
+            if self.path.try_exists()? {
+                // Rename the oldest file first, so that each rename frees the name for the next one.
+                for n in (1..self.keep).rev() {
+                    let _ = rename(self.numbered(n), self.numbered(n + 1)); // The file may not exist yet.
+                }
+                rename(&self.path, self.numbered(1))?;
+            }
+            self.file = open(&self.path)?;
         }
         self.size = 0;
         Ok(())
@@ -94,6 +98,19 @@ mod tests {
         assert_eq!(read("ox.log.1"), "line 08\nline 09\n");
         assert_eq!(read("ox.log.2"), "line 06\nline 07\n");
         assert!(!directory.path().join("ox.log.3").exists());
+    }
+
+    #[test]
+    fn logging_continues_after_the_current_file_was_deleted() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("ox.log");
+        let mut log = RollingFile::open(&path, 4, 2).expect("opened");
+        log.append(b"one\ntwo\n").expect("appended");
+        std::fs::remove_file(&path).expect("removed");
+        log.append(b"new\n").expect("appended");
+        let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).expect("a file");
+        assert_eq!(read("ox.log"), "new\n");
+        assert_eq!(read("ox.log.1"), "one\n");
     }
 
     #[test]
