@@ -283,6 +283,8 @@ impl AuditFiles {
             "the audit file ended with an incomplete line, probably because of a crash; the line was \
              kept and marked with an auditRepair record"
         );
+        // The repair record overwrites the head file, which is the only evidence of records after the cut.
+        self.check_head_file();
         self.write_internal_record(Operation::AuditRepair, &[("cut", &cut)])
     }
 

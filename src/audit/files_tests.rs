@@ -119,6 +119,19 @@ fn records_missing_from_the_end_are_reported() {
 }
 
 #[test]
+fn a_cut_inside_a_record_does_not_hide_the_records_missing_after_it() {
+    let home = tempfile::tempdir().expect("a directory");
+    let config = config(home.path(), Layout::Java, 1 << 20);
+    write(&mut AuditFiles::open(config.clone()).expect("opened"), Layout::Java, 0..5);
+    let whole = fs::read(&config.path).expect("bytes");
+    let kept: usize = whole.split_inclusive(|b| *b == b'\n').take(3).map(<[u8]>::len).sum();
+    fs::write(&config.path, &whole[..kept + 10]).expect("written");
+    drop(AuditFiles::open(config.clone()).expect("opened"));
+    let text = fs::read_to_string(&config.path).expect("text");
+    assert!(text.contains("operation=auditLost\tfrom=4\tto=6\twhy=cut"), "{text}");
+}
+
+#[test]
 fn a_failed_write_leaves_the_unwritten_records_in_the_queue() {
     let home = tempfile::tempdir().expect("a directory");
     let config = config(home.path(), Layout::Java, 1 << 20);
