@@ -18,6 +18,7 @@ use crate::server::ensemble::EnsembleStatus;
 use crate::server::runtime::executor::Submit;
 use crate::server::runtime::snapshot_service::SnapshotService;
 use crate::server::runtime::{CoreMessage, Queue};
+use crate::types::ServerRole;
 
 /// The handles that become available once recovery is complete and the core is running.
 pub(crate) struct Serving {
@@ -37,6 +38,8 @@ pub(crate) struct Serving {
 ///
 /// The flags are independent of each other: a server can, for example, be draining and suspended at once.
 pub(crate) struct ServerState {
+    /// Whether the server is configured as a member of an ensemble.
+    is_member: bool,
     serving: OnceLock<Serving>,
     stopped: AtomicBool,
     /// Set when the server is about to stop. It then keeps serving existing connections, but refuses new
@@ -53,6 +56,7 @@ impl ServerState {
     /// Creates the state of a server that rejects clients until [`ServerState::start_serving`] is called.
     pub(crate) fn new(settings: &Settings) -> ServerState {
         ServerState {
+            is_member: settings.quorum.is_distributed(),
             serving: OnceLock::new(),
             stopped: AtomicBool::new(false),
             draining: AtomicBool::new(false),
@@ -173,6 +177,16 @@ impl ServerState {
     /// Returns the service that takes and restores snapshots, or `None` before the core has started.
     pub(crate) fn snapshots(&self) -> Option<&Arc<dyn SnapshotService>> {
         self.serving.get().map(|serving| &serving.snapshots)
+    }
+
+    /// Returns the role that `srvr` prints as `Mode`. A member that is still loading its data is reported like
+    /// any other member without a leader.
+    pub(crate) fn mode(&self) -> ServerRole {
+        match self.ensemble_status() {
+            Some(status) => status.mode(),
+            None if self.is_member => ServerRole::ReadOnly,
+            None => ServerRole::Standalone,
+        }
     }
 
     /// Returns the status of this ensemble member, or `None` on a standalone server or before the core has

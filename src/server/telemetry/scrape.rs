@@ -29,7 +29,7 @@ use crate::replica::Shared;
 use crate::server::clients::fair_share::FairShare;
 use crate::server::clients::fair_share::meter::ActiveLimit;
 use crate::tree::UsageScan;
-use crate::types::{Instant, ServerRole, Subtree};
+use crate::types::{Instant, Subtree};
 
 /// Seconds per day.
 const DAY: i64 = 86_400;
@@ -85,11 +85,7 @@ impl Scraper {
     pub(crate) fn server_facts(&self) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.monitor.state().serving();
-        let mode = self
-            .monitor
-            .state()
-            .ensemble_status()
-            .map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode());
+        let mode = self.monitor.state().mode();
         ServerFacts {
             certificates: {
                 let ends = self.monitor.keys().certificate_expiries().into_iter();
@@ -220,6 +216,14 @@ mod tests {
         assert_eq!(filter_samples(text, &["a"]), "# HELP a a\n# TYPE a gauge\na 1\n");
         assert_eq!(filter_samples(text, &["b_sum"]), "# HELP b b\n# TYPE b summary\nb_sum 3\n");
         assert_eq!(filter_samples(text, &["c"]), "");
+    }
+
+    #[test]
+    fn a_member_that_is_still_loading_its_data_is_not_reported_as_standalone() {
+        let mut settings = Settings::default();
+        settings.quorum.standalone_enabled = false;
+        let text = scraper(&settings).text();
+        assert!(text.lines().any(|line| line == "oxkeeper_mode{mode=\"standalone\"} 0"), "{text}");
     }
 
     #[test]

@@ -65,10 +65,7 @@ impl<'a> WordSource<'a> {
     }
 
     fn mode(&self) -> ServerRole {
-        self.monitor
-            .state()
-            .ensemble_status()
-            .map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
+        self.monitor.state().mode()
     }
 
     fn row(&self, conn: &Conn) -> ConnectionRow {
