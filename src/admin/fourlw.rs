@@ -90,7 +90,7 @@ impl FourLetterWords {
         if word.is_expensive() && source.serving() {
             permit = self.limiter.admit(now);
             if permit.is_none() {
-                let text = format!("{} is not executed because it was asked for too often.\n", word.name());
+                let text = format!("{} is not executed because its rate limit was reached.\n", word.name());
                 return WordResponse { text, permit };
             }
         }

@@ -37,7 +37,7 @@ impl BoundedText {
     /// Returns the text. If anything was dropped, a final line says so; that line may exceed the limit.
     pub(crate) fn finish(mut self) -> String {
         if self.truncated {
-            let note = format!("(cut here: the answer is longer than {} bytes)\n", self.limit);
+            let note = format!("(truncated: the response is longer than {} bytes)\n", self.limit);
             self.text.push_str(&note);
         }
         self.text
@@ -54,7 +54,7 @@ mod tests {
         assert!(text.append(format_args!("12345\n")).is_continue());
         assert!(text.append(format_args!("67890\n")).is_break());
         assert!(text.append(format_args!("x\n")).is_break());
-        let note = "(cut here: the answer is longer than 10 bytes)\n";
+        let note = "(truncated: the response is longer than 10 bytes)\n";
         assert_eq!(text.finish(), format!("12345\n{note}"));
     }
 }

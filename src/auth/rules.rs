@@ -163,7 +163,7 @@ pub(crate) enum WordRule {
 pub enum AdminRole {
     /// May run read-only commands and view the console.
     Read,
-    /// May also reset statistics, set the trace mask and shed connections.
+    /// May also reset statistics, set the trace mask, shed connections, end sessions and transfer leadership.
     Operate,
     /// May also download all data as a snapshot, and replace all data by restoring a snapshot.
     Restore,

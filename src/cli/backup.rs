@@ -139,7 +139,7 @@ fn backup(args: &BackupArgs) -> Result<(), CommandError> {
     // because the rate limit still protects the server.
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, BACKUP_NICENESS.max(own));
-    let rate = Some(args.rate << 20).filter(|r| *r > 0);
+    let rate = Some(args.rate.saturating_mul(1 << 20)).filter(|r| *r > 0);
     let mut pace = CopyThrottle::new(rate);
     if to.as_os_str() == "-" {
         return backup_to_stdout(&disk, &dirs, args.all, &mut pace);

@@ -76,7 +76,7 @@ pub(crate) fn run(words: &[String]) -> i32 {
 /// Runs `chop` or `dump` on `file`, flushes `out`, and returns the exit status.
 fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &mut dyn Write) -> i32 {
     let done = match flags.zxid.filter(|_| flags.chop) {
-        Some(zxid) => chop(file, zxid, out).map(drop),
+        Some(zxid) => chop(file, zxid, out),
         None => dump(file, flags, answers, out),
     };
     let flushed = out.flush();
@@ -321,8 +321,8 @@ fn print_line(out: &mut dyn Write, text: &str) -> Result<(), EarlyExit> {
 
 /// Copies the log up to and including `zxid` into `<file>.chopped<zxid>`.
 ///
-/// Returns `true` on success. Fails unless the log contains both `zxid` and a later transaction.
-fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<bool, EarlyExit> {
+/// Fails unless the log contains both `zxid` and a later transaction.
+fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<(), EarlyExit> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".chopped{zxid}"));
     let target = PathBuf::from(name);
@@ -339,7 +339,7 @@ fn copy_up_to(
     path: &Path,
     zxid: i64,
     out: &mut dyn Write,
-) -> Result<bool, EarlyExit> {
+) -> Result<(), EarlyExit> {
     print_line(out, &log.describe_header())?;
     copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
     let mut count = 0;
@@ -364,7 +364,7 @@ fn copy_up_to(
             }
             copy.finish().map_err(|e| io_failure(&e))?;
             print_line(out, &format!("Chopping at {zxid:x} new log has {count} records"))?;
-            return Ok(true);
+            return Ok(());
         }
         copy.add(&entry).map_err(|e| io_failure(&e))?;
         count += 1;

@@ -76,10 +76,10 @@ pub(crate) async fn establish(
     if response.timeout <= 0 {
         return Err(ClientError::SessionExpired);
     }
-    let sasl = match &config.sasl {
-        Some(client) => authenticate(&mut stream, &mut input, config, client.as_ref(), server).await?,
-        None => false,
-    };
+    if let Some(client) = &config.sasl {
+        authenticate(&mut stream, &mut input, config, client.as_ref(), server).await?;
+    }
+    let sasl = config.sasl.is_some();
     Ok(Established {
         stream,
         credentials: SessionCredentials { id: SessionId(response.session_id), password: response.password },
@@ -113,20 +113,20 @@ async fn read_frame(
     }
 }
 
-/// Exchanges SASL tokens with the server until authentication succeeds or fails. Returns `true` on success.
+/// Exchanges SASL tokens with the server until authentication succeeds or fails.
 async fn authenticate(
     stream: &mut Box<dyn ByteStream>,
     input: &mut BytesMut,
     config: &ClientConfig,
     client: &dyn SaslClient,
     server: &HostPort,
-) -> Result<bool, ClientError> {
+) -> Result<(), ClientError> {
     let failed = |why: String| ClientError::AuthFailed(format!("{LOGIN_ERROR_PREFIX}{why}"));
     let mut session = client.begin(server).map_err(failed)?;
     let mut challenge: Option<Bytes> = None;
     for round in 0..CLIENT_SASL_ROUNDS {
         let token = match session.step(challenge.as_deref()).await.map_err(failed)? {
-            SaslStep::Done => return Ok(true),
+            SaslStep::Done => return Ok(()),
             SaslStep::Send(token) => token,
         };
         let mut record = Vec::new();

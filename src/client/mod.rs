@@ -13,7 +13,8 @@
 //! # async fn tour() -> Result<(), oxkeeper::client::ClientError> {
 //! use oxkeeper::client::{Client, ClientConfig};
 //! use oxkeeper::types::{Acl, CreateMode};
-//! let (zk, mut events) = Client::connect(ClientConfig::new("127.0.0.1:2181/app")?).await?;
+//! let (zk, mut events) = Client::start(ClientConfig::new("127.0.0.1:2181/app")?);
+//! zk.wait_connected(std::time::Duration::from_secs(10)).await?;
 //! zk.create("/a", Some(b"data"), &[Acl::open()], CreateMode::Persistent).await?;
 //! let (data, stat) = zk.get("/a", true).await?;
 //! zk.set("/a", Some(b"more"), stat.version).await?;

@@ -140,7 +140,7 @@ zoo.cfg key in ZooKeeper, such as `-Djute.maxbuffer`, can also be set in zoo.cfg
 The command line overrides the environment, the environment overrides `java.env`, and `java.env` overrides zoo.cfg.
 However, `zkServer.sh` runs `java.env` as a shell script, so if you start the server with `zkServer.sh`, a variable that
 `java.env` assigns replaces the environment variable of the same name. `zookeeper-env.sh` and Debian's `environment`
-file are read in the same way as `java.env`, and before it. `JAVA_OPTS` is also honoured in `environment`, and in
+file are read in the same way as `java.env`, and before it. `JAVA_OPTS` is also honored in `environment`, and in
 `/etc/default/zookeeper` if zoo.cfg is in `/etc/zookeeper/conf`.
 
 ZooKeeper starts despite many invalid values, such as `skipACL=true`, `preAllocSize=64M` or an empty

@@ -413,7 +413,7 @@ impl JaasParser<'_> {
             self.budget = self
                 .budget
                 .checked_sub(value.len() + 1)
-                .ok_or_else(|| self.error("less text; the expanded properties exceed the size limit"))?;
+                .ok_or_else(|| self.error("properties that expand to less than the size limit"))?;
         }
         out.push_str(rest);
         Ok(out)

@@ -124,7 +124,9 @@ impl ReplayCache {
         }
         // Entries cannot be evicted to make room, because each one is needed until it expires.
         if self.current.tags.len() >= REPLAY_CACHE_ENTRIES {
-            return Err(io::Error::other("it is full: find the client that authenticates in a loop"));
+            return Err(io::Error::other(
+                "the cache is full; look for a client that authenticates in a loop",
+            ));
         }
         self.append(tag, now)?;
         self.current.insert(tag, now);

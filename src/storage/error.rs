@@ -129,7 +129,7 @@ impl StorageError {
 
     /// Creates an error for a violated internal invariant.
     pub fn bug(what: impl Into<String>) -> StorageError {
-        let cure = "report this as a bug and include the server log; nothing was written".into();
+        let cure = "report this as a bug and include the server log".into();
         StorageError { kind: StorageErrorKind::Bug, message: what.into(), remedy: cure, location: None }
     }
 

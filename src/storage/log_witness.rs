@@ -13,7 +13,7 @@ use crate::types::mutant;
 use std::path::PathBuf;
 
 const TEXT: &str = "The transaction logs that follow these snapshots are in dataLogDir. While this file exists, Oxkeeper \
-    takes an empty dataLogDir for a lost disk.\n";
+    treats an empty dataLogDir as a lost disk.\n";
 
 /// Returns the path of the witness file.
 pub(crate) fn path(dirs: &Dirs) -> PathBuf {

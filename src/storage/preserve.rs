@@ -22,8 +22,8 @@ use crate::types::{Generation, Zxid};
 use std::io;
 use std::path::{Path, PathBuf};
 
-const README: &str = "This server held these data when it met a leader that may lack some. Compare them with the ensemble by \
-    `oxkeeper diff`, then remove this directory.\n";
+const README: &str = "This is a copy of this server's data from before it synchronized with a leader that may lack \
+    some of it. Compare it with the ensemble using `oxkeeper diff`, then remove this directory.\n";
 
 const RESYNC_PREFIX: &str = "before-resync-";
 

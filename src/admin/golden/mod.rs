@@ -331,7 +331,7 @@ fn a_server_that_is_not_serving_says_so() {
 fn a_long_list_is_cut_and_says_so() {
     let server = used();
     let answer = render(Word::Wchc, &server, 30);
-    let note = "(cut here: the answer is longer than 30 bytes)\n";
+    let note = "(truncated: the response is longer than 30 bytes)\n";
     assert_eq!(answer, format!("0x100000db5400000\n\t/ns/e1\n{note}"));
     let visits = std::cell::Cell::new(0);
     server.watches_by_session(&mut |_| {
@@ -373,7 +373,7 @@ fn the_trace_mask_is_kept() {
 fn expensive_words_are_refused_when_asked_too_often_and_cheap_ones_never() {
     let words = FourLetterWords::new(Whitelist::new(&FourLw::All, false));
     let server = empty();
-    let refusal = "cons is not executed because it was asked for too often.\n";
+    let refusal = "cons is not executed because its rate limit was reached.\n";
     let answers = (0..500).map(|_| words.answer(Word::Cons, &[], &server, Instant(1)).text);
     let refused = answers.filter(|answer| answer == refusal).count();
     assert_eq!(refused as u64, 500 - crate::limits::FOUR_LETTER_BURST);

@@ -67,11 +67,11 @@ codes! {
     KeyExpired "DOC_KEY_EXPIRED"
         "the principal's password or key has expired at the KDC",
         "change the password and export the keytab again; for jobs, use a service account whose password \
-         does not expire (FusionInsight and MRS: a machine-machine user)";
+         does not expire (FusionInsight and MRS: a user of type Machine-Machine)";
     KeyExpires "DOC_KEY_EXPIRES"
         "the principal's password or key expires soon, and the keytab will then stop working",
         "change the password and export the keytab again before it expires; for jobs, use a service \
-         account whose password does not expire (FusionInsight and MRS: a machine-machine user)";
+         account whose password does not expire (FusionInsight and MRS: a user of type Machine-Machine)";
     PrincipalUnknown "DOC_PRINCIPAL_UNKNOWN"
         "the KDC does not know the principal",
         "compare the spelling, case and realm of the principal with the output of kadmin listprincs";

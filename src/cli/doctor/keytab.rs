@@ -327,7 +327,7 @@ impl PrincipalCheck<'_> {
             23 => report.add_finding(Finding::error(Doc::KeyExpired, what).with_remedy(format!(
                 "on the KDC, run kadmin.local -q 'modprinc -pwexpire never {}', or change the password \
                  and then {}; for jobs, use a service account whose password does not expire \
-                 (FusionInsight and MRS: a machine-machine user)",
+                 (FusionInsight and MRS: a user of type Machine-Machine)",
                 self.name,
                 self.export_remedy()
             ))),

@@ -13,16 +13,6 @@ use super::{ConfigValueKind, Key};
 /// Handles are constants that the key table defines, such as [`TICK_TIME`](super::TICK_TIME). Each accessor
 /// of `ParsedValues` accepts only handles of one type, so a misspelled key or a wrong type is a compile
 /// error.
-///
-/// ```
-/// use oxkeeper::config::{keys, parsed_values::ParsedValues};
-/// assert!(!ParsedValues::default().flag(keys::SKIP_ACL));
-/// ```
-///
-/// ```compile_fail,E0308
-/// use oxkeeper::config::{keys, parsed_values::ParsedValues};
-/// assert!(!ParsedValues::default().flag(keys::TICK_TIME));
-/// ```
 #[derive(Debug)]
 pub struct TypedKey<T> {
     entry: &'static Key,

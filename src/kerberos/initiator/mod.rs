@@ -55,10 +55,7 @@ pub enum InitiatorCredentials {
         principal: Option<String>,
     },
     /// A user name and password for DIGEST-MD5.
-    Password {
-        user: String,
-        password: Secret,
-    },
+    Password { user: String, password: Secret },
 }
 
 /// The settings for authenticating to a server.

@@ -207,7 +207,10 @@ pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, Kerber
     let credentials: InitiatorCredentials = of_module(module).map_err(|what| {
         let at =
             format!("{}:{}: section {}: {what}", file.display(), module.line, sasl.learner_login_context);
-        KerberosError::config(at, "this section is needed to authenticate to the other members")
+        KerberosError::config(
+            at,
+            "correct this section, which is needed to authenticate to the other members",
+        )
     })?;
     let outward = InitiatorConfig {
         credentials,

@@ -57,7 +57,7 @@ pub(crate) fn failure(error: &KrbError, what: &str) -> AuthRefusal {
         None if matches!(error.code, NO_FILE | NO_ACCESS) => {
             (Reason::KrbKeytab, "check that the file exists and that this user can read it")
         }
-        None => (Reason::KrbOther, "run it again with KRB5_TRACE=/dev/stderr to see each step"),
+        None => (Reason::KrbOther, "set KRB5_TRACE=/dev/stderr and retry to see each step"),
     };
     AuthRefusal::new(reason, format!("{what}: {error}; {cure}"))
 }

@@ -298,6 +298,7 @@ fn respond(
 /// Reads `from` on a dedicated thread, staying at most a few chunks ahead of the client.
 fn stream(mut from: Box<dyn io::Read + Send>) -> mpsc::Receiver<io::Result<Bytes>> {
     let (parts, received) = mpsc::channel(HTTP_CHUNKS_AHEAD);
+    let on_failure = parts.clone();
     let read = move || {
         loop {
             let mut chunk = Vec::new();
@@ -313,8 +314,10 @@ fn stream(mut from: Box<dyn io::Read + Send>) -> mpsc::Receiver<io::Result<Bytes
             }
         }
     };
-    // If the thread cannot be started, the sender is dropped and the body ends without any data.
-    let _ = std::thread::Builder::new().name("http-stream".to_owned()).spawn(read);
+    if let Err(e) = std::thread::Builder::new().name("http-stream".to_owned()).spawn(read) {
+        // An error aborts the response, so that the client cannot take an empty body for a complete one.
+        let _ = on_failure.try_send(Err(e));
+    }
     received
 }
 

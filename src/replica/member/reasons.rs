@@ -21,6 +21,10 @@ pub enum LinkEnd {
     NotLeader { leader: ServerId },
     #[error("too many learners are waiting for this member to become the leader")]
     TooManyEarlyLearners,
+    #[error("the learner sent too many packets before this member became the leader")]
+    TooManyEarlyPackets,
+    #[error("the role that requested this connection has ended")]
+    RequestedByEndedRole,
     #[error("the local disk is not responding")]
     DiskStalled,
     #[error("internal error: a snapshot of {zxid} is needed, but the tree is at {applied}")]

@@ -58,7 +58,7 @@ impl Node {
     /// which a ZooKeeper leader does not do. If there is no connection to keep, this is the same as
     /// [`Node::start_looking`].
     pub(crate) fn hold(&mut self, epoch: u32, longest: Duration, now: Now) {
-        assert!(!self.is_holding(), "a role has served clients during a hold");
+        assert!(!self.is_holding(), "a hold was started while another one is in progress");
         let deadlines = self.deadlines(longest, now.mono);
         if deadlines.is_empty() {
             return self.start_looking(now);

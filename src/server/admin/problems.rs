@@ -27,8 +27,11 @@ pub(crate) fn problems(context: &AdminContext, now: i64) -> Vec<ReportedProblem>
     let mut add = |what: String, remedy: &str| all.push(ReportedProblem::new(what, remedy));
     for (port, end) in context.keys().certificate_expiries() {
         if end - now < CERTIFICATE_WARNING_SECONDS {
-            let days = (end - now).max(0) / 86_400;
-            let what = format!("the certificate of the {port} port expires in {days} days");
+            let what = match (end - now).div_euclid(86_400) {
+                ..0 => format!("the certificate of the {port} port has expired"),
+                0 => format!("the certificate of the {port} port expires in less than a day"),
+                days => format!("the certificate of the {port} port expires in {days} days"),
+            };
             add(what, "replace the certificate in its file; the server loads it without a restart");
         }
     }

@@ -348,7 +348,7 @@ impl RescueServer {
         let conn = conn.ok_or_else(|| format!("session {} is not connected to this server", ask.session))?;
         ensure_waiting(caller)?;
         if !conn.grant_super() {
-            return Err(format!("session {} has super rights already", ask.session));
+            return Err(format!("session {} already has superuser rights", ask.session));
         }
         self.metrics.own.rescue_sessions.inc();
         warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: granted temporary superuser rights to the session");

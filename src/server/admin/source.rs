@@ -57,7 +57,7 @@ impl RedactedConfig {
 
 fn read(path: &Path) -> Option<String> {
     let small = std::fs::metadata(path).is_ok_and(|meta| meta.len() <= CONFIG_MAX_BYTES as u64);
-    std::fs::read_to_string(path).ok().filter(|_| small)
+    small.then(|| std::fs::read_to_string(path).ok())?
 }
 
 /// Masks the secrets in the text of zoo.cfg. Continuation lines are always masked, because they may contain

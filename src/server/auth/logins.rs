@@ -91,8 +91,8 @@ impl SaslAuthenticator {
             return self.finish(&token, SaslStep::Refused(refusal));
         }
         let (lane, full) = match self.penalties.is_flooding(token.conn.peer.ip(), clock::mono()) {
-            true => (Lane::Slow, "the queue of addresses with many refused logins is full"),
-            false => (Lane::Normal, "the queue of logins is full"),
+            true => (Lane::Slow, "the queue for addresses that often fail to authenticate is full"),
+            false => (Lane::Normal, "the authentication queue is full"),
         };
         let exchange = {
             let mut exchanges = self.exchanges.lock();

@@ -409,9 +409,7 @@ fn grow<D: Disk>(
     need: u64,
     step: u64,
     space: &mut SpaceMonitor<D>,
-) -> Result<()>
-where
-{
+) -> Result<()> {
     let end = at + need;
     let mut target = format::padded_size(at, live.size, step);
     if step > 0 && end > target {

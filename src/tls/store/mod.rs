@@ -230,7 +230,7 @@ pub fn parse(kind: StoreKind, bytes: &[u8], password: &Secret) -> Result<Entries
         }
         StoreKind::Jks | StoreKind::Pkcs12 if bytes.starts_with(&jks::MAGIC) => jks::parse(bytes, password),
         StoreKind::Jks | StoreKind::Pkcs12 if is_base64(bytes) => {
-            Err(BadStore::Unsupported("is Base64 text with a store in it", "decode it with base64 -d FILE"))
+            Err(BadStore::Unsupported("is Base64 text, not a binary store", "decode it with base64 -d FILE"))
         }
         StoreKind::Jks | StoreKind::Pkcs12 => pkcs12::parse(bytes, password),
     }
@@ -297,7 +297,7 @@ mod tests {
         assert!(load(&store, &file).is_ok());
         let text = openssl::base64::encode_block(&sealed);
         let told = parse(StoreKind::Pkcs12, text.as_bytes(), &Secret::new("secret")).unwrap_err();
-        assert!(matches!(told, BadStore::Unsupported("is Base64 text with a store in it", _)), "{told:?}");
+        assert!(matches!(told, BadStore::Unsupported("is Base64 text, not a binary store", _)), "{told:?}");
     }
 
     #[test]

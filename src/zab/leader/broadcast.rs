@@ -213,15 +213,10 @@ impl Leader {
         // not include it.
         let own = if mutant::on("own-ack-early") { self.proposed } else { *self.durable_end().get() };
         marks.push((own, self.config.me));
-        marks.sort_unstable_by(|a, b| b.cmp(a));
-        let mut have = BTreeSet::new();
         if mutant::on("commit-without-quorum") {
-            return marks.first().map(|(zxid, _)| *zxid);
+            return marks.iter().map(|(zxid, _)| *zxid).max();
         }
-        marks.into_iter().find_map(|(zxid, server)| {
-            have.insert(server);
-            quorums.contains_quorum(&have).then_some(zxid)
-        })
+        quorums.highest_reached(marks)
     }
 
     /// Commits a proposal and notifies all learners (COMMIT in the paper). Returns `false` if the proposal is

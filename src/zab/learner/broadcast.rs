@@ -185,7 +185,7 @@ impl Learner {
             return Ok(());
         }
         self.append(proposal.clone())?;
-        self.commit(proposal.zxid)?;
+        self.commit_as(proposal.zxid, designated)?;
         if let Some(designated) = designated {
             self.activate(Some(&proposal), designated);
         }

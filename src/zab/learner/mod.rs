@@ -236,12 +236,16 @@ impl Learner {
         if !self.must_hold_packets() {
             return self.handle_packet(packet);
         }
-        self.held_bytes += packet.data.as_ref().map_or(0, bytes::Bytes::len) + size_of::<Packet>();
+        self.held_bytes += Self::held_size(&packet);
         self.held.push_back(packet);
         if self.held_bytes > LEARNER_HELD_BYTES {
             return Err(LeaveReason::BufferFull);
         }
         Ok(())
+    }
+
+    fn held_size(packet: &Packet) -> usize {
+        packet.data.as_ref().map_or(0, bytes::Bytes::len) + size_of::<Packet>()
     }
 
     /// Whether incoming packets have to wait, because an epoch, a snapshot or a truncation has not reached
@@ -259,10 +263,8 @@ impl Learner {
     /// for which the remaining packets have to wait.
     fn process_held_packets(&mut self) -> Result<(), LeaveReason> {
         while !self.must_hold_packets() && self.stage != LearnerStage::Left {
-            let Some(packet) = self.held.pop_front() else {
-                self.held_bytes = 0;
-                return Ok(());
-            };
+            let Some(packet) = self.held.pop_front() else { break };
+            self.held_bytes -= Self::held_size(&packet);
             self.handle_packet(packet)?;
         }
         Ok(())

@@ -101,7 +101,7 @@ fn retry_while_rate_limited(request: impl Fn() -> String) -> String {
     loop {
         let answer = request();
         // Four-letter words and the admin server word the refusal differently.
-        if !answer.contains("asked for too often") && !answer.contains("too many requests") {
+        if !answer.contains("rate limit was reached") && !answer.contains("too many requests") {
             return answer;
         }
         assert!(Instant::now() < deadline, "{answer}");

@@ -92,7 +92,7 @@ fn keys_that_expire() {
     let realm = need!("doctor: expiry", Realm::start("ZK.TEST"));
     let keytab = healthy_keytab(&realm, "alice");
     realm.kadmin("modprinc -pwexpire \"5 days\" alice").unwrap();
-    diagnose(&realm, &keytab).assert_finding("7", "DOC_KEY_EXPIRES", "machine-machine");
+    diagnose(&realm, &keytab).assert_finding("7", "DOC_KEY_EXPIRES", "Machine-Machine");
     realm.kadmin("modprinc -pwexpire yesterday alice").unwrap();
     diagnose(&realm, &keytab).assert_finding(
         "7",

@@ -19,15 +19,14 @@ pub(crate) struct EarlyLearners {
 }
 
 impl EarlyLearners {
-    /// Records an event on a link. Returns the link if the caller has to close it.
-    pub(super) fn handle(&mut self, input: MemberInput) -> Option<LinkId> {
+    /// Records an event on a link. Returns the link and the reason if the caller has to close it.
+    pub(super) fn handle(&mut self, input: MemberInput) -> Option<(LinkId, LinkEnd)> {
         match input {
             MemberInput::LinkAccepted { link, .. } if self.links.len() < WAITING_LEARNERS => {
                 self.links.insert(link, Vec::new());
             }
-            // `LinkAccepted` reaches this arm only if there are already `WAITING_LEARNERS` links. `LinkUp`
-            // reports an outgoing link that was requested by a role that has already ended.
-            MemberInput::LinkAccepted { link, .. } | MemberInput::LinkUp { link } => return Some(link),
+            MemberInput::LinkAccepted { link, .. } => return Some((link, LinkEnd::TooManyEarlyLearners)),
+            MemberInput::LinkUp { link } => return Some((link, LinkEnd::RequestedByEndedRole)),
             MemberInput::LinkDown { link, .. } => {
                 self.links.remove(&link);
             }
@@ -38,7 +37,7 @@ impl EarlyLearners {
                 // never reaches this limit.
                 if packets.len() > WAITING_PACKETS {
                     self.links.remove(&link);
-                    return Some(link);
+                    return Some((link, LinkEnd::TooManyEarlyPackets));
                 }
             }
             _ => {}

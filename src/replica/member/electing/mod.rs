@@ -116,8 +116,8 @@ impl Electing {
     }
 
     pub(crate) fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext) {
-        if let Some(link) = self.early_learners.handle(input) {
-            cx.outbox.hang_up(link, LinkEnd::TooManyEarlyLearners);
+        if let Some((link, reason)) = self.early_learners.handle(input) {
+            cx.outbox.hang_up(link, reason);
         }
     }
 

@@ -60,7 +60,7 @@ impl Member {
                 let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
                 self.phase = MemberPhase::Learning(Box::new(learning));
             }
-            PeerState::Looking => unreachable!("an appointment names a role"),
+            PeerState::Looking => unreachable!("a role assignment is never LOOKING"),
         }
     }
 
