@@ -129,14 +129,14 @@ impl Trail {
         // A write cannot start until its `writeRequest` record is durable, and later requests queue up after
         // that write. Dropping the record would block them all.
         let is_awaited = decision.operation == Operation::WriteRequest;
-        let place = if is_awaited { files.queue.push_awaited(line) } else { files.queue.push(line) };
-        match place {
+        let sequence = if is_awaited { files.queue.push_awaited(line) } else { files.queue.push(line) };
+        match sequence {
             Some(_) => self.metrics.own.audit_records.inc(),
             None => self.metrics.own.audit_lost.inc(),
         }
         // A dropped record never becomes durable. The sequence number `u64::MAX` is never reached, so the
         // reply is never sent.
-        files.required.then(|| place.unwrap_or(u64::MAX))
+        files.required.then(|| sequence.unwrap_or(u64::MAX))
     }
 
     /// Records an action of the server itself. `decided` can add details to the decision before it is
@@ -168,10 +168,10 @@ impl WriterHandle {
         notices: Arc<dyn TrailListener>,
     ) -> Result<WriterHandle, String> {
         let path = config.path.clone();
-        let cure = "create the directory and make the server's user its owner, or correct audit.file";
+        let remedy = "create the directory and make the server's user its owner, or correct audit.file";
         let layout = config.layout;
         let files =
-            AuditFiles::open(config).map_err(|e| format!("config: cannot open audit.file: {e}; {cure}"))?;
+            AuditFiles::open(config).map_err(|e| format!("config: cannot open audit.file: {e}; {remedy}"))?;
         info!(file = %path.display(), "opened the audit log; the hash chain continues after link {}", files.last_link());
         let queue = Arc::new(AuditQueue::new(when_full));
         let (alive, over) = channel::<()>();
@@ -289,14 +289,14 @@ impl AuditWriter {
         self.metrics.own.audit_unwritable.set(1);
         self.queue.set_unwritable(true);
         if self.required {
-            let cure = if self.sync_failed {
+            let remedy = if self.sync_failed {
                 "check the disk, then restart the server"
             } else {
                 "free up disk space or correct the file's permissions"
             };
             error!(
                 "disk: cannot write the audit log: {why}; because audit.required=true, the server does \
-                 not serve clients until this is fixed: {cure}"
+                 not serve clients until this is fixed: {remedy}"
             );
             self.notices.on_writable_changed(false);
         } else {

@@ -39,9 +39,9 @@ fn decision(code: Code) -> Decision<'static> {
     Decision::new(who, Operation::Delete, code, 1_795_162_472_007).at("/a")
 }
 
-fn start(path: &Path, required: bool, told: &Arc<RecordingListener>) -> Trail {
+fn start(path: &Path, required: bool, listener: &Arc<RecordingListener>) -> Trail {
     let metrics = Arc::new(Metrics::default());
-    Trail::start(&settings(path, required), "root".into(), metrics, Arc::clone(told) as _).expect("a log")
+    Trail::start(&settings(path, required), "root".into(), metrics, Arc::clone(listener) as _).expect("a log")
 }
 
 fn wait_until(what: impl Fn() -> bool) {
@@ -56,8 +56,8 @@ fn wait_until(what: impl Fn() -> bool) {
 fn decisions_become_lines_of_a_chained_file() {
     let home = tempfile::tempdir().expect("a directory");
     let path = home.path().join("audit.log");
-    let told = Arc::new(RecordingListener::default());
-    let trail = start(&path, false, &told);
+    let listener = Arc::new(RecordingListener::default());
+    let trail = start(&path, false, &listener);
     trail.record_server_action(Operation::ServerStart, |_| {});
     assert_eq!(trail.record(&decision(Code::Ok)), None);
     trail.record(&Decision { operation: Operation::Exists, ..decision(Code::Ok) });
@@ -72,18 +72,18 @@ fn decisions_become_lines_of_a_chained_file() {
     let delete = "2026-11-20 08:14:32,007 ERROR audit.Slf4jAuditLogger: user=zk\toperation=delete\tznode=/a\tresult=failure\tchain=4:";
     assert!(lines[3].starts_with(delete), "{text}");
     assert_eq!(verify(&[path]).expect("read").findings, []);
-    assert_eq!((trail.metrics.own.audit_records.get(), told.durable.load(Ordering::SeqCst)), (3, 0));
+    assert_eq!((trail.metrics.own.audit_records.get(), listener.durable.load(Ordering::SeqCst)), (3, 0));
 }
 
 #[test]
 fn with_audit_required_every_record_is_reported_as_durable() {
     let home = tempfile::tempdir().expect("a directory");
-    let told = Arc::new(RecordingListener::default());
-    let trail = start(&home.path().join("audit.log"), true, &told);
-    for place in 1..=50 {
-        assert_eq!(trail.record(&decision(Code::Ok)), Some(place));
+    let listener = Arc::new(RecordingListener::default());
+    let trail = start(&home.path().join("audit.log"), true, &listener);
+    for sequence in 1..=50 {
+        assert_eq!(trail.record(&decision(Code::Ok)), Some(sequence));
     }
-    wait_until(|| told.durable.load(Ordering::SeqCst) == 50);
+    wait_until(|| listener.durable.load(Ordering::SeqCst) == 50);
     trail.stop(Duration::from_secs(30));
 }
 
@@ -94,21 +94,21 @@ fn a_disk_failure_stops_service_until_the_disk_recovers() {
     let folder = home.path().join("audit");
     std::fs::create_dir(&folder).expect("made");
     let path = folder.join("audit.log");
-    let told = Arc::new(RecordingListener::default());
+    let listener = Arc::new(RecordingListener::default());
     let mut small = settings(&path, true);
     small.file_max_size_mb = 0; // Forces a rotation for every record.
     let metrics = Arc::new(Metrics::default());
-    let trail = Trail::start(&small, "root".into(), metrics, Arc::clone(&told) as _).expect("a log");
+    let trail = Trail::start(&small, "root".into(), metrics, Arc::clone(&listener) as _).expect("a log");
     trail.record(&decision(Code::Ok));
-    wait_until(|| told.durable.load(Ordering::SeqCst) == 1);
+    wait_until(|| listener.durable.load(Ordering::SeqCst) == 1);
     std::fs::rename(&folder, home.path().join("away")).expect("renamed");
-    let place = trail.record(&decision(Code::Ok));
-    wait_until(|| told.stopped.load(Ordering::SeqCst) == 1);
-    assert_eq!((place, told.durable.load(Ordering::SeqCst)), (Some(2), 1));
+    let sequence = trail.record(&decision(Code::Ok));
+    wait_until(|| listener.stopped.load(Ordering::SeqCst) == 1);
+    assert_eq!((sequence, listener.durable.load(Ordering::SeqCst)), (Some(2), 1));
     assert_eq!(trail.metrics.own.audit_unwritable.get(), 1);
     std::fs::rename(home.path().join("away"), &folder).expect("renamed");
-    wait_until(|| told.durable.load(Ordering::SeqCst) == 2);
-    wait_until(|| told.resumed.load(Ordering::SeqCst) == 1);
+    wait_until(|| listener.durable.load(Ordering::SeqCst) == 2);
+    wait_until(|| listener.resumed.load(Ordering::SeqCst) == 1);
     assert_eq!((trail.metrics.own.audit_unwritable.get(), trail.metrics.own.audit_lost.get()), (0, 0));
     trail.stop(Duration::from_secs(30));
     assert_eq!(verify(&[folder]).expect("read").findings, []);

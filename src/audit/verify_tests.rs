@@ -109,12 +109,12 @@ proptest! {
         let files: Vec<PathBuf> = list_files(home.path()).expect("listed");
         let file = &files[at.index(files.len())];
         let mut bytes = fs::read(file).expect("bytes");
-        let place = at.index(bytes.len());
-        bytes[place] ^= flip;
+        let position = at.index(bytes.len());
+        bytes[position] ^= flip;
         fs::write(file, &bytes).expect("written");
         let report = verify(&[home.path().to_owned()]).expect("read");
-        let line = bytes[..place].iter().filter(|b| **b == b'\n').count() as u64 + 1;
+        let line = bytes[..position].iter().filter(|b| **b == b'\n').count() as u64 + 1;
         let named = report.findings.iter().any(|f| f.file == *file && f.line.abs_diff(line) <= 1);
-        prop_assert!(named, "{}: byte {place} (line {line}) ^ {flip}: {:?}", file.display(), report.findings);
+        prop_assert!(named, "{}: byte {position} (line {line}) ^ {flip}: {:?}", file.display(), report.findings);
     }
 }

@@ -13,12 +13,12 @@ use crate::tls::quorum::QuorumTls;
 /// Adds the warnings about the key and trust stores of the TLS ports.
 pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (prefix, notice) in notices(settings) {
-        if !told.contains(&notice) {
-            let (place, key) = key_for_notice(&loaded.keys, prefix, &notice);
-            loaded.findings.warn(&place, &key, notice.clone(), "");
-            told.push(notice);
+        if !reported.contains(&notice) {
+            let (location, key) = key_for_notice(&loaded.keys, prefix, &notice);
+            loaded.findings.warn(&location, &key, notice.clone(), "");
+            reported.push(notice);
         }
     }
 }
@@ -95,13 +95,16 @@ mod tests {
                 ConfigArgs { config: vec![dir.join("zoo.cfg").into()], property: Vec::new() }.load();
             assert!(loaded.settings.is_some(), "{:?}", loaded.findings);
             check(&mut loaded);
-            let told = loaded.findings.iter().map(ToString::to_string);
-            told.filter(|text| text.contains("ssl.quorum")).collect::<Vec<_>>()
+            let reported = loaded.findings.iter().map(ToString::to_string);
+            reported.filter(|text| text.contains("ssl.quorum")).collect::<Vec<_>>()
         };
         assert_eq!(warnings(["zk1.example", "zk2.example", "zk3.example"], ""), Vec::<String>::new());
         let line = "ssl.quorum.allowedNames=zk1.example,zk2.example,zk3.example";
-        let told = warnings(["zk1", "zk2", "zk3"], "");
-        assert!(told.len() == 1 && told[0].contains("zoo.cfg:4") && told[0].ends_with(line), "{told:?}");
+        let reported = warnings(["zk1", "zk2", "zk3"], "");
+        assert!(
+            reported.len() == 1 && reported[0].contains("zoo.cfg:4") && reported[0].ends_with(line),
+            "{reported:?}"
+        );
         assert_eq!(
             warnings(["zk1", "zk2", "zk3"], line),
             Vec::<String>::new(),

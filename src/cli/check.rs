@@ -219,24 +219,24 @@ fn check_startup(loaded: &mut LoadedConfig) {
         Err(why) => vec![why.to_string()],
     };
     for text in failures {
-        let (place, key) = mark_key_for_error(&mut loaded.keys, &text);
-        loaded.findings.error(&place, &key, text, "");
+        let (location, key) = mark_key_for_error(&mut loaded.keys, &text);
+        loaded.findings.error(&location, &key, text, "");
         loaded.settings = None;
     }
     for blocked in preflight::unusable_directories(&settings) {
         let directory = blocked.directory.display().to_string();
         let by = blocked.obstacle.display();
         if blocked.affects_all_users {
-            let (place, key) = mark_key_for_error(&mut loaded.keys, &directory);
-            let cure = "use an existing directory, or a path where one can be created";
-            loaded.findings.error(&place, &key, format!("{by} is not a directory"), cure);
+            let (location, key) = mark_key_for_error(&mut loaded.keys, &directory);
+            let remedy = "use an existing directory, or a path where one can be created";
+            loaded.findings.error(&location, &key, format!("{by} is not a directory"), remedy);
             loaded.settings = None;
         } else {
             // This is only a warning, because the server may run as a different user.
             let what = format!("the current user cannot write to {by}");
-            let cure = "run the check as the user that the server runs as, or give that user write access to \
+            let remedy = "run the check as the user that the server runs as, or give that user write access to \
                  the directory";
-            loaded.findings.warn(&ConfigLocation::whole(&directory), "", what, cure);
+            loaded.findings.warn(&ConfigLocation::whole(&directory), "", what, remedy);
         }
     }
 }
@@ -263,10 +263,10 @@ fn check_secret_permissions(loaded: &mut LoadedConfig) {
     let strict = settings.safety.strict_permissions;
     for file in &settings.secret_files {
         let Some(open) = exposed(&file.path) else { continue };
-        let place = ConfigLocation::whole(&file.path.display().to_string());
+        let location = ConfigLocation::whole(&file.path.display().to_string());
         let what = format!("{} is readable by other users (mode {:04o})", file.description, open.mode);
         let severity = if strict { Severity::Error } else { Severity::Warning };
-        loaded.findings.add(severity, &place, "", what, format!("run {}", open.remedy));
+        loaded.findings.add(severity, &location, "", what, format!("run {}", open.remedy));
     }
 }
 

@@ -254,8 +254,9 @@ mod tests {
         assert_eq!(sizes.largest_data, [(100, "/a/b/c".to_owned()), (50, "/ab".to_owned())]);
         let answer = |names: &[&str]| 88 + names.iter().map(|n| 4 + n.len() as u64).sum::<u64>();
         let lists = largest(&sizes.children, 2, ChildListSize::reply_bytes);
-        let told: Vec<_> = lists.iter().map(|(path, list)| (*path, list.count, list.reply_bytes())).collect();
-        assert_eq!(told, [("/", 2, answer(&["a", "ab"])), ("/a", 2, answer(&["b", "e"]))]);
+        let summary: Vec<_> =
+            lists.iter().map(|(path, list)| (*path, list.count, list.reply_bytes())).collect();
+        assert_eq!(summary, [("/", 2, answer(&["a", "ab"])), ("/a", 2, answer(&["b", "e"]))]);
         assert_eq!(super::tests::sizes("/", 1, 0, &TREE).max_bytes, 100);
         assert!(is_near_max_buffer(80, 100) && !is_near_max_buffer(79, 100));
     }

@@ -42,8 +42,8 @@ const KINDS: &[(&str, &str)] = &[
 
 /// Variable names that would mean nothing to an operator.
 const VAGUE_NAMES: &[&str] = &[
-    "by", "cure", "it", "known", "missing", "near", "needs", "odd", "of_zxid", "off", "other", "promised",
-    "self", "text", "usual", "what", "why",
+    "by", "it", "known", "missing", "near", "needs", "odd", "of_zxid", "off", "other", "self", "text",
+    "usual", "what", "why",
 ];
 
 /// Returns the complete page as Markdown.
@@ -63,14 +63,14 @@ fn page() -> String {
     };
     out += "\n## Exit codes\n\n| code | meaning | remedy |\n|---|---|---|\n";
     for code in ExitCode::ALL {
-        let (meaning, cure) = code.explained();
-        row(&mut out, &[&code.number().to_string(), meaning, cure]);
+        let (meaning, remedy) = code.explained();
+        row(&mut out, &[&code.number().to_string(), meaning, remedy]);
     }
     out += "\nThese are the exit codes of `serve`. For those of `check` and `doctor`, see their `--help`.\n";
     out += "\n## Error codes returned to clients\n\n| code | name | meaning | remedy |\n|---|---|---|---|\n";
     for code in error::ALL {
-        let (meaning, cure) = code.explained();
-        row(&mut out, &[&code.number().to_string(), &format!("{code:?}"), meaning, cure]);
+        let (meaning, remedy) = code.explained();
+        row(&mut out, &[&code.number().to_string(), &format!("{code:?}"), meaning, remedy]);
     }
     out += "\n## Reasons for refusals\n\nThese codes appear in the log as `reason=`. For client ports, \
          they also appear in the audit log and in metrics. Only `doctor` reports `ACL_DENIED`.\n\n";
@@ -80,11 +80,11 @@ fn page() -> String {
     }
     out += "\n## Doctor findings\n\n| code | cause | remedy |\n|---|---|---|\n";
     for doc in Doc::ALL {
-        let (code, cause, cure) = doc.text();
-        row(&mut out, &[&format!("`{code}`"), cause, cure]);
+        let (code, cause, remedy) = doc.text();
+        row(&mut out, &[&format!("`{code}`"), cause, remedy]);
     }
     out += "\n## Kinds of messages\n\n| message | remedy |\n|---|---|\n";
-    KINDS.iter().for_each(|(message, cure)| row(&mut out, &[message, cure]));
+    KINDS.iter().for_each(|(message, remedy)| row(&mut out, &[message, remedy]));
     for (module, messages) in messages() {
         let topic = match module.as_str() {
             "cli" => "Command-line",
@@ -93,8 +93,8 @@ fn page() -> String {
             other => other,
         };
         let _ = write!(out, "\n## {topic} messages\n\n| message | remedy |\n|---|---|\n");
-        for (message, cure) in messages {
-            row(&mut out, &[&message, &cure]);
+        for (message, remedy) in messages {
+            row(&mut out, &[&message, &remedy]);
         }
     }
     out
@@ -124,13 +124,13 @@ fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
         let inside = file.strip_prefix(&src).unwrap();
         let module = inside.iter().next().unwrap().to_string_lossy().trim_end_matches(".rs").to_owned();
         let found = modules.entry(module).or_default();
-        for (maker, what, cure) in MESSAGE_CALLS {
+        for (maker, what, remedy) in MESSAGE_CALLS {
             for (at, _) in text.match_indices(maker) {
                 // Skip matches that are only the end of a longer name or path.
                 if text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':') {
                     continue;
                 }
-                extract_messages(text, at, maker, *what, *cure, found);
+                extract_messages(text, at, maker, *what, *remedy, found);
             }
         }
     }
@@ -152,23 +152,23 @@ fn collect_sources(dir: &Path, files: &mut Vec<PathBuf>) {
 }
 
 /// Extracts the messages and the remedy from the call at offset `at` of `text`, and adds them to `found`.
-/// `what` and `cure` are the indexes of those arguments.
+/// `what` and `remedy` are the indexes of those arguments.
 fn extract_messages(
     text: &str,
     at: usize,
     maker: &str,
     what: usize,
-    cure: usize,
+    remedy: usize,
     found: &mut BTreeMap<String, String>,
 ) {
     let args = arguments(&text[at + maker.len()..]);
-    let told = |i: usize| args.get(i).map(|arg| resolve(text, at, arg)).unwrap_or_default();
-    let cure = told(cure).join(" / ");
-    if cure.is_empty() {
+    let texts_of = |i: usize| args.get(i).map(|arg| resolve(text, at, arg)).unwrap_or_default();
+    let remedy = texts_of(remedy).join(" / ");
+    if remedy.is_empty() {
         return;
     }
-    for message in told(what).into_iter().filter(|m| has_own_words(m)) {
-        found.entry(message).or_insert_with(|| cure.clone());
+    for message in texts_of(what).into_iter().filter(|m| has_own_words(m)) {
+        found.entry(message).or_insert_with(|| remedy.clone());
     }
 }
 
@@ -302,14 +302,14 @@ fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
     // Search only the enclosing function. The same name in another function is a different variable.
     let function = [" fn ", "\nfn "].iter().filter_map(|f| text[..at].rfind(f)).max().unwrap_or(0);
     let before = &text[function..at];
-    let binds_name = |place: &usize| {
-        let pattern = before[*place..].split(['=', ':']).next().unwrap_or_default();
+    let binds_name = |position: &usize| {
+        let pattern = before[*position..].split(['=', ':']).next().unwrap_or_default();
         pattern.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| word == name)
     };
-    match before.rmatch_indices("let ").map(|(place, _)| place).find(binds_name) {
+    match before.rmatch_indices("let ").map(|(position, _)| position).find(binds_name) {
         // A destructuring `let` shadows earlier bindings, but its literals cannot be attributed to one name.
-        Some(place) if !name.is_empty() && before[place..].starts_with(&format!("let {name}")) => {
-            let rest = &before[place..];
+        Some(position) if !name.is_empty() && before[position..].starts_with(&format!("let {name}")) => {
+            let rest = &before[position..];
             // Find the semicolon that ends the statement, skipping any inside string literals.
             let mut i = 0;
             while let Some(c) = rest[i..].chars().next().filter(|c| *c != ';') {
@@ -335,9 +335,9 @@ fn the_committed_page_is_up_to_date() {
 #[test]
 fn messages_and_remedies_are_extracted_from_source_text() {
     let code = r#"let what = format!("{} is; not {key}", 1);
-        let cure = "do \
+        let remedy = "do \
             this";
-        Err(StorageError::directory(what, cure))"#;
+        Err(StorageError::directory(what, remedy))"#;
     let mut found = BTreeMap::new();
     let at = code.find("StorageError").unwrap();
     extract_messages(code, at, "StorageError::directory(", 0, 1, &mut found);
@@ -347,8 +347,8 @@ fn messages_and_remedies_are_extracted_from_source_text() {
 
 #[test]
 fn a_variable_resolves_to_its_latest_binding() {
-    let code = "let what = \"old\"; let cure = \"old\"; let (what, _) = explain(); let cure =\n \"new\";";
-    assert_eq!(resolve(code, code.len(), "cure"), ["new"]);
+    let code = "let what = \"old\"; let remedy = \"old\"; let (what, _) = explain(); let remedy =\n \"new\";";
+    assert_eq!(resolve(code, code.len(), "remedy"), ["new"]);
     assert!(resolve(code, code.len(), "what").is_empty());
 }
 

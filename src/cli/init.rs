@@ -125,8 +125,8 @@ fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
         return Ok(());
     }
     let shown = directory.display();
-    let cure = "(or use --force to force re-initialization)";
-    Err(format!("ZooKeeper {what} directory already exists at {shown} {cure}"))
+    let remedy = "(or use --force to force re-initialization)";
+    Err(format!("ZooKeeper {what} directory already exists at {shown} {remedy}"))
 }
 
 /// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
@@ -180,8 +180,8 @@ mod tests {
         let mut out = Vec::new();
         let done = initialize(&folder.join("zoo.cfg"), args, &mut out);
         let shown = format!("{shown}");
-        let told = String::from_utf8(out).unwrap().replace(&shown, "DIR");
-        (done.map_err(|e| e.replace(&shown, "DIR")), told)
+        let printed = String::from_utf8(out).unwrap().replace(&shown, "DIR");
+        (done.map_err(|e| e.replace(&shown, "DIR")), printed)
     }
 
     fn args(myid: Option<u64>, force: bool) -> InitArgs {
@@ -191,8 +191,8 @@ mod tests {
     #[test]
     fn directories_myid_and_initialize_are_made() {
         let folder = tempfile::tempdir().unwrap();
-        let (done, told) = init(folder.path(), &args(Some(3), false));
-        assert_eq!((done, told.as_str()), (Ok(()), "Using myid of 3\n"));
+        let (done, printed) = init(folder.path(), &args(Some(3), false));
+        assert_eq!((done, printed.as_str()), (Ok(()), "Using myid of 3\n"));
         let read = |name: &str| fs::read_to_string(folder.path().join(name)).unwrap();
         assert_eq!(read("data/myid"), "3\n");
         assert_eq!((read("data/initialize"), read("log/initialize")), (String::new(), String::new()));
@@ -211,9 +211,9 @@ mod tests {
         let refusal = "ZooKeeper txnlog directory already exists at DIR/log (or use --force to force re-initialization)";
         assert_eq!(done, Err(refusal.to_owned()));
         assert!(old.exists() && !folder.path().join("data").exists());
-        let (done, told) = init(folder.path(), &args(None, true));
+        let (done, printed) = init(folder.path(), &args(None, true));
         assert_eq!(done, Ok(()));
-        assert!(told.starts_with("Force enabled") && told.contains("No myid provided"), "{told}");
+        assert!(printed.starts_with("Force enabled") && printed.contains("No myid provided"), "{printed}");
         assert!(!old.exists() && folder.path().join("data/initialize").exists());
     }
 

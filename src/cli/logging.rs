@@ -60,7 +60,7 @@ impl Logging {
     fn apply_entry(&mut self, entry: &PropertyEntry) -> Result<(), String> {
         let key = entry.key.as_str();
         let value = unquote(&entry.value);
-        let wrong = |cure: &str| format!("{key}={}: {cure}", value.escape_debug());
+        let wrong = |remedy: &str| format!("{key}={}: {remedy}", value.escape_debug());
         match key {
             _ if value.is_empty() => {}
             "level" => self.level = Some(value.to_owned()),

@@ -24,9 +24,9 @@ pub(crate) fn resolve(collected: &mut CollectedSettings, request: &LoadRequest, 
             Some(directory) => raw.text = format!("{}/{name}", directory.trim_end_matches('/')),
             None => {
                 let what = format!("the path uses {VARIABLE}, but that environment variable is not set");
-                let cure =
+                let remedy =
                     "start the server from a systemd unit that has LoadCredential=, or use a plain path";
-                findings.error(&raw.location, raw.name.text(), what, cure);
+                findings.error(&raw.location, raw.name.text(), what, remedy);
             }
         }
     }

@@ -123,12 +123,8 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<LimitKeyError>) {
                 remedy: "combine some of the limits, or use sasl:* to give each principal its own allowance",
             }),
             Ok(limit) => limits.push(limit),
-            Err((what, fault, cure)) => {
-                faults.push(LimitKeyError {
-                    key: format!("{prefix}{name}.{what}"),
-                    message: fault,
-                    remedy: cure,
-                });
+            Err((what, fault, remedy)) => {
+                faults.push(LimitKeyError { key: format!("{prefix}{name}.{what}"), message: fault, remedy });
             }
         }
     }
@@ -144,8 +140,8 @@ fn parse_limit<'a>(
     let first = keys.first().map_or("", |(what, _)| *what);
     let text = |wanted: &str| keys.iter().find(|(what, _)| *what == wanted).map(|(_, text)| *text);
     let subject = match (text("who"), text("path")) {
-        (Some(who), None) => self::parse_who(who).map_err(|(what, cure)| ("who", what, cure))?,
-        (None, Some(path)) => self::parse_path(path).map_err(|(what, cure)| ("path", what, cure))?,
+        (Some(who), None) => self::parse_who(who).map_err(|(what, remedy)| ("who", what, remedy))?,
+        (None, Some(path)) => self::parse_path(path).map_err(|(what, remedy)| ("path", what, remedy))?,
         (Some(_), Some(_)) => {
             return Err((
                 "path",
@@ -154,11 +150,11 @@ fn parse_limit<'a>(
             ));
         }
         (None, None) => {
-            let cure = "add limit.<name>.who=sasl:<principal> or limit.<name>.path=/<znode>";
+            let remedy = "add limit.<name>.who=sasl:<principal> or limit.<name>.path=/<znode>";
             return Err((
                 first,
                 "the limit does not say which clients or which path it applies to".to_owned(),
-                cure,
+                remedy,
             ));
         }
     };
@@ -166,8 +162,8 @@ fn parse_limit<'a>(
     let by_path = matches!(subject, LimitSubject::Path(_));
     for (what, text) in keys.iter().filter(|(what, _)| !matches!(*what, "who" | "path")) {
         let Some((figure, of_clients, of_paths)) = figures.field_mut(what) else {
-            let cure = "use one of: who, path, reads, writes, bytes, sessions, watches, znodes, stored";
-            return Err((what, "this is not a known setting of a limit".to_owned(), cure));
+            let remedy = "use one of: who, path, reads, writes, bytes, sessions, watches, znodes, stored";
+            return Err((what, "this is not a known setting of a limit".to_owned(), remedy));
         };
         match (by_path, of_clients, of_paths) {
             (true, _, false) => {

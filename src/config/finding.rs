@@ -40,7 +40,8 @@ pub struct Finding {
     /// What is wrong.
     pub message: String,
     /// The suggested remedy. May be empty.
-    pub cure: String,
+    #[serde(rename = "cure")] // The released name of the JSON field.
+    pub remedy: String,
 }
 
 impl fmt::Display for Finding {
@@ -53,8 +54,8 @@ impl fmt::Display for Finding {
             write!(f, ": {key}")?;
         }
         write!(f, ": {}", self.message)?;
-        if !self.cure.is_empty() {
-            write!(f, " ({})", self.cure)?;
+        if !self.remedy.is_empty() {
+            write!(f, " ({})", self.remedy)?;
         }
         Ok(())
     }
@@ -100,18 +101,18 @@ impl Findings {
     pub(crate) fn add(
         &mut self,
         severity: Severity,
-        place: &ConfigLocation,
+        location: &ConfigLocation,
         key: &str,
         message: impl Into<String>,
-        cure: impl Into<String>,
+        remedy: impl Into<String>,
     ) {
         self.0.push(Finding {
             severity,
-            source: place.source.clone(),
-            line: place.line,
+            source: location.source.clone(),
+            line: location.line,
             key: (!key.is_empty()).then(|| clip(key)),
             message: message.into(),
-            cure: cure.into(),
+            remedy: remedy.into(),
         });
     }
 
@@ -120,9 +121,9 @@ impl Findings {
         at: &ConfigLocation,
         key: &str,
         what: impl Into<String>,
-        cure: impl Into<String>,
+        remedy: impl Into<String>,
     ) {
-        self.add(Severity::Error, at, key, what, cure);
+        self.add(Severity::Error, at, key, what, remedy);
     }
 
     pub(crate) fn warn(
@@ -130,9 +131,9 @@ impl Findings {
         at: &ConfigLocation,
         key: &str,
         what: impl Into<String>,
-        cure: impl Into<String>,
+        remedy: impl Into<String>,
     ) {
-        self.add(Severity::Warning, at, key, what, cure);
+        self.add(Severity::Warning, at, key, what, remedy);
     }
 
     pub(crate) fn note(
@@ -140,9 +141,9 @@ impl Findings {
         at: &ConfigLocation,
         key: &str,
         what: impl Into<String>,
-        cure: impl Into<String>,
+        remedy: impl Into<String>,
     ) {
-        self.add(Severity::Note, at, key, what, cure);
+        self.add(Severity::Note, at, key, what, remedy);
     }
 
     /// Returns whether any finding prevents the server from starting.

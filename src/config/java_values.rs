@@ -140,8 +140,12 @@ fn check_leniently(key: &Key, text: &str) -> ValueCheck {
         {
             let what = "an empty address is treated as 127.0.0.1, as in ZooKeeper, so only local connections \
                  are possible";
-            let cure = "set an address, or remove the line to listen on all addresses";
-            ValueCheck::Adjusted(ConfigValue::Text("127.0.0.1".to_owned()), what.to_owned(), cure.to_owned())
+            let remedy = "set an address, or remove the line to listen on all addresses";
+            ValueCheck::Adjusted(
+                ConfigValue::Text("127.0.0.1".to_owned()),
+                what.to_owned(),
+                remedy.to_owned(),
+            )
         }
         checked => checked,
     }
@@ -166,17 +170,17 @@ fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
         ConfigValueKind::Int { min, .. }
             if CLAMPED_TO_MINIMUM.contains(&key.id()) && text.parse().is_ok_and(|n: i64| n < min) =>
         {
-            let cure = format!("use a number of at least {min}");
-            Some(clamped(text, ConfigValue::Int(min), cure))
+            let remedy = format!("use a number of at least {min}");
+            Some(clamped(text, ConfigValue::Int(min), remedy))
         }
         ConfigValueKind::Int { .. }
             if key.id() == keys::ADMIN_SERVER_PORT.id() && text.parse::<i32>().is_ok() =>
         {
             let what =
                 format!("{text} is not a valid port, so the admin server is not started, as in ZooKeeper");
-            let cure = "set a valid port, or set admin.enableServer=false";
+            let remedy = "set a valid port, or set admin.enableServer=false";
             // The settings treat a value outside the port range as "admin server disabled".
-            Some(ValueCheck::Adjusted(ConfigValue::Int(-1), what, cure.to_owned()))
+            Some(ValueCheck::Adjusted(ConfigValue::Int(-1), what, remedy.to_owned()))
         }
         ConfigValueKind::Host if key.id() == keys::ADMIN_SERVER_ADDRESS.id() => {
             let what = format!(
@@ -192,8 +196,8 @@ fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
         ConfigValueKind::Int { .. } => Some(unset(key, "not a valid number for this key", text)),
         ConfigValueKind::Float(min, max) => match text.parse::<f64>() {
             Ok(n) if key.id() != keys::SNAPSHOT_SIZE_FACTOR.id() && !n.is_nan() => {
-                let cure = format!("use a number from {min} to {max}");
-                Some(clamped(text, ConfigValue::Float(n.clamp(min, max)), cure))
+                let remedy = format!("use a number from {min} to {max}");
+                Some(clamped(text, ConfigValue::Float(n.clamp(min, max)), remedy))
             }
             Err(_) if key.status == KeySupport::Works && key.id() != keys::SNAPSHOT_SIZE_FACTOR.id() => None,
             _ => Some(unset(key, "not a valid number for this key", text)),
@@ -233,8 +237,8 @@ fn substitute_bool(key: &Key, text: &str) -> ValueCheck {
             "\"{text}\" is treated as true, whereas ZooKeeper treats it as false and leaves this \
              security feature disabled"
         );
-        let cure = "use true, or false to keep the feature disabled";
-        return ValueCheck::Adjusted(ConfigValue::Bool(true), what, cure.to_owned());
+        let remedy = "use true, or false to keep the feature disabled";
+        return ValueCheck::Adjusted(ConfigValue::Bool(true), what, remedy.to_owned());
     }
     treated_as(text, ConfigValue::Bool(false), "", "use true or false")
 }
@@ -257,16 +261,16 @@ fn substitute_word(key: &Key, text: &str) -> Option<ValueCheck> {
 }
 
 /// Substitutes `value` for `text`, with a warning. `means` describes the consequence and may be empty.
-fn treated_as(text: &str, value: ConfigValue, means: &str, cure: &str) -> ValueCheck {
+fn treated_as(text: &str, value: ConfigValue, means: &str, remedy: &str) -> ValueCheck {
     let colon = if means.is_empty() { "" } else { ": " };
     let what = format!("\"{}\" is treated as {value}, as in ZooKeeper{colon}{means}", clip(text));
-    ValueCheck::Adjusted(value, what, cure.to_owned())
+    ValueCheck::Adjusted(value, what, remedy.to_owned())
 }
 
 /// Substitutes `value`, the nearest number within the key's range, with a warning.
-fn clamped(text: &str, value: ConfigValue, cure: String) -> ValueCheck {
+fn clamped(text: &str, value: ConfigValue, remedy: String) -> ValueCheck {
     let what = format!("\"{}\" is out of range, so {value} is used", clip(text));
-    ValueCheck::Adjusted(value, what, cure)
+    ValueCheck::Adjusted(value, what, remedy)
 }
 
 /// Ignores the setting so that the key's default applies, with a warning. `why` says what is wrong with
@@ -280,13 +284,13 @@ fn unset(key: &Key, why: &str, text: &str) -> ValueCheck {
         "" => format!("the value is empty, so the default ({default}) is used, as in ZooKeeper"),
         _ => format!("\"{}\" is {why}, so the default ({default}) is used", clip(text)),
     };
-    let cure = match (text, key.unit, key.kind) {
+    let remedy = match (text, key.unit, key.kind) {
         ("", ..) => "remove the line".to_owned(),
         (_, "" | "port", ConfigValueKind::Int { .. }) => "use a valid number".to_owned(),
         (_, unit, ConfigValueKind::Int { .. }) => format!("give the value in {unit}, without a unit suffix"),
         _ => "use a valid value, or remove the line".to_owned(),
     };
-    ValueCheck::Unset(what, cure)
+    ValueCheck::Unset(what, remedy)
 }
 
 #[cfg(test)]
@@ -337,8 +341,8 @@ mod tests {
         }
         let size = interpret(by_id("preAllocSize").unwrap(), "64M");
         let what = "\"64M\" is not a decimal number, so the default (65536) is used";
-        let cure = "give the value in KiB, without a unit suffix";
-        assert_eq!(size, ValueCheck::Unset(what.to_owned(), cure.to_owned()));
+        let remedy = "give the value in KiB, without a unit suffix";
+        assert_eq!(size, ValueCheck::Unset(what.to_owned(), remedy.to_owned()));
         assert!(taken("clientPortAddress", "").starts_with("127.0.0.1 ("));
     }
 

@@ -176,38 +176,38 @@ impl ConfigLoader<'_> {
     fn apply(&mut self, id: String, known: &KnownSetting) {
         let KnownSetting { raw, key, .. } = known;
         let name = raw.name.text();
-        let place = &raw.location;
+        let location = &raw.location;
         let findings = &mut self.out.findings;
         if key.kind == ConfigValueKind::Path && raw.lost_backslash {
-            let cure = "separate directories with /, or write \\\\ for a literal backslash";
+            let remedy = "separate directories with /, or write \\\\ for a literal backslash";
             findings.warn(
-                place,
+                location,
                 name,
                 "a backslash in the path was read as an escape character and removed",
-                cure,
+                remedy,
             );
         }
         // Quotes or a trailing comment in an invalid value are probably what makes it invalid, so the remedy
         // for that mistake replaces the generic one.
         let habit = value_lints::lint(key.kind, &raw.text);
-        let with_habit = |cure: String| habit.map_or(cure, |(why, cure)| format!("{why}: {cure}"));
+        let with_habit = |remedy: String| habit.map_or(remedy, |(why, remedy)| format!("{why}: {remedy}"));
         let value = match java_values::interpret(key, &raw.text) {
             ValueCheck::Valid(value) => {
-                if let Some((what, cure)) = habit {
-                    findings.warn(place, name, what, cure);
+                if let Some((what, remedy)) = habit {
+                    findings.warn(location, name, what, remedy);
                 }
                 Some(value)
             }
-            ValueCheck::Adjusted(value, what, cure) => {
-                findings.warn(place, name, what, with_habit(cure));
+            ValueCheck::Adjusted(value, what, remedy) => {
+                findings.warn(location, name, what, with_habit(remedy));
                 Some(value)
             }
-            ValueCheck::Unset(what, cure) => {
-                findings.warn(place, name, what, with_habit(cure));
+            ValueCheck::Unset(what, remedy) => {
+                findings.warn(location, name, what, with_habit(remedy));
                 None
             }
-            ValueCheck::Invalid(what, cure) => {
-                findings.error(place, name, what.as_str(), with_habit(cure));
+            ValueCheck::Invalid(what, remedy) => {
+                findings.error(location, name, what.as_str(), with_habit(remedy));
                 self.out.keys.push(self.key_report(known, KeyVerdict::Wrong { why: what }));
                 return;
             }
@@ -220,7 +220,7 @@ impl ConfigLoader<'_> {
     fn record(&mut self, id: String, known: &KnownSetting, value: Option<ConfigValue>) {
         let KnownSetting { raw, key, .. } = known;
         let name = raw.name.text();
-        let place = &raw.location;
+        let location = &raw.location;
         if !key.is_environment() {
             let property = if key.property.is_empty() || key.property.contains('<') {
                 format!("{PREFIX}{id}")
@@ -233,7 +233,7 @@ impl ConfigLoader<'_> {
         let verdict = KeyVerdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
         if let KeyVerdict::Refused { why } = &verdict {
             let what = format!("refused: {why}");
-            self.out.findings.error(place, name, what, "remove this setting");
+            self.out.findings.error(location, name, what, "remove this setting");
         }
         let mut line = self.key_report(known, verdict);
         let used = match &value {
@@ -245,7 +245,7 @@ impl ConfigLoader<'_> {
         }
         self.out.keys.push(line);
         if let Some(value) = value {
-            self.given.insert(id, value, place.clone());
+            self.given.insert(id, value, location.clone());
         }
     }
 
@@ -286,12 +286,12 @@ impl ConfigLoader<'_> {
             self.out.keys.push(report);
             return;
         };
-        let cure = match (&near, value_lints::odd_character(name)) {
+        let remedy = match (&near, value_lints::odd_character(name)) {
             (_, Some(odd)) => format!("{odd}: retype the line"),
             (Some(near), None) => format!("did you mean {near}?"),
             (None, None) => "remove it".to_owned(),
         };
-        self.out.findings.warn(&raw.location, name, "this key is unknown and has no effect", cure);
+        self.out.findings.warn(&raw.location, name, "this key is unknown and has no effect", remedy);
         let verdict = KeyVerdict::Unknown { nearest: near };
         self.out.keys.push(KeyReport::new(name, &raw.text, &raw.location, None, verdict));
         self.unknown.insert(property, Secret::new(raw.text.as_str()));
@@ -313,10 +313,10 @@ impl ConfigLoader<'_> {
             return;
         };
         for raw in own.filter(|raw| raw.name.text() != "version") {
-            let cure = format!("move it to {}", path.display());
+            let remedy = format!("move it to {}", path.display());
             let what =
                 "this line belongs in the dynamic configuration file, because dynamicConfigFile is set";
-            self.out.findings.error(&raw.location, raw.name.text(), what, cure);
+            self.out.findings.error(&raw.location, raw.name.text(), what, remedy);
         }
         let Some(entries) = read_properties(&path, self.files, &mut self.out.findings) else { return };
         settings.quorum.ensemble = self.parse_dynamic_file(&path, &entries, multi);
@@ -330,45 +330,45 @@ impl ConfigLoader<'_> {
         let source = path.display().to_string();
         let mut placed = Vec::new();
         for entry in entries {
-            let place = ConfigLocation::line(&source, entry.line);
+            let location = ConfigLocation::line(&source, entry.line);
             match quorum::kind_of(&entry.key) {
                 Some(quorum::QuorumKeyKind::Version) => {
-                    let cure = "remove the line; the version is taken from the file name";
+                    let remedy = "remove the line; the version is taken from the file name";
                     self.out.findings.error(
-                        &place,
+                        &location,
                         "version",
                         "a dynamic configuration file must not contain a version line",
-                        cure,
+                        remedy,
                     );
                 }
                 Some(_) => {
                     if let Some(row) = keys::by_name(&entry.key) {
                         let verdict = KeyVerdict::of(row.status, false);
-                        let line = KeyReport::new(&entry.key, &entry.value, &place, Some(row), verdict);
+                        let line = KeyReport::new(&entry.key, &entry.value, &location, Some(row), verdict);
                         self.out.keys.push(line);
                     }
-                    placed.push((entry, place));
+                    placed.push((entry, location));
                 }
                 None => {
-                    let cure = "keep only server, group and weight lines in this file";
+                    let remedy = "keep only server, group and weight lines in this file";
                     self.out.findings.error(
-                        &place,
+                        &location,
                         &entry.key,
                         "this key is not allowed in a dynamic configuration file",
-                        cure,
+                        remedy,
                     );
                 }
             }
         }
-        let entries = placed.iter().map(|(e, place)| (e.key.as_str(), e.value.as_str(), place));
+        let entries = placed.iter().map(|(e, location)| (e.key.as_str(), e.value.as_str(), location));
         let ensemble = Ensemble::read(entries, multi, &mut self.out.findings);
         if ensemble.members.is_empty() && !self.out.findings.errors().any(|error| error.source == source) {
             // The file may have been truncated. Without this error, the member would start as a standalone
             // server and diverge from its ensemble.
             let what = "the dynamic configuration file has no server lines";
-            let cure =
+            let remedy =
                 "add the ensemble's server lines, or remove dynamicConfigFile to run a standalone server";
-            self.out.findings.error(&ConfigLocation::whole(&source), "", what, cure);
+            self.out.findings.error(&ConfigLocation::whole(&source), "", what, remedy);
         }
         ensemble
     }
@@ -386,7 +386,7 @@ impl ConfigLoader<'_> {
         let Some(entries) = read_properties(&path, self.files, &mut self.out.findings) else { return };
         let source = path.display().to_string();
         let placed: Vec<_> = entries.iter().map(|e| (e, ConfigLocation::line(&source, e.line))).collect();
-        let entries = placed.iter().map(|(e, place)| (e.key.as_str(), e.value.as_str(), place));
+        let entries = placed.iter().map(|(e, location)| (e.key.as_str(), e.value.as_str(), location));
         settings.quorum.last_seen = Some(Ensemble::read(entries, multi, &mut self.out.findings));
     }
 
@@ -396,7 +396,7 @@ impl ConfigLoader<'_> {
             return;
         }
         let path = settings.storage.data_dir.join("myid");
-        let place = ConfigLocation::whole(&path.display().to_string());
+        let location = ConfigLocation::whole(&path.display().to_string());
         match self.files.read(&path, CONFIG_MAX_BYTES) {
             Ok(None) => {}
             Ok(Some(bytes)) => {
@@ -411,16 +411,16 @@ impl ConfigLoader<'_> {
                 });
                 match number {
                     Ok(id) => settings.quorum.my_id = Some(id),
-                    Err((what, cure)) if settings.quorum.is_distributed() => {
-                        self.out.findings.error(&place, "", what, cure);
+                    Err((what, remedy)) if settings.quorum.is_distributed() => {
+                        self.out.findings.error(&location, "", what, remedy);
                     }
                     // A standalone server needs no id, so a placeholder `myid` file installed by a package
                     // must not prevent the server from starting.
-                    Err((what, cure)) => self.out.findings.warn(&place, "", what, cure),
+                    Err((what, remedy)) => self.out.findings.warn(&location, "", what, remedy),
                 }
             }
             Err(why) => self.out.findings.error(
-                &place,
+                &location,
                 "",
                 why,
                 "check that dataDir is correct and that the server's user can read it",
@@ -452,8 +452,8 @@ impl ConfigLoader<'_> {
         let text = match decode_text(&bytes) {
             Ok(text) => text,
             Err(bad) => {
-                let (what, cure) = bad.explain();
-                findings.error(&ConfigLocation::whole(&source), "", what, cure);
+                let (what, remedy) = bad.explain();
+                findings.error(&ConfigLocation::whole(&source), "", what, remedy);
                 return;
             }
         };

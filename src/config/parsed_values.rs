@@ -21,8 +21,8 @@ pub(crate) struct ParsedValues {
 
 impl ParsedValues {
     /// Stores a validated value.
-    pub(crate) fn insert(&mut self, id: String, value: ConfigValue, place: ConfigLocation) {
-        self.values.insert(id, (value, place));
+    pub(crate) fn insert(&mut self, id: String, value: ConfigValue, location: ConfigLocation) {
+        self.values.insert(id, (value, location));
     }
 
     /// Returns whether the key was set explicitly.
@@ -37,7 +37,7 @@ impl ParsedValues {
 
     /// Returns where the operator set `name`, which may be one key of a family, such as `server.1`.
     pub(super) fn location_of_name(&self, name: &str) -> Option<&ConfigLocation> {
-        self.values.get(name).map(|(_, place)| place)
+        self.values.get(name).map(|(_, location)| location)
     }
 
     /// Iterates over the text values whose keys start with the prefix of `family`. Each item is the rest of

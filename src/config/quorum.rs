@@ -83,9 +83,9 @@ impl Ensemble {
         findings: &mut Findings,
     ) -> Ensemble {
         let mut ensemble = Ensemble::default();
-        for (key, value, place) in entries {
+        for (key, value, location) in entries {
             if let Err(fault) = ensemble.add(key, value, multi_address) {
-                findings.error(place, key, fault.message, fault.remedy);
+                findings.error(location, key, fault.message, fault.remedy);
             }
         }
         ensemble
@@ -163,7 +163,7 @@ impl Ensemble {
 
     /// Checks that every voter is in a group and that every server in a group is a member, as
     /// `QuorumHierarchical` does.
-    pub fn check_groups(&self, place: &ConfigLocation, findings: &mut Findings) {
+    pub fn check_groups(&self, location: &ConfigLocation, findings: &mut Findings) {
         if self.groups.is_empty() && self.weights.is_empty() {
             return;
         }
@@ -171,18 +171,18 @@ impl Ensemble {
             let grouped = self.groups.values().flatten().any(|sid| sid == id);
             if member.role == MemberKind::Participant && !grouped {
                 let what = format!("server {id} is not in any group");
-                findings.error(place, "group", what, "add it to a group line");
+                findings.error(location, "group", what, "add it to a group line");
             }
         }
         for sid in self.groups.values().flatten() {
             if !self.members.contains_key(sid) {
                 let what = format!("server {sid} is listed in a group but has no server line");
-                let cure = format!("add a server.{sid} line, or remove the server from the group");
+                let remedy = format!("add a server.{sid} line, or remove the server from the group");
                 // ZooKeeper accepts such a configuration only if the missing server has a weight, so that
                 // case is a warning and the other is an error.
                 match self.weights.contains_key(sid) {
-                    true => findings.warn(place, "group", what, cure),
-                    false => findings.error(place, "group", what, cure),
+                    true => findings.warn(location, "group", what, remedy),
+                    false => findings.error(location, "group", what, remedy),
                 }
             }
         }
@@ -234,12 +234,12 @@ pub struct QuorumConfigError {
 }
 
 impl QuorumConfigError {
-    fn new(what: impl Into<String>, cure: impl Into<String>) -> Self {
-        QuorumConfigError { message: what.into(), remedy: cure.into(), is_malformed_number: false }
+    fn new(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        QuorumConfigError { message: what.into(), remedy: remedy.into(), is_malformed_number: false }
     }
 
-    fn malformed_number(what: &str, cure: &str) -> Self {
-        QuorumConfigError { is_malformed_number: true, ..QuorumConfigError::new(what, cure) }
+    fn malformed_number(what: &str, remedy: &str) -> Self {
+        QuorumConfigError { is_malformed_number: true, ..QuorumConfigError::new(what, remedy) }
     }
 }
 
@@ -288,8 +288,8 @@ pub fn parse_member(value: &str) -> Result<ConfiguredMember, QuorumConfigError> 
         }
         let (address, own) = parse_address(part.trim())?;
         if own.is_some() && role.is_some() && own != role {
-            let cure = "give all addresses of a server the same role";
-            return Err(QuorumConfigError::new("the server's addresses have different roles", cure));
+            let remedy = "give all addresses of a server the same role";
+            return Err(QuorumConfigError::new("the server's addresses have different roles", remedy));
         }
         role = role.or(own);
         addresses.push(address);
@@ -355,11 +355,11 @@ fn host_and_ports(text: &str) -> Result<Vec<&str>, QuorumConfigError> {
     let parts = match text.strip_prefix('[') {
         None => text.split(':').collect(),
         Some(rest) => {
-            let cure = "close the IPv6 address with ] and add the ports";
+            let remedy = "close the IPv6 address with ] and add the ports";
             let bad = || {
                 QuorumConfigError::new(
                     format!("{} has no closing bracket followed by a colon", clip(text)),
-                    cure,
+                    remedy,
                 )
             };
             let (host, rest) = rest.split_once(']').ok_or_else(bad)?;

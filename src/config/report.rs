@@ -76,7 +76,7 @@ impl KeyReport {
     pub(crate) fn new(
         name: &str,
         text: &str,
-        place: &ConfigLocation,
+        location: &ConfigLocation,
         key: Option<&Key>,
         verdict: KeyVerdict,
     ) -> Self {
@@ -90,8 +90,8 @@ impl KeyReport {
             value: key.map_or_else(|| "***".to_owned(), |key| clip(&key.masked(text))),
             written: Secret::new(text),
             used: None,
-            source: place.source.clone(),
-            line: place.line,
+            source: location.source.clone(),
+            line: location.line,
             is_secret,
             verdict,
         }

@@ -57,12 +57,12 @@ fn location_or_generic(location: Option<&ConfigLocation>) -> ConfigLocation {
 
 fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     if !given.has(keys::DATA_DIR) {
-        let cure = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
+        let remedy = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
         findings.error(
             &location_of(given, keys::DATA_DIR),
             keys::DATA_DIR.id(),
             "this required key is not set",
-            cure,
+            remedy,
         );
     }
     for key in [keys::DATA_DIR, keys::DATA_LOG_DIR] {
@@ -205,12 +205,12 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
             auth.auth_providers.insert("x509".to_owned(), X509.to_owned());
         } else {
             let what = format!("no authentication provider is registered for {}", auth.ssl_auth_provider);
-            let cure = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
+            let remedy = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
             findings.error(
                 &location_of(given, keys::SSL_AUTH_PROVIDER),
                 keys::SSL_AUTH_PROVIDER.id(),
                 what,
-                cure,
+                remedy,
             );
         }
     }
@@ -264,13 +264,13 @@ fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mu
         return;
     };
     if auth.login_config.is_none() && auth.kerberos_keytab.is_none() {
-        let cure = "set java.security.auth.login.config to a JAAS file with a Server section, or set \
+        let remedy = "set java.security.auth.login.config to a JAAS file with a Server section, or set \
              kerberos.keytab";
         findings.error(
             &location_of(given, required),
             required.id(),
             "clients must authenticate with SASL, but the server has no SASL credentials",
-            cure,
+            remedy,
         );
     }
     let mut conflict = |location: ConfigLocation, name: &str| {
@@ -294,12 +294,12 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
     }
     if auth.enforce_auth_schemes.is_empty() {
         let key = keys::ENFORCE_AUTH_ENABLED;
-        let cure = "add enforce.auth.schemes with at least one scheme, such as digest";
+        let remedy = "add enforce.auth.schemes with at least one scheme, such as digest";
         findings.error(
             &location_of(given, key),
             key.id(),
             "this key is true, but enforce.auth.schemes is not set",
-            cure,
+            remedy,
         );
     }
     let has = |class: &str| auth.auth_providers.values().any(|c| c.ends_with(class));
@@ -329,13 +329,13 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
 /// Checks the member list, like ZooKeeper's `parseDynamicConfig` and `checkValidity`.
 fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let quorum = &settings.quorum;
-    let place = match &quorum.dynamic_config_file {
+    let location = match &quorum.dynamic_config_file {
         Some(path) => ConfigLocation::whole(&path.display().to_string()),
         None => members_location(given),
     };
     let voters = quorum.ensemble.voters();
     let observers = quorum.ensemble.members.len() - voters;
-    quorum.ensemble.check_groups(&place, findings);
+    quorum.ensemble.check_groups(&location, findings);
     match voters {
         0 if !quorum.standalone_enabled => {
             let what = "standaloneEnabled is false, but no voting server is configured";
@@ -348,7 +348,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         }
         0 | 1 if observers > 0 && (voters == 0 || quorum.standalone_enabled) => {
             findings.error(
-                &place,
+                &location,
                 "server",
                 "observers are configured without an ensemble of voting servers",
                 "add voting servers",
@@ -357,18 +357,18 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         0 => {}
         1 if quorum.standalone_enabled => {
             let what = "there is only one server line, so the server runs in standalone mode";
-            findings.note(&place, "server", what, "");
+            findings.note(&location, "server", what, "");
         }
         1 | 2 => {
             let what = format!(
                 "the ensemble cannot tolerate a failure, because the number of voting servers is only \
                  {voters}"
             );
-            findings.warn(&place, "server", what, "use at least three voting servers");
+            findings.warn(&location, "server", what, "use at least three voting servers");
         }
         n if n % 2 == 0 => {
             let what = format!("{n} voting servers tolerate no more failures than {} would", n - 1);
-            findings.warn(&place, "server", what, "use an odd number of voting servers");
+            findings.warn(&location, "server", what, "use an odd number of voting servers");
         }
         _ => {}
     }
@@ -379,9 +379,9 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         [(keys::INIT_LIMIT, quorum.init_limit, 10), (keys::SYNC_LIMIT, quorum.sync_limit, 5)]
     {
         if limit == 0 {
-            let place = if given.has(key) { location_of(given, key) } else { place.clone() };
+            let location = if given.has(key) { location_of(given, key) } else { location.clone() };
             findings.error(
-                &place,
+                &location,
                 key.id(),
                 "this key is required in an ensemble, but it is not set to a positive number",
                 format!("set {key}={usual}, or another number of ticks"),
@@ -393,8 +393,13 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     match quorum.my_id {
         None if is_named => {}
         None => {
-            let cure = "write this server's id to the file myid in dataDir, or run oxkeeper init --myid";
-            findings.error(&place, "server", "an ensemble is configured, but the myid file is missing", cure);
+            let remedy = "write this server's id to the file myid in dataDir, or run oxkeeper init --myid";
+            findings.error(
+                &location,
+                "server",
+                "an ensemble is configured, but the myid file is missing",
+                remedy,
+            );
         }
         // The top byte of a session id is the server id, and a znode's `ephemeralOwner` field normally holds
         // a session id. A top byte of 0xff in that field marks a TTL znode, so TTL znodes require a server id
@@ -439,12 +444,12 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
             "the value differs from the client address {}:{} in server.{id}",
             listed.host, listed.port
         );
-        let cure = "set the client address either with this key or after the semicolon in the server line";
+        let remedy = "set the client address either with this key or after the semicolon in the server line";
         let host = settings.client.client_port_address.as_deref();
         let key = keys::CLIENT_PORT_ADDRESS;
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
             _ if port != listed.port => {
-                findings.error(&location_of(given, keys::CLIENT_PORT), keys::CLIENT_PORT.id(), what, cure)
+                findings.error(&location_of(given, keys::CLIENT_PORT), keys::CLIENT_PORT.id(), what, remedy)
             }
             Some(host) if may_be_same_host(host, &listed.host) => {
                 findings.warn(
@@ -454,10 +459,10 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
                         "the client address {} from server.{id} is used instead of this value",
                         listed.host
                     ),
-                    cure,
+                    remedy,
                 );
             }
-            Some(_) => findings.error(&location_of(given, key), key.id(), what, cure),
+            Some(_) => findings.error(&location_of(given, key), key.id(), what, remedy),
             None => {}
         }
     }
@@ -477,26 +482,31 @@ fn may_be_same_host(host: &str, listed: &str) -> bool {
 }
 
 /// Warns about problems in the JAAS section that is used to authenticate clients.
-pub(crate) fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocation, findings: &mut Findings) {
+pub(crate) fn check_jaas(
+    jaas: &Jaas,
+    settings: &Settings,
+    location: &ConfigLocation,
+    findings: &mut Findings,
+) {
     let name = &settings.auth.sasl_serverconfig;
     let Some(section) = jaas.section(name) else {
         let what = format!("the JAAS file has no {name} section, so clients cannot authenticate with SASL");
         findings.warn(
-            place,
+            location,
             "",
             what,
             format!("add a {name} section, or set sasl.serverconfig to the name of an existing one"),
         );
         return;
     };
-    let mut place = place.clone();
+    let mut location = location.clone();
     for module in &section.modules {
-        place.line = Some(module.line);
+        location.line = Some(module.line);
         match module.kind() {
             LoginModuleKind::Other => {
                 let what = "this login module is not supported";
                 findings.warn(
-                    &place,
+                    &location,
                     name,
                     what,
                     "use a Kerberos login module or ZooKeeper's DigestLoginModule",
@@ -504,7 +514,7 @@ pub(crate) fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocatio
             }
             LoginModuleKind::Digest if module.digest_users().next().is_none() => {
                 findings.warn(
-                    &place,
+                    &location,
                     name,
                     "the digest login module has no user_<name> option, so no client can authenticate",
                     "add an option user_<name>=\"<password>\"",
@@ -515,14 +525,14 @@ pub(crate) fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocatio
                 let kerberos = module.kerberos().unwrap_or_default();
                 if kerberos.principal.is_none() {
                     findings.warn(
-                        &place,
+                        &location,
                         name,
                         "the Kerberos login module has no principal",
                         "add principal=\"zookeeper/host@REALM\"",
                     );
                 }
                 if kerberos.keytab.as_deref().is_some_and(|k| !Path::new(k).is_absolute()) {
-                    findings.warn(&place, name, "the keytab path is relative", "use an absolute path");
+                    findings.warn(&location, name, "the keytab path is relative", "use an absolute path");
                 }
             }
         }

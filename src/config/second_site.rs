@@ -27,22 +27,22 @@ impl Ensemble {
 }
 
 pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mut Findings) {
-    let place = location_of(given, keys::SECOND_SITE_SERVERS);
+    let location = location_of(given, keys::SECOND_SITE_SERVERS);
     let words = given.list(keys::SECOND_SITE_SERVERS);
     if words.is_empty() {
         if given.has(keys::SECOND_SITE_BANDWIDTH) {
-            let cure = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
+            let remedy = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
             findings.warn(
                 &location_of(given, keys::SECOND_SITE_BANDWIDTH),
                 keys::SECOND_SITE_BANDWIDTH.id(),
                 "this key has no effect, because no second site is configured",
-                cure,
+                remedy,
             );
         }
         return;
     }
     for word in &words {
-        let (what, cure) = match word.parse().map(|id: u64| quorum.ensemble.members.get(&id)) {
+        let (what, remedy) = match word.parse().map(|id: u64| quorum.ensemble.members.get(&id)) {
             Ok(Some(member)) if member.role == MemberKind::Observer => continue,
             Ok(Some(_)) => (
                 format!("server {word} is a voter, but the second site must consist of observers"),
@@ -54,7 +54,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
                 "list server ids separated by commas, such as 4,5,6",
             ),
         };
-        findings.error(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
+        findings.error(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
     }
     let errors = [
         (
@@ -69,8 +69,8 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
             "remove the group and weight lines",
         ),
     ];
-    for (_, what, cure) in errors.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.error(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
+    for (_, what, remedy) in errors.into_iter().filter(|(applies, _, _)| *applies) {
+        findings.error(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
     }
     // With port unification, a peer can still connect without TLS, so TLS alone does not authenticate it.
     let proven = quorum.sasl.server_require || (quorum.ssl_quorum && !quorum.port_unification);
@@ -86,7 +86,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
             "set sslQuorum=true or quorum.auth.serverRequireSasl=true",
         ),
     ];
-    for (_, what, cure) in warnings.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.warn(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
+    for (_, what, remedy) in warnings.into_iter().filter(|(applies, _, _)| *applies) {
+        findings.warn(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
     }
 }

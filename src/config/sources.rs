@@ -220,9 +220,9 @@ impl CollectedSettings {
         let variable =
             |name: &str| Some(Assigned(request.environment.get(name)?.clone(), ConfigLocation::whole(name)));
         all.add_variables(&variable, &FLAG_VARIABLES, findings);
-        for Assigned(text, place) in JVM_VARIABLES.into_iter().filter_map(variable) {
+        for Assigned(text, location) in JVM_VARIABLES.into_iter().filter_map(variable) {
             for flag in parse_flags(&text) {
-                all.check_monitoring(&flag, &place, findings);
+                all.check_monitoring(&flag, &location, findings);
             }
         }
         if let Invocation::Arguments(arguments) = &request.invocation {
@@ -246,8 +246,8 @@ impl CollectedSettings {
         self.raws.iter().rev().find(named).map(|raw| raw.text.as_str())
     }
 
-    fn add(&mut self, name: SettingName, text: String, place: ConfigLocation) {
-        self.raws.push(RawSetting { name, text, location: place, lost_backslash: false });
+    fn add(&mut self, name: SettingName, text: String, location: ConfigLocation) {
+        self.raws.push(RawSetting { name, text, location, lost_backslash: false });
     }
 
     fn add_entry(&mut self, entry: PropertyEntry, source: &str) {
@@ -261,20 +261,21 @@ impl CollectedSettings {
 
     /// Adds the positional arguments `port dataDir [tickTime [maxClientCnxns]]`.
     fn add_arguments(&mut self, arguments: &[String], findings: &mut Findings) {
-        let place = ConfigLocation::whole(COMMAND_LINE);
+        let location = ConfigLocation::whole(COMMAND_LINE);
         if !(2..=4).contains(&arguments.len()) {
             let what = format!("expected 1 to 4 arguments, but got {}", arguments.len());
-            let cure = "pass a configuration file, or the arguments port dataDir [tickTime [maxClientCnxns]]";
-            findings.error(&place, "", what, cure);
+            let remedy =
+                "pass a configuration file, or the arguments port dataDir [tickTime [maxClientCnxns]]";
+            findings.error(&location, "", what, remedy);
             return;
         }
         // Without a configuration file, `maxClientCnxns` defaults to unlimited. A fourth argument overrides
         // this below.
-        self.add(SettingName::Key(keys::MAX_CLIENT_CNXNS.id().to_owned()), "0".to_owned(), place.clone());
+        self.add(SettingName::Key(keys::MAX_CLIENT_CNXNS.id().to_owned()), "0".to_owned(), location.clone());
         let positional =
             [keys::CLIENT_PORT.id(), keys::DATA_DIR.id(), keys::TICK_TIME.id(), keys::MAX_CLIENT_CNXNS.id()];
         for (key, text) in positional.iter().zip(arguments) {
-            self.add(SettingName::Key((*key).to_owned()), text.trim().to_owned(), place.clone());
+            self.add(SettingName::Key((*key).to_owned()), text.trim().to_owned(), location.clone());
         }
     }
 
@@ -287,26 +288,26 @@ impl CollectedSettings {
         findings: &mut Findings,
     ) {
         let variable = |name: &str| variable(name).filter(|assigned| !assigned.0.is_empty());
-        if let Some(Assigned(_, place)) = variable(AUTOCREATE_DISABLE) {
+        if let Some(Assigned(_, location)) = variable(AUTOCREATE_DISABLE) {
             let name = SettingName::Property("zookeeper.datadir.autocreate".to_owned());
-            self.add(name, "false".to_owned(), place);
+            self.add(name, "false".to_owned(), location);
         }
         if let Some(Assigned(text, _)) = variable("ZOO_LOG4J_PROP") {
             // The level comes first; the rest are log4j's appenders.
             self.log_level = text.split(',').next().map(str::to_owned);
         }
-        if let Some(Assigned(_, place)) = variable("JMXPORT") {
-            self.warn_of_lost_monitoring("JMXPORT", &place, findings);
+        if let Some(Assigned(_, location)) = variable("JMXPORT") {
+            self.warn_of_lost_monitoring("JMXPORT", &location, findings);
         }
-        for Assigned(text, place) in with_flags.iter().filter_map(|name| variable(name)) {
+        for Assigned(text, location) in with_flags.iter().filter_map(|name| variable(name)) {
             for flag in parse_flags(&text) {
-                self.check_monitoring(&flag, &place, findings);
+                self.check_monitoring(&flag, &location, findings);
                 match flag {
                     JvmFlag::Property { name, value } => {
-                        self.add(SettingName::Property(name), value, place.clone());
+                        self.add(SettingName::Property(name), value, location.clone());
                     }
                     JvmFlag::Ignored(flag) => {
-                        self.ignored.push(IgnoredFlag { source: place.to_string(), flag });
+                        self.ignored.push(IgnoredFlag { source: location.to_string(), flag });
                     }
                 }
             }
@@ -315,23 +316,23 @@ impl CollectedSettings {
 
     /// Warns about a Java agent or a JMX port. Other JVM flags can be ignored silently, but these usually
     /// feed the site's monitoring.
-    fn check_monitoring(&mut self, flag: &JvmFlag, place: &ConfigLocation, findings: &mut Findings) {
+    fn check_monitoring(&mut self, flag: &JvmFlag, location: &ConfigLocation, findings: &mut Findings) {
         match flag {
             JvmFlag::Ignored(text) if text.starts_with("-javaagent") => {
-                self.warn_of_lost_monitoring(text, place, findings);
+                self.warn_of_lost_monitoring(text, location, findings);
             }
             JvmFlag::Property { name, .. } if name == JMX_PORT_PROPERTY => {
-                self.warn_of_lost_monitoring(&format!("-D{name}"), place, findings);
+                self.warn_of_lost_monitoring(&format!("-D{name}"), location, findings);
             }
             _ => {}
         }
     }
 
-    fn warn_of_lost_monitoring(&mut self, option: &str, place: &ConfigLocation, findings: &mut Findings) {
+    fn warn_of_lost_monitoring(&mut self, option: &str, location: &ConfigLocation, findings: &mut Findings) {
         if self.reported.insert(option.to_owned()) {
             let what =
                 format!("{option} is ignored because there is no JVM; monitoring that uses it gets no data");
-            findings.warn(place, "", what, USE_PROMETHEUS);
+            findings.warn(location, "", what, USE_PROMETHEUS);
         }
     }
 }
@@ -373,8 +374,8 @@ fn read_shell_file(
         Ok(Some(bytes)) => bytes,
         Ok(None) => return Variables::new(),
         Err(why) => {
-            let cure = "make the file readable by the server's user, or move it elsewhere";
-            findings.error(&ConfigLocation::whole(&source), "", why, cure);
+            let remedy = "make the file readable by the server's user, or move it elsewhere";
+            findings.error(&ConfigLocation::whole(&source), "", why, remedy);
             return Variables::new();
         }
     };
@@ -394,8 +395,8 @@ fn read_shell_file(
     let assignments = match assignments {
         Ok(assignments) => assignments,
         Err(bad) => {
-            let (what, cure) = bad.explain();
-            findings.error(&ConfigLocation::whole(&source), "", what, cure);
+            let (what, remedy) = bad.explain();
+            findings.error(&ConfigLocation::whole(&source), "", what, remedy);
             return Variables::new();
         }
     };
@@ -417,23 +418,28 @@ pub(crate) fn read_properties(
     files: &dyn ConfigFileReader,
     findings: &mut Findings,
 ) -> Option<Vec<PropertyEntry>> {
-    let place = ConfigLocation::whole(&path.display().to_string());
+    let location = ConfigLocation::whole(&path.display().to_string());
     let bytes = match files.read(path, CONFIG_MAX_BYTES) {
         Ok(Some(bytes)) => bytes,
         Ok(None) => {
-            findings.error(&place, "", "the file does not exist", "check the path of the configuration file");
+            findings.error(
+                &location,
+                "",
+                "the file does not exist",
+                "check the path of the configuration file",
+            );
             return None;
         }
         Err(why) => {
-            findings.error(&place, "", why, "make the file readable by the server's user");
+            findings.error(&location, "", why, "make the file readable by the server's user");
             return None;
         }
     };
     match parse_properties(&bytes) {
         Ok(entries) => Some(entries),
         Err(bad) => {
-            let (what, cure) = bad.explain();
-            findings.error(&ConfigLocation { line: bad.line(), ..place }, "", what, cure);
+            let (what, remedy) = bad.explain();
+            findings.error(&ConfigLocation { line: bad.line(), ..location }, "", what, remedy);
             None
         }
     }

@@ -132,12 +132,12 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
             .as_ref()
             .is_some_and(|l| l.extension().is_some_and(|e| e.eq_ignore_ascii_case("bcfks")));
         if store.kind == Some(StoreKind::Bcfks) || (store.kind.is_none() && by_name) {
-            let cure = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
+            let remedy = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
             findings.error(
                 &location_of(given, key),
                 key.id(),
                 "the store is in the BCFKS format, which is not supported",
-                cure,
+                remedy,
             );
         }
     }
@@ -158,12 +158,12 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
     }
     let key = tls.key_store;
     if side.key_store.location.is_none() {
-        let cure = "set this key to the file that holds the server's key and certificate";
+        let remedy = "set this key to the file that holds the server's key and certificate";
         findings.error(
             &location_of(given, key),
             key.id(),
             "TLS is enabled, but no key store is configured",
-            cure,
+            remedy,
         );
     }
     let key = tls.trust_store;
@@ -173,13 +173,13 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
         } else {
             "clientAuth=none"
         };
-        let cure =
+        let remedy =
             format!("set this key to the file that holds the trusted CA certificates, or set {prefix}{off}");
         findings.error(
             &location_of(given, key),
             key.id(),
             "client certificates are requested, but no trust store is configured",
-            cure,
+            remedy,
         );
     }
 }
@@ -214,8 +214,13 @@ fn check_suites(given: &ParsedValues, key: TypedKey<Vec<String>>, side: &TlsSide
         return;
     }
     if missing.len() == side.ciphersuites.len() {
-        let cure = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
-        findings.error(&location_of(given, key), key.id(), "none of these cipher suites is supported", cure);
+        let remedy = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
+        findings.error(
+            &location_of(given, key),
+            key.id(),
+            "none of these cipher suites is supported",
+            remedy,
+        );
     } else {
         let what =
             format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));

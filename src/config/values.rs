@@ -83,8 +83,8 @@ pub(crate) fn check(key: &Key, text: &str) -> ValueCheck {
                 Some(word) => ValueCheck::Valid(ConfigValue::Text((*word).to_owned())),
                 None => {
                     let words: Vec<&str> = of.iter().filter(|w| !w.is_empty()).copied().collect();
-                    let cure = format!("use one of: {}", words.join(", "));
-                    invalid(text, "not one of the allowed values", &cure)
+                    let remedy = format!("use one of: {}", words.join(", "));
+                    invalid(text, "not one of the allowed values", &remedy)
                 }
             }
         }
@@ -93,8 +93,8 @@ pub(crate) fn check(key: &Key, text: &str) -> ValueCheck {
         // escape.
         ConfigValueKind::Path if text.contains(|c: char| c.is_control()) => {
             let what = "the path contains control characters";
-            let cure = "separate directories with /, or write \\\\ for a literal backslash";
-            ValueCheck::Invalid(what.to_owned(), cure.to_owned())
+            let remedy = "separate directories with /, or write \\\\ for a literal backslash";
+            ValueCheck::Invalid(what.to_owned(), remedy.to_owned())
         }
         ConfigValueKind::Path if text.is_empty() => {
             ValueCheck::Invalid("the path is empty".to_owned(), "set a path, or remove the line".to_owned())
@@ -110,8 +110,9 @@ pub(crate) fn check(key: &Key, text: &str) -> ValueCheck {
             &format!("use one of: {}", DigestAlgorithm::standard_names()),
         ),
         ConfigValueKind::Interval if interval::parse(text).is_none() => {
-            let cure = "use a whole number of hours, or a number with the unit ms, s, m, h or d, such as 30m";
-            invalid(text, "not a time interval", cure)
+            let remedy =
+                "use a whole number of hours, or a number with the unit ms, s, m, h or d, such as 30m";
+            invalid(text, "not a time interval", remedy)
         }
         ConfigValueKind::Digest
         | ConfigValueKind::Interval
@@ -143,8 +144,8 @@ pub(crate) fn default_of(key: &Key) -> Option<ConfigValue> {
     }
 }
 
-fn invalid(text: &str, what: &str, cure: &str) -> ValueCheck {
-    ValueCheck::Invalid(format!("\"{}\" is {what}", clip(text)), cure.to_owned())
+fn invalid(text: &str, what: &str, remedy: &str) -> ValueCheck {
+    ValueCheck::Invalid(format!("\"{}\" is {what}", clip(text)), remedy.to_owned())
 }
 
 fn check_int(key: &Key, text: &str, min: i64, max: i64, raise: Option<i64>) -> ValueCheck {
@@ -181,11 +182,11 @@ fn check_class(text: &str, known: &[&str], strict: bool) -> ValueCheck {
     if strict {
         // A common mistake is to omit the package name.
         let meant = known.iter().find(|class| class.rsplit('.').next() == Some(text));
-        let cure = match meant {
+        let remedy = match meant {
             Some(class) => format!("use the fully qualified name {class}"),
             None => format!("use one of the built-in classes: {}", known.join(", ")),
         };
-        return ValueCheck::Invalid(what, cure);
+        return ValueCheck::Invalid(what, remedy);
     }
     ValueCheck::Adjusted(
         ConfigValue::Text(text.to_owned()),

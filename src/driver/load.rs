@@ -112,9 +112,9 @@ impl<'a> DiskLoader<'a> {
     fn count_record(&mut self, progress: fn(u64) -> LoadProgress) {
         self.count += 1;
         if self.count.is_multiple_of(PROGRESS_EVERY)
-            && let Some(told) = &mut self.on_progress
+            && let Some(notify) = &mut self.on_progress
         {
-            told(progress(self.count));
+            notify(progress(self.count));
         }
     }
 
@@ -153,8 +153,8 @@ impl DatabaseLoader for DiskLoader<'_> {
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
         self.count = 0;
-        if let Some(told) = &mut self.on_progress {
-            told(LoadProgress::Loaded);
+        if let Some(notify) = &mut self.on_progress {
+            notify(LoadProgress::Loaded);
         }
         Ok(())
     }
@@ -190,15 +190,15 @@ pub fn start<D: Disk>(
     start_with_progress(disk, dirs, rules, tree, &mut |_| ())
 }
 
-/// Like [`start`], and calls `told` periodically with the progress.
+/// Like [`start`], and calls `notify` periodically with the progress.
 pub(crate) fn start_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,
     tree: TreeConfig,
-    told: &mut dyn FnMut(LoadProgress),
+    notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<LoadedDatabase<D>> {
-    let load = DiskLoader { on_progress: Some(told), ..DiskLoader::new(tree, 0) };
+    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0) };
     load_database(disk, dirs, rules, load).map(|begun| begun.start)
 }
 
@@ -214,16 +214,16 @@ pub fn start_member<D: Disk>(
     start_member_with_progress(disk, dirs, rules, tree, window, &mut |_| ())
 }
 
-/// Like [`start_member`], and calls `told` periodically with the progress.
+/// Like [`start_member`], and calls `notify` periodically with the progress.
 pub(crate) fn start_member_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,
     tree: TreeConfig,
     window: usize,
-    told: &mut dyn FnMut(LoadProgress),
+    notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<MemberFiles<D>> {
-    match open_member(disk, dirs, rules, tree, window, told) {
+    match open_member(disk, dirs, rules, tree, window, notify) {
         // With `selfRepair`, damaged files do not prevent the start, because the member can get the data from
         // a leader.
         Err(damage) if rules.self_repair && damage.is_damage() => {
@@ -273,9 +273,9 @@ fn open_member<D: Disk>(
     rules: &StorageRules,
     tree: TreeConfig,
     window: usize,
-    told: &mut dyn FnMut(LoadProgress),
+    notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<MemberFiles<D>> {
-    let load = DiskLoader { on_progress: Some(told), ..DiskLoader::new(tree, window) };
+    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, window) };
     let DatabaseWithWindow { start, window } = load_database(disk, dirs, rules, load)?;
     let epochs = Epochs::load(disk, dirs, start.last)?;
     let (current, accepted) = epochs.durable();

@@ -257,8 +257,8 @@ fn an_io_error_while_receiving_a_snapshot_fails_the_storage() {
         let begun = SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), LINK, zxid);
         let Err(e) = begun else { panic!("creating the snapshot file should have failed") };
         rig.worker.snapshot_write_failed(e);
-        let told = rig.worker.check_space();
-        assert_eq!(told.iter().any(|d| matches!(d, DiskDone::Failed(_))), failed, "{told:?}");
+        let reported = rig.worker.check_space();
+        assert_eq!(reported.iter().any(|d| matches!(d, DiskDone::Failed(_))), failed, "{reported:?}");
         assert_eq!(rig.worker.handle(&mut vec![DiskOp::SetAcceptedEpoch(4)]).is_empty(), failed);
     }
 }

@@ -44,17 +44,17 @@ pub fn from_settings(
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig));
     match (section, &settings.jaas) {
         (Some(section), _) => {
-            let place = LocatedSection { file, section };
-            let module = place.module()?;
+            let located = LocatedSection { file, section };
+            let module = located.module()?;
             match module.kind() {
                 LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
-                    config.gssapi = Some(place.gssapi(module, replay_cache)?);
+                    config.gssapi = Some(located.gssapi(module, replay_cache)?);
                 }
                 // Digest modules are handled below, because a digest module may also appear next to a
                 // Kerberos module.
                 LoginModuleKind::Digest => {}
                 LoginModuleKind::Other => {
-                    let what = place.with_location(
+                    let what = located.with_location(
                         module.line,
                         &format!("the login module {} is not supported", module.class),
                     );
@@ -62,7 +62,7 @@ pub fn from_settings(
                 }
             }
             if let Some(module) = section.modules.iter().find(|m| m.kind() == LoginModuleKind::Digest) {
-                config.digest = Some(place.digest(module, settings)?);
+                config.digest = Some(located.digest(module, settings)?);
             }
         }
         (None, Some(jaas)) if sasl_required(settings) && auth.kerberos_keytab.is_none() => {
@@ -149,7 +149,7 @@ impl<'a> LocatedSection<'a> {
     ) -> Result<GssapiConfig, KerberosError> {
         let kerberos = module.kerberos().unwrap_or_default();
         let lacks =
-            |what: &str, cure: &str| KerberosError::config(self.with_location(module.line, what), cure);
+            |what: &str, remedy: &str| KerberosError::config(self.with_location(module.line, what), remedy);
         let keytab = keytab_of(&kerberos);
         // In Java, the principal `*` means any principal in the keytab. That is not supported, because the
         // service name is derived from the principal.
@@ -160,14 +160,14 @@ impl<'a> LocatedSection<'a> {
             )
         })?;
         let keytab = keytab.ok_or_else(|| {
-            let cure = match module.kind() {
+            let remedy = match module.kind() {
                 LoginModuleKind::IbmKerberos => "add useKeytab=\"file:/path/to/keytab\" and credsType=both",
                 _ => {
                     "add useKeyTab=true and keyTab=\"/path/to/keytab\"; a ticket cache is not enough to \
                      authenticate clients"
                 }
             };
-            lacks("no keytab", cure)
+            lacks("no keytab", remedy)
         })?;
         Ok(GssapiConfig { keytab, principal, replay_cache })
     }

@@ -35,8 +35,8 @@ pub struct KerberosError {
 
 impl KerberosError {
     /// Creates an error caused by the configuration, or by a file that it refers to.
-    pub(crate) fn config(what: impl Into<String>, cure: impl Into<String>) -> KerberosError {
-        KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: cure.into() }
+    pub(crate) fn config(what: impl Into<String>, remedy: impl Into<String>) -> KerberosError {
+        KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: remedy.into() }
     }
 
     /// Creates an error caused by a bug in Oxkeeper.

@@ -178,13 +178,13 @@ mod tests {
     #[test]
     fn authentication_threads_have_a_lower_priority() {
         let (pool, _) = pool();
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         for (lane, niceness) in [(Lane::Normal, LOGIN_NICENESS), (Lane::Slow, SLOW_LOGIN_NICENESS)] {
-            let tell = tell.clone();
-            let job = move || tell.send(rustix::process::getpriority_process(None).unwrap()).unwrap();
+            let sender = sender.clone();
+            let job = move || sender.send(rustix::process::getpriority_process(None).unwrap()).unwrap();
             pool.submit(lane, Box::new(job)).unwrap();
             let own = rustix::process::getpriority_process(None).unwrap();
-            assert_eq!(told.recv().unwrap(), niceness.max(own), "{lane:?}");
+            assert_eq!(receiver.recv().unwrap(), niceness.max(own), "{lane:?}");
         }
     }
 

@@ -32,9 +32,9 @@ impl KeytabFile {
     /// Fails if the file cannot be read or is not a valid keytab.
     pub(crate) fn open(path: &Path) -> Result<KeytabFile, KerberosError> {
         let file = KeytabFile { path: path.to_path_buf(), cached: Mutex::new(None) };
-        let cure = "check that the path is correct, that the server's user can read the file, and that it is a \
+        let remedy = "check that the path is correct, that the server's user can read the file, and that it is a \
              keytab";
-        file.current().map_err(|why| KerberosError::config(why, cure))?;
+        file.current().map_err(|why| KerberosError::config(why, remedy))?;
         Ok(file)
     }
 

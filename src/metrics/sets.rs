@@ -54,15 +54,15 @@ impl<T> KeyedTable<T> {
     fn entry(&self, key: &str, make: impl Fn() -> T) -> &T {
         let start = self.hasher.hash_one(key) as usize;
         for probe in 0..MAX_PROBES {
-            let Some(place) = self.slots.get(start.wrapping_add(probe) % TABLE_SLOTS) else {
+            let Some(cell) = self.slots.get(start.wrapping_add(probe) % TABLE_SLOTS) else {
                 break;
             };
-            let entry = match place.get() {
+            let entry = match cell.get() {
                 Some(entry) => entry,
                 // An empty slot ends the probe sequence, so the key is new. Insert it only if the limits
                 // allow.
                 None if self.keys.load(Relaxed) >= METRIC_SET_KEYS || key.len() > METRIC_KEY_BYTES => break,
-                None => place.get_or_init(|| {
+                None => cell.get_or_init(|| {
                     self.keys.fetch_add(1, Relaxed);
                     let key = key.into();
                     Box::new(KeyedEntry { key, value: make() })

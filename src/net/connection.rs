@@ -185,14 +185,14 @@ impl<V: Service> Connection<PlainStream, V> {
     pub(crate) fn plain(
         stream: TcpStream,
         service: Arc<V>,
-        place: Registration<V::Client>,
+        registration: Registration<V::Client>,
         limits: Arc<ConnectionLimits>,
     ) -> Connection<PlainStream, V> {
         let stream = PlainStream::from(stream);
-        let writer = Arc::new(DirectWriter::new(&stream, &service, place.client()));
+        let writer = Arc::new(DirectWriter::new(&stream, &service, registration.client()));
         let direct: Arc<dyn DirectSend> = writer.clone();
-        place.waker().set_direct(direct);
-        let mut connection = Connection::new(stream, service, place, limits);
+        registration.waker().set_direct(direct);
+        let mut connection = Connection::new(stream, service, registration, limits);
         connection.direct_writer = Some(writer);
         connection
     }
@@ -207,13 +207,13 @@ where
     pub(crate) fn new(
         stream: S,
         service: Arc<V>,
-        place: Registration<V::Client>,
+        registration: Registration<V::Client>,
         limits: Arc<ConnectionLimits>,
     ) -> Connection<S, V> {
         Connection {
             stream,
             service,
-            registration: place,
+            registration,
             limits,
             stage: ConnectionStage::Initial,
             leftover: Leftover::default(),

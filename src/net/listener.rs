@@ -121,7 +121,7 @@ fn admit<V: Service>(
     let now = front.service.now().mono;
     let open = |id, waker: &_| front.service.open(id, peer, waker);
     match front.registry.admit(peer, now, open) {
-        Ok(place) => {
+        Ok(registration) => {
             // Errors are ignored because the connection also works without these options.
             let _ = stream.set_nodelay(true);
             if front.keep_alive {
@@ -134,9 +134,14 @@ fn admit<V: Service>(
                     }
                     let service = Arc::clone(&front.service);
                     let limits = Arc::clone(&front.limits);
-                    tokio::spawn(ConnectionTask::new(Connection::plain(stream, service, place, limits)));
+                    tokio::spawn(ConnectionTask::new(Connection::plain(
+                        stream,
+                        service,
+                        registration,
+                        limits,
+                    )));
                 }
-                _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), place))),
+                _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), registration))),
             }
         }
         Err(full) => {

@@ -219,8 +219,8 @@ impl<C: Send + Sync + 'static> Registry<C> {
         let mut kill = Vec::new();
         let mut stay = Vec::new();
         let first = inner.deadlines.keys().next().copied().unwrap_or(now_ms);
-        let portion = close_batch_size(now_ms.saturating_sub(first));
-        while kill.len() < portion
+        let batch = close_batch_size(now_ms.saturating_sub(first));
+        while kill.len() < batch
             && let Some(id) = inner.pop_due(now_ms)
         {
             let Some(entry) = inner.entries.get(&id).cloned() else { continue };
@@ -247,7 +247,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
             inner.deadlines.keys().next().copied().unwrap_or(u64::MAX).min(self.round_up_deadline(now_ms));
         drop(inner);
         // A full batch suggests that more connections are due, so the next sweep follows shortly.
-        let more = kill.len() == portion;
+        let more = kill.len() == batch;
         for entry in kill {
             entry.waker.kill(KillReason::Idle);
         }

@@ -66,11 +66,14 @@ enum NegotiationFailure {
 pub(super) async fn negotiate_and_serve<V: Service>(
     stream: TcpStream,
     front: Arc<ListenerContext<V>>,
-    place: Registration<V::Client>,
+    registration: Registration<V::Client>,
 ) {
-    let greeting = NegotiatingConnection { front: &front, registration: Some(place) };
-    let Some(waker) = greeting.registration.as_ref().map(|place| Arc::clone(place.waker())) else { return };
-    let from = greeting.registration.as_ref().map(|place| place.peer().ip);
+    let greeting = NegotiatingConnection { front: &front, registration: Some(registration) };
+    let Some(waker) = greeting.registration.as_ref().map(|registration| Arc::clone(registration.waker()))
+    else {
+        return;
+    };
+    let from = greeting.registration.as_ref().map(|registration| registration.peer().ip);
     let outcome = tokio::select! {
         biased;
         why = killed(&waker) => Err(NegotiationFailure::Closed(why.into())),
@@ -124,49 +127,49 @@ struct NegotiatingConnection<'a, V: Service> {
 impl<V: Service> NegotiatingConnection<'_, V> {
     /// Serves the negotiated stream until the connection closes.
     async fn serve(mut self, opened: NegotiatedStream) {
-        let Some(place) = self.registration.take() else { return };
+        let Some(registration) = self.registration.take() else { return };
         let service = Arc::clone(&self.front.service);
         let limits = Arc::clone(&self.front.limits);
         match opened {
             NegotiatedStream::Plain(stream) => {
-                ConnectionTask::new(Connection::plain(stream, service, place, limits)).await
+                ConnectionTask::new(Connection::plain(stream, service, registration, limits)).await
             }
             NegotiatedStream::Tls(stream, identity) => {
-                service.tls_established(place.client(), identity.as_ref());
+                service.tls_established(registration.client(), identity.as_ref());
                 // The time spent in the handshake does not count toward the idle timeout.
-                place.touch(service.now().mono);
-                ConnectionTask::new(Connection::new(*stream, service, place, limits)).await;
+                registration.touch(service.now().mono);
+                ConnectionTask::new(Connection::new(*stream, service, registration, limits)).await;
             }
         }
     }
 
     /// Reports a failed negotiation to the service and releases the registration.
     fn fail(mut self, ended: &NegotiationFailure) {
-        let Some(place) = self.registration.take() else { return };
+        let Some(registration) = self.registration.take() else { return };
         let service = &self.front.service;
         let why = match ended {
             NegotiationFailure::Refused(refusal) => {
-                service.tls_refused(place.peer(), refusal);
+                service.tls_refused(registration.peer(), refusal);
                 &CloseReason::Handshake(refusal.reason)
             }
             NegotiationFailure::Closed(why) => why,
         };
-        debug!(peer = %place.peer(), conn = place.id().0, "connection closed before its first frame: {why}");
+        debug!(peer = %registration.peer(), conn = registration.id().0, "connection closed before its first frame: {why}");
         match why {
             CloseReason::Io(_) => service.count(NetEvent::Dropped),
             CloseReason::Idle => service.count(NetEvent::Expired),
             _ => {}
         }
-        place.release();
-        service.closed(place.client(), why);
+        registration.release();
+        service.closed(registration.client(), why);
     }
 }
 
 impl<V: Service> Drop for NegotiatingConnection<'_, V> {
     fn drop(&mut self) {
-        if let Some(place) = self.registration.take() {
-            place.release();
-            self.front.service.closed(place.client(), &CloseReason::Shutdown);
+        if let Some(registration) = self.registration.take() {
+            registration.release();
+            self.front.service.closed(registration.client(), &CloseReason::Shutdown);
         }
     }
 }

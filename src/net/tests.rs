@@ -39,9 +39,9 @@ impl TestConnection {
         let registry = Registry::new(Some(2), None, 1000);
         let (near, far) = duplex(pipe);
         let open = |id, waker: &_| service.open(id, peer(), waker);
-        let place = registry.admit(peer(), Instant(1), open).expect("room");
+        let registration = registry.admit(peer(), Instant(1), open).expect("room");
         let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: large.map(Arc::new) });
-        let task = tokio::spawn(Connection::new(near, Arc::clone(&service), place, limits));
+        let task = tokio::spawn(Connection::new(near, Arc::clone(&service), registration, limits));
         TestConnection { service, registry, client_stream: far, task }
     }
 
@@ -127,10 +127,10 @@ async fn a_postponed_frame_ends_the_turn_and_its_client_is_not_idle() {
     let service = Arc::new(Echo::default());
     let registry = Registry::new(None, None, 1000);
     let (near, mut far) = duplex(1000);
-    let place =
+    let registration =
         registry.admit(peer(), Instant(1), |id, waker| service.open(id, peer(), waker)).expect("room");
     let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: None });
-    let mut connection = Connection::new(near, Arc::clone(&service), place, limits);
+    let mut connection = Connection::new(near, Arc::clone(&service), registration, limits);
     far.write_all(&[connect_frame(0), frame(b"late")].concat()).await.expect("written");
     for (turn, ms) in [(1, 10), (2, 5000)] {
         service.now_ms.store(ms, Relaxed);
@@ -373,7 +373,8 @@ fn kill_all_kills_every_existing_connection_but_no_later_one() {
     let crowd: Vec<_> = (0..=crate::limits::KILLED_BY_CALLER).map(|_| admit()).collect();
     registry.kill_all(KillReason::NotServing);
     let later = admit();
-    let all_killed = || crowd.iter().all(|place| place.waker().killed() == Some(KillReason::NotServing));
+    let all_killed =
+        || crowd.iter().all(|registration| registration.waker().killed() == Some(KillReason::NotServing));
     (0..10_000).take_while(|_| !all_killed()).for_each(|_| std::thread::sleep(Duration::from_millis(1)));
     assert!(all_killed() && later.waker().killed().is_none());
 }
@@ -424,7 +425,7 @@ async fn connections_that_time_out_together_are_closed_in_batches() {
     let crowd: Vec<_> = (0..20)
         .map(|_| registry.admit(peer(), Instant(1), open).map_err(|full| full.to_string()).expect("a place"))
         .collect();
-    let killed = || crowd.iter().filter(|place| place.waker().killed().is_some()).count();
+    let killed = || crowd.iter().filter(|registration| registration.waker().killed().is_some()).count();
     let sweep = |ms| registry.sweep(&*rig.service, Instant::from_millis(ms), false);
     assert_eq!((sweep(1999), killed()), (2000, 0));
     assert_eq!((sweep(2000), killed()), (2000 + CLOSED_APART_MS, CLOSED_AT_ONCE));

@@ -26,24 +26,24 @@ pub(crate) fn forbid_core_dumps() -> Result<(), String> {
 /// Installs a panic hook that reports the thread and the source location of a panic.
 ///
 /// The panic message is included if it is a string literal. A message that was formatted at run time may
-/// contain user data, so it is included only if `tell` is true.
-pub(crate) fn install_redacting_panic_hook(tell: bool) {
+/// contain user data, so it is included only if `show_message` is true.
+pub(crate) fn install_redacting_panic_hook(show_message: bool) {
     std::panic::set_hook(Box::new(move |info| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("<unnamed>");
-        let place = info.location().map(ToString::to_string).unwrap_or_default();
-        let text = panic_text(info.payload(), tell);
+        let location = info.location().map(ToString::to_string).unwrap_or_default();
+        let text = panic_text(info.payload(), show_message);
         // Write to standard error as well, because the panic may have come from the logging code.
-        eprintln!("{}bug: the thread {name} panicked at {place}: {text}", log::critical_prefix());
-        error!("bug: the thread {name} panicked at {place}: {text}");
+        eprintln!("{}bug: the thread {name} panicked at {location}: {text}", log::critical_prefix());
+        error!("bug: the thread {name} panicked at {location}: {text}");
         log::flush_after_panic();
     }));
 }
 
-fn panic_text(payload: &(dyn Any + Send), tell: bool) -> &str {
+fn panic_text(payload: &(dyn Any + Send), show_message: bool) -> &str {
     match (payload.downcast_ref::<&'static str>(), payload.downcast_ref::<String>()) {
         (Some(text), _) => text,
-        (None, Some(text)) if tell => text,
+        (None, Some(text)) if show_message => text,
         _ => "the message is hidden because it may contain user data (set process.coreDumps=true to show it)",
     }
 }
@@ -103,9 +103,9 @@ mod tests {
             assert_eq!(exposed(&path).map(|e| e.mode), open.then_some(mode), "{mode:o}");
         }
         std::fs::set_permissions(&path, Permissions::from_mode(0o644)).expect("set");
-        let cure = exposed(&path).expect("open").remedy;
-        let done = std::process::Command::new("sh").args(["-c", &cure]).status().expect("ran");
-        assert!(done.success() && exposed(&path).is_none(), "{cure}");
+        let remedy = exposed(&path).expect("open").remedy;
+        let done = std::process::Command::new("sh").args(["-c", &remedy]).status().expect("ran");
+        assert!(done.success() && exposed(&path).is_none(), "{remedy}");
         assert_eq!(exposed(&home.path().join("none")), None);
     }
 }

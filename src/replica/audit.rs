@@ -71,12 +71,12 @@ pub(super) fn applied(
 
 /// Reports the parts of a multi that have just been applied.
 ///
-/// A long multi is applied in several steps. The cursor `told` tracks the position in the client's request
+/// A long multi is applied in several steps. The cursor `recorded` tracks the position in the client's request
 /// from one call to the next.
 pub(super) fn parts_applied(
     shared: &Shared,
     pending: &PendingTxn,
-    told: &mut MultiCursor,
+    recorded: &mut MultiCursor,
     parts: &[SubTxn],
     results: &[(i32, TxnResult)],
     changes: &[NodeChange<'_>],
@@ -94,7 +94,7 @@ pub(super) fn parts_applied(
     let Some(asked) = origin.audited.as_ref().filter(|_| !has_failed(results)) else { return };
     let base = base_decision(origin, asked, header);
     for (part, (_, result)) in parts.iter().zip(results) {
-        let Ok(Some(MultiOp { request, .. })) = told.next(&asked.record) else { break };
+        let Ok(Some(MultiOp { request, .. })) = recorded.next(&asked.record) else { break };
         let operation = part_operation(&request);
         if operation != Operation::Check {
             let base =
@@ -126,13 +126,13 @@ fn report_write(
     code: Code,
     acl_before: Option<&[crate::types::Acl]>,
 ) {
-    let told = Decision { code, outcome: Outcome::of(code), ..base };
-    let tell = |decision: &Decision<'_>| shared.decided(Some(&origin.conn), decision);
+    let recorded = Decision { code, outcome: Outcome::of(code), ..base };
+    let report = |decision: &Decision<'_>| shared.decided(Some(&origin.conn), decision);
     match txn {
         Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) => {
             let acl_after = (code == Code::Ok).then_some(new.acl.as_slice());
             let mode = request.and_then(mode_of);
-            tell(&Decision { mode, acl_after, ..told.at(&new.path) });
+            report(&Decision { mode, acl_after, ..recorded.at(&new.path) });
         }
         Txn::SetAcl { path, acl, .. } => {
             // The record contains both the ACL that the client sent and the one that was stored. They can
@@ -142,9 +142,9 @@ fn report_write(
                 _ => acl,
             };
             let acl_after = (code == Code::Ok).then_some(acl.as_slice());
-            tell(&Decision { acl: Some(asked), acl_before, acl_after, ..told.at(path) });
+            report(&Decision { acl: Some(asked), acl_before, acl_after, ..recorded.at(path) });
         }
-        Txn::Delete { path } | Txn::SetData { path, .. } => tell(&told.at(path)),
+        Txn::Delete { path } | Txn::SetData { path, .. } => report(&recorded.at(path)),
         _ => {}
     }
 }
@@ -166,8 +166,8 @@ fn report_failed_multi(
     let mut cursor = MultiCursor::default();
     let ops = std::iter::from_fn(|| cursor.next(&asked.record).ok().flatten());
     let ops: Vec<_> = ops.zip(codes()).skip(first).take(AUDITED_PARTS).collect();
-    let told: Vec<_> = ops.iter().map(|(op, code)| part_of(&op.request, *code)).collect();
-    let decision = Decision { code, outcome: Outcome::of(code), parts: &told, ..base };
+    let recorded: Vec<_> = ops.iter().map(|(op, code)| part_of(&op.request, *code)).collect();
+    let decision = Decision { code, outcome: Outcome::of(code), parts: &recorded, ..base };
     shared.decided(Some(&origin.conn), &decision);
 }
 
@@ -295,7 +295,7 @@ pub(super) fn ephemerals<'p>(
     let session = Some(SessionId(header.client_id));
     let operation = Operation::EphemeralDelete;
     let zxid = Some(header.zxid);
-    let tell = |path: &str, code| {
+    let report = |path: &str, code| {
         let who = AuditSubject { session, ..AuditSubject::default() };
         shared.decided(None, &Decision { zxid, ..Decision::new(who, operation, code, 0).at(path) });
     };
@@ -304,10 +304,10 @@ pub(super) fn ephemerals<'p>(
     // The tree deletes the listed paths first and in order, so a single pass matches them with the changes.
     for path in listed {
         let done = gone.next_if(|gone| *gone == path).is_some();
-        tell(path, if done { Code::Ok } else { Code::NoNode });
+        report(path, if done { Code::Ok } else { Code::NoNode });
     }
     // The remaining deletions are ephemerals that the transaction did not list.
-    gone.for_each(|path| tell(path, Code::Ok));
+    gone.for_each(|path| report(path, Code::Ok));
 }
 
 /// Returns whether this multi is a batch of deletes for a closing session. Leaders of earlier Oxkeeper

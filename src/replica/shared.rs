@@ -268,11 +268,11 @@ impl Shared {
     }
 
     fn list_watches(&self, mut listing: Listing, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
-        let mut portion = Vec::new();
+        let mut batch = Vec::new();
         let mut more = true;
         while more {
-            more = self.watches.lock().list(&mut listing, WATCHES_LISTED_AT_ONCE, &mut portion);
-            if portion.drain(..).any(|entry| visit(entry).is_break()) {
+            more = self.watches.lock().list(&mut listing, WATCHES_LISTED_AT_ONCE, &mut batch);
+            if batch.drain(..).any(|entry| visit(entry).is_break()) {
                 return;
             }
         }

@@ -131,9 +131,9 @@ fn serve_until_shutdown(
     again: &mut dyn FnMut() -> ReloadedConfig,
 ) -> Result<ShutdownSignal, Option<ServerFailure>> {
     if let Some(notify) = &manager.notify {
-        let told =
+        let notice =
             systemd::report_status(Arc::clone(&running.state), Arc::clone(notify), manager.ready_with_quorum);
-        running.tasks.push(tokio::spawn(told));
+        running.tasks.push(tokio::spawn(notice));
     }
     loop {
         let asked = runtime.block_on(async {

@@ -27,14 +27,14 @@ pub(crate) struct SessionSilence {
 }
 
 impl SessionSilence {
-    /// Captures the state at the end of `epoch`. `told` yields the time of each learner's last session
+    /// Captures the state at the end of `epoch`. `reports` yields the time of each learner's last session
     /// report.
     pub(crate) fn new(
         epoch: u32,
         sessions: SessionTracker,
-        told: impl Iterator<Item = Instant>,
+        reports: impl Iterator<Item = Instant>,
     ) -> SessionSilence {
-        let heard_until = told.fold(sessions.last_check(), Instant::min);
+        let heard_until = reports.fold(sessions.last_check(), Instant::min);
         SessionSilence { epoch, sessions, heard_until }
     }
 

@@ -383,12 +383,12 @@ impl SessionTracker {
             // Sort so that the result is deterministic, and does not depend on the iteration order of a hash
             // table. The order is descending because entries are taken from the end.
             ids.sort_unstable_by(|a, b| b.cmp(a));
-            let portion = ids.split_off(ids.len().saturating_sub(left));
+            let batch = ids.split_off(ids.len().saturating_sub(left));
             if ids.is_empty() {
                 entry.remove();
             }
-            left -= portion.len();
-            for id in portion.into_iter().rev() {
+            left -= batch.len();
+            for id in batch.into_iter().rev() {
                 self.expire_one(id, at, now, &mut gone);
             }
         }
@@ -519,9 +519,9 @@ mod tests {
         let ids: Vec<_> = (1..=10).map(SessionId).collect();
         ids.iter().for_each(|id| _ = t.track(*id, 4000, at(0)));
         run_to(&mut t, 4000);
-        let portions: Vec<_> = (0..4).map(|_| t.expire(at(5000), 4)).collect();
-        assert_eq!(portions.concat(), ids);
-        assert_eq!(portions.iter().map(Vec::len).collect::<Vec<_>>(), [4, 4, 2, 0]);
+        let batches: Vec<_> = (0..4).map(|_| t.expire(at(5000), 4)).collect();
+        assert_eq!(batches.concat(), ids);
+        assert_eq!(batches.iter().map(Vec::len).collect::<Vec<_>>(), [4, 4, 2, 0]);
         let mut t = tracker();
         ids.iter().for_each(|id| _ = t.track(*id, 4000, at(0)));
         run_to(&mut t, 4000);

@@ -89,18 +89,19 @@ impl<D: Disk> Epochs<D> {
                  fetches all data from the leader",
             ));
         }
-        let promised = accepted.unwrap_or(of_zxid.max(known));
-        if promised < known {
+        let accepted_epoch = accepted.unwrap_or(of_zxid.max(known));
+        if accepted_epoch < known {
             return Err(StorageError::epochs(
-                format!("acceptedEpoch is {promised}, which is less than currentEpoch {known}"),
+                format!("acceptedEpoch is {accepted_epoch}, which is less than currentEpoch {known}"),
                 "restore both files from the same source; nothing was changed",
             ));
         }
-        let promised = if mutant::on("accepted-forgotten") { known } else { promised };
-        let write = |name, epoch, anew| if anew { files.write(name, epoch) } else { files.sync(name, epoch) };
+        let accepted_epoch = if mutant::on("accepted-forgotten") { known } else { accepted_epoch };
+        let write =
+            |name, epoch, changed| if changed { files.write(name, epoch) } else { files.sync(name, epoch) };
         // `acceptedEpoch` goes first, so that a crash between the two steps cannot leave it below
         // `currentEpoch`.
-        let accepted = write(ACCEPTED, promised, accepted.is_none())?;
+        let accepted = write(ACCEPTED, accepted_epoch, accepted.is_none())?;
         let current = write(CURRENT, known, write_current)?;
         Ok(Epochs { files, current, accepted })
     }

@@ -66,7 +66,7 @@ impl StorageError {
         let named = text.contains(&*path.to_string_lossy());
         let what =
             if named { format!("{doing}: {text}") } else { format!("{doing} {}: {text}", path.display()) };
-        let (trouble, cure) = match e.kind() {
+        let (trouble, remedy) = match e.kind() {
             _ if is_full(e) => {
                 (StorageErrorKind::Full, "free some disk space; the server then resumes automatically")
             }
@@ -83,7 +83,7 @@ impl StorageError {
                 "check the disk and its file system (see dmesg), then restart the server",
             ),
         };
-        StorageError { kind: trouble, message: what, remedy: cure.into(), location: None }
+        StorageError { kind: trouble, message: what, remedy: remedy.into(), location: None }
     }
 
     /// Creates an error for corrupt or missing data at `offset` in `file`.
@@ -102,35 +102,30 @@ impl StorageError {
     }
 
     /// Creates an error for a data directory that cannot be used.
-    pub(crate) fn directory(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
+    pub(crate) fn directory(what: impl Into<String>, remedy: impl Into<String>) -> StorageError {
         StorageError {
             kind: StorageErrorKind::Directory,
             message: what.into(),
-            remedy: cure.into(),
+            remedy: remedy.into(),
             location: None,
         }
     }
 
     /// Creates an error for epoch files that contradict the log or each other.
-    pub(crate) fn epochs(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
-        StorageError { kind: StorageErrorKind::Epochs, ..StorageError::directory(what, cure) }
+    pub(crate) fn epochs(what: impl Into<String>, remedy: impl Into<String>) -> StorageError {
+        StorageError { kind: StorageErrorKind::Epochs, ..StorageError::directory(what, remedy) }
     }
 
     /// Creates an error for a request that needs history that this server does not have.
     pub(crate) fn unavailable(what: impl Into<String>) -> StorageError {
-        let cure = "synchronize from a snapshot of the leader".into();
-        StorageError {
-            kind: StorageErrorKind::Unavailable,
-            message: what.into(),
-            remedy: cure,
-            location: None,
-        }
+        let remedy = "synchronize from a snapshot of the leader".into();
+        StorageError { kind: StorageErrorKind::Unavailable, message: what.into(), remedy, location: None }
     }
 
     /// Creates an error for a violated internal invariant.
     pub fn bug(what: impl Into<String>) -> StorageError {
-        let cure = "report this as a bug and include the server log".into();
-        StorageError { kind: StorageErrorKind::Bug, message: what.into(), remedy: cure, location: None }
+        let remedy = "report this as a bug and include the server log".into();
+        StorageError { kind: StorageErrorKind::Bug, message: what.into(), remedy, location: None }
     }
 
     /// Appends a file offset to the message.
@@ -150,8 +145,8 @@ impl StorageError {
     }
 
     /// Replaces the default remedy.
-    pub(crate) fn with_remedy(mut self, cure: impl Into<String>) -> StorageError {
-        self.remedy = cure.into();
+    pub(crate) fn with_remedy(mut self, remedy: impl Into<String>) -> StorageError {
+        self.remedy = remedy.into();
         self
     }
 

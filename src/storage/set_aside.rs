@@ -90,8 +90,8 @@ impl RelearnMarker {
             let _named = disk.sync_dir(parent).map_err(io)?;
         }
         let path = snap.join(REASON);
-        let told = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
-        let _told = told.map_err(|e| StorageError::io("cannot write", &path, &e))?;
+        let written = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
+        let _written = written.map_err(|e| StorageError::io("cannot write", &path, &e))?;
         move_files(disk, &dirs.oxkeeper(), &log, |name| HISTORY_METADATA.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;

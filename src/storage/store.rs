@@ -105,12 +105,12 @@ impl<D: Disk> Storage<D> {
         reason: StorageError,
     ) -> Result<(Storage<D>, Synced)> {
         let Some(set) = set_aside::unused_set(disk, dirs) else {
-            let cure = format!(
+            let remedy = format!(
                 "{} sets of damaged files already exist, which is the maximum: check the disk, remove \
                  the directories version-2.damaged-*, and restart the server; nothing was changed",
                 set_aside::KEPT
             );
-            return Err(reason.with_remedy(cure));
+            return Err(reason.with_remedy(remedy));
         };
         let evidence =
             disk.sync_dir(&dirs.log()).map_err(|e| StorageError::io("cannot sync", &dirs.log(), &e))?;

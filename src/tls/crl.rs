@@ -27,8 +27,8 @@ pub(crate) fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer
             if let Some(bad) = pem::diagnose_empty_or_utf16(&bytes) {
                 return Err(bad.with_file(file));
             }
-            let cure = "the file must be in DER format or contain a -----BEGIN X509 CRL----- section";
-            return Err(TlsError::file(file, "has no revocation list", cure));
+            let remedy = "the file must be in DER format or contain a -----BEGIN X509 CRL----- section";
+            return Err(TlsError::file(file, "has no revocation list", remedy));
         }
         lists.extend(found);
         if lists.len() > TLS_CRLS {
@@ -65,8 +65,11 @@ mod tests {
         let text = b"-----BEGIN CERTIFICATE-----".to_vec();
         for (bytes, what) in [(Vec::new(), "is empty"), (wide, "UTF-16"), (text, "has no revocation list")] {
             std::fs::write(file.path(), bytes).unwrap();
-            let told = load(&[file.path().to_path_buf()]).unwrap_err();
-            assert!(told.file.as_deref() == Some(file.path()) && told.problem.contains(what), "{told}");
+            let error_text = load(&[file.path().to_path_buf()]).unwrap_err();
+            assert!(
+                error_text.file.as_deref() == Some(file.path()) && error_text.problem.contains(what),
+                "{error_text}"
+            );
         }
     }
 }

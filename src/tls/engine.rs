@@ -58,8 +58,8 @@ impl Engine {
         let versions: Vec<_> = names.into_iter().map(version).filter(has_suite).collect();
         if versions.is_empty() {
             let what = format!("{prefix}ciphersuites has no suite that the enabled TLS versions can use");
-            let cure = "list AES-GCM or ChaCha20 suites (TLS_AES_*, TLS_ECDHE_*), or remove the setting";
-            return Err(TlsError::config(what, cure));
+            let remedy = "list AES-GCM or ChaCha20 suites (TLS_AES_*, TLS_ECDHE_*), or remove the setting";
+            return Err(TlsError::config(what, remedy));
         }
         if FIPS && !provider.fips() {
             let what = format!(

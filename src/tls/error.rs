@@ -20,13 +20,13 @@ pub struct TlsError {
 
 impl TlsError {
     /// Creates an error caused by a setting.
-    pub(crate) fn config(what: impl Into<String>, cure: impl Into<String>) -> TlsError {
-        TlsError { file: None, problem: what.into(), remedy: cure.into() }
+    pub(crate) fn config(what: impl Into<String>, remedy: impl Into<String>) -> TlsError {
+        TlsError { file: None, problem: what.into(), remedy: remedy.into() }
     }
 
     /// Creates an error caused by a file.
-    pub(crate) fn file(file: &Path, what: impl Into<String>, cure: impl Into<String>) -> TlsError {
-        TlsError { file: Some(file.to_owned()), problem: what.into(), remedy: cure.into() }
+    pub(crate) fn file(file: &Path, what: impl Into<String>, remedy: impl Into<String>) -> TlsError {
+        TlsError { file: Some(file.to_owned()), problem: what.into(), remedy: remedy.into() }
     }
 }
 

@@ -96,8 +96,8 @@ impl Material {
 fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsError> {
     if side.ocsp {
         let what = format!("{prefix}ocsp=true, but OCSP is not supported");
-        let cure = format!("remove the setting and list revocation list files in {prefix}crlPath instead");
-        return Err(TlsError::config(what, cure));
+        let remedy = format!("remove the setting and list revocation list files in {prefix}crlPath instead");
+        return Err(TlsError::config(what, remedy));
     }
     if side.crl && side.crl_path.is_empty() {
         let what = format!(
@@ -170,9 +170,9 @@ fn load_trust_store(
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))
         {
-            let cure = "certificates signed with this key are rejected; reissue them from a CA with an EC key \
+            let remedy = "certificates signed with this key are rejected; reissue them from a CA with an EC key \
                  or an RSA key of at least 2048 bits";
-            notices.push(format!("{}: {weak}: {cure}", file.display()));
+            notices.push(format!("{}: {weak}: {remedy}", file.display()));
         }
         if let Err(e) = roots.add(CertificateDer::from(der.clone())) {
             notices
@@ -180,8 +180,8 @@ fn load_trust_store(
         }
     }
     if roots.is_empty() {
-        let cure = "add the CA certificates to it (with keytool -importcert, or as PEM)";
-        return Err(TlsError::file(file, "has no trusted certificate", cure));
+        let remedy = "add the CA certificates to it (with keytool -importcert, or as PEM)";
+        return Err(TlsError::file(file, "has no trusted certificate", remedy));
     }
     Ok((roots, trusted))
 }

@@ -254,9 +254,9 @@ mod tests {
         let mut side = Settings::default().tls.quorum;
         side.key_store.location = Some(dir.path().join("own.pem"));
         side.trust_store.location = Some(dir.path().join("all.pem"));
-        let told = |hosts: &[&str]| certificate_warnings(&ensemble(hosts), Some(3), &side).unwrap();
-        assert_eq!(told(&["zk1.example", "zk2.example", "zk3.example"]), Vec::<String>::new());
-        let warned = told(&["zk1", "zk2", "zk3"]);
+        let warnings_for = |hosts: &[&str]| certificate_warnings(&ensemble(hosts), Some(3), &side).unwrap();
+        assert_eq!(warnings_for(&["zk1.example", "zk2.example", "zk3.example"]), Vec::<String>::new());
+        let warned = warnings_for(&["zk1", "zk2", "zk3"]);
         let line = "ssl.quorum.allowedNames=zk3.example,zk1.example,zk2.example";
         assert!(warned.len() == 1 && warned[0].ends_with(line), "{warned:?}");
     }

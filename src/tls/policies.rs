@@ -64,17 +64,17 @@ pub(crate) fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> 
         certificate.extensions().filter(is_ignorable_policy).filter_map(|extension| extension.critical);
     // Each flag is a slice of `shown`, so the difference between the addresses is its offset. Overwriting
     // that one byte leaves all DER lengths valid.
-    let places: Vec<usize> = flags
+    let positions: Vec<usize> = flags
         .filter(|flag| *flag == [TRUE])
         .map(|flag| flag.as_ptr().addr() - shown.as_ref().as_ptr().addr())
         .collect();
-    if places.is_empty() {
+    if positions.is_empty() {
         return as_shown;
     }
     let mut copy = shown.to_vec();
-    for place in places {
-        assert_eq!(copy[place], TRUE, "the offset must point to a critical flag in the certificate");
-        copy[place] = FALSE;
+    for position in positions {
+        assert_eq!(copy[position], TRUE, "the offset must point to a critical flag in the certificate");
+        copy[position] = FALSE;
     }
     CertificateDer::from(copy)
 }

@@ -276,10 +276,13 @@ fn a_short_local_key_is_reported_with_a_remedy() {
         X509::from_der(&issue_with_openssl(&bench, "zk1", &key, MessageDigest::sha256())).unwrap();
     let pem = [certificate.to_pem().unwrap(), key.private_key_to_pem_pkcs8().unwrap()].concat();
     let file = bench.write("short.pem", &String::from_utf8(pem).unwrap());
-    let told = material::Material::load(&bench.side("short.pem"), "ssl.").err().unwrap();
-    assert_eq!(told.file, Some(file));
-    assert!(told.problem.contains("CN=zk1 has an RSA key of 1024 bits, which is too short"), "{told}");
-    assert!(told.remedy.contains("rsa_keygen_bits:3072"), "{told}");
+    let error_text = material::Material::load(&bench.side("short.pem"), "ssl.").err().unwrap();
+    assert_eq!(error_text.file, Some(file));
+    assert!(
+        error_text.problem.contains("CN=zk1 has an RSA key of 1024 bits, which is too short"),
+        "{error_text}"
+    );
+    assert!(error_text.remedy.contains("rsa_keygen_bits:3072"), "{error_text}");
 }
 
 #[test]

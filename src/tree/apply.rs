@@ -293,12 +293,12 @@ impl Tree {
     ) -> MultiProgress {
         let mut multi = self.multi.take().unwrap_or_else(|| self.begin_multi(h, parts));
         assert_eq!(multi.zxid, h.zxid, "a multi is applied in the middle of another one");
-        let portion = &parts[multi.done..][..most.min(parts.len() - multi.done)];
-        multi.done += portion.len();
+        let batch = &parts[multi.done..][..most.min(parts.len() - multi.done)];
+        multi.done += batch.len();
         if changes.is_recording() {
-            changes.all.reserve(portion.len());
+            changes.all.reserve(batch.len());
         }
-        for part in portion {
+        for part in batch {
             let (k, one) = match &part.txn {
                 Txn::Error { err } => {
                     multi.after_error = true;

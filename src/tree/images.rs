@@ -50,10 +50,10 @@ impl PreImageArena {
             self.begin_piece(data.len());
         }
         let piece = &mut self.pieces[self.filling];
-        let place = ArenaRange { piece: self.filling, at: piece.bytes.len(), len: data.len() };
+        let range = ArenaRange { piece: self.filling, at: piece.bytes.len(), len: data.len() };
         piece.bytes.extend_from_slice(data);
         piece.images += 1;
-        place
+        range
     }
 
     fn begin_piece(&mut self, len: usize) {
@@ -74,19 +74,19 @@ impl PreImageArena {
         self.free.push(piece);
     }
 
-    pub(super) fn get(&self, place: ArenaRange) -> &[u8] {
-        &self.pieces[place.piece].bytes[place.at..place.at + place.len]
+    pub(super) fn get(&self, range: ArenaRange) -> &[u8] {
+        &self.pieces[range.piece].bytes[range.at..range.at + range.len]
     }
 
     /// Releases the data of a pre-image that no snapshot needs any more.
-    pub(super) fn release(&mut self, place: ArenaRange) {
-        let piece = &mut self.pieces[place.piece];
+    pub(super) fn release(&mut self, range: ArenaRange) {
+        let piece = &mut self.pieces[range.piece];
         assert!(piece.images > 0, "an image is released twice");
         piece.images -= 1;
         if piece.images == 0 {
-            match place.piece == self.filling {
+            match range.piece == self.filling {
                 true => piece.bytes.clear(),
-                false => self.free_piece(place.piece),
+                false => self.free_piece(range.piece),
             }
         }
     }
@@ -106,19 +106,19 @@ mod tests {
     fn a_piece_is_freed_with_its_last_image_and_its_index_is_reused() {
         let mut data = PreImageArena::default();
         let half = vec![7; IMAGE_PIECE_BYTES / 2];
-        let places: Vec<ArenaRange> = (0..6).map(|_| data.put(&half)).collect();
+        let ranges: Vec<ArenaRange> = (0..6).map(|_| data.put(&half)).collect();
         let held = |data: &PreImageArena| data.pieces.iter().map(|p| p.bytes.capacity()).sum::<usize>();
         let all = held(&data);
         assert!(all >= 6 * half.len());
-        for place in &places[..4] {
-            assert_eq!(data.get(*place).len(), half.len());
-            data.release(*place);
+        for range in &ranges[..4] {
+            assert_eq!(data.get(*range).len(), half.len());
+            data.release(*range);
         }
         assert_eq!(held(&data), all / 3);
         let large = data.put(&vec![8; 3 * half.len()]);
         assert_eq!((data.pieces.len(), data.get(large).last()), (3, Some(&8)));
-        assert_eq!(data.get(places[5]), half);
-        places[4..].iter().for_each(|place| data.release(*place));
+        assert_eq!(data.get(ranges[5]), half);
+        ranges[4..].iter().for_each(|range| data.release(*range));
         data.release(large);
         let small = data.put(b"");
         assert!(data.get(small).is_empty() && held(&data) <= 3 * half.len(), "one piece is left");

@@ -110,8 +110,13 @@ impl Node {
 
     /// Records where the name and data are stored and how long they are. A `data_len` of `None` means null
     /// data.
-    pub(super) fn set_payload(&mut self, place: PayloadLocation, name_len: usize, data_len: Option<usize>) {
-        (self.class, self.slot) = (place.class, place.slot);
+    pub(super) fn set_payload(
+        &mut self,
+        location: PayloadLocation,
+        name_len: usize,
+        data_len: Option<usize>,
+    ) {
+        (self.class, self.slot) = (location.class, location.slot);
         self.name_len = name_len as u32;
         self.data_len = data_len.map_or(NULL, |n| n as u32);
     }

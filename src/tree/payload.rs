@@ -196,12 +196,12 @@ impl Payloads {
         if class == EMPTY {
             return PayloadLocation { class, slot: 0 };
         }
-        let place = PayloadLocation { class, slot: self.classes[usize::from(class)].alloc() };
-        let bytes = self.get_mut(place, len);
+        let location = PayloadLocation { class, slot: self.classes[usize::from(class)].alloc() };
+        let bytes = self.get_mut(location, len);
         let (a, b) = bytes.split_at_mut(head.len());
         a.copy_from_slice(head);
         b.copy_from_slice(tail);
-        place
+        location
     }
 
     fn store_boxed(&mut self, bytes: Box<[u8]>) -> u32 {
@@ -223,41 +223,41 @@ impl Payloads {
         class == class_of(old) && (class != BOXED || old == len)
     }
 
-    /// Returns the payload at `place`, whose length must be `len`.
+    /// Returns the payload at `location`, whose length must be `len`.
     #[inline]
-    pub(super) fn get(&self, place: PayloadLocation, len: usize) -> &[u8] {
-        match place.class {
+    pub(super) fn get(&self, location: PayloadLocation, len: usize) -> &[u8] {
+        match location.class {
             EMPTY => &[],
-            BOXED => &self.boxed[place.slot as usize],
+            BOXED => &self.boxed[location.slot as usize],
             class => {
                 let c = &self.classes[usize::from(class)];
-                let at = (place.slot & ((1 << c.shift) - 1)) as usize * c.size;
-                &c.chunks[(place.slot >> c.shift) as usize].bytes[at..at + len]
+                let at = (location.slot & ((1 << c.shift) - 1)) as usize * c.size;
+                &c.chunks[(location.slot >> c.shift) as usize].bytes[at..at + len]
             }
         }
     }
 
-    pub(super) fn get_mut(&mut self, place: PayloadLocation, len: usize) -> &mut [u8] {
-        match place.class {
+    pub(super) fn get_mut(&mut self, location: PayloadLocation, len: usize) -> &mut [u8] {
+        match location.class {
             EMPTY => &mut [],
-            BOXED => &mut self.boxed[place.slot as usize],
+            BOXED => &mut self.boxed[location.slot as usize],
             class => {
                 let c = &mut self.classes[usize::from(class)];
-                let at = (place.slot & ((1 << c.shift) - 1)) as usize * c.size;
-                &mut c.chunks[(place.slot >> c.shift) as usize].bytes[at..at + len]
+                let at = (location.slot & ((1 << c.shift) - 1)) as usize * c.size;
+                &mut c.chunks[(location.slot >> c.shift) as usize].bytes[at..at + len]
             }
         }
     }
 
-    /// Frees the payload at `place`.
-    pub(super) fn free(&mut self, place: PayloadLocation) {
-        match place.class {
+    /// Frees the payload at `location`.
+    pub(super) fn free(&mut self, location: PayloadLocation) {
+        match location.class {
             EMPTY => {}
             BOXED => {
-                self.boxed[place.slot as usize] = Box::default();
-                self.boxed_free.push(place.slot);
+                self.boxed[location.slot as usize] = Box::default();
+                self.boxed_free.push(location.slot);
             }
-            class => self.classes[usize::from(class)].free(place.slot),
+            class => self.classes[usize::from(class)].free(location.slot),
         }
     }
 
@@ -287,11 +287,11 @@ mod tests {
     #[test]
     fn memory_comes_back_when_all_is_freed() {
         let mut p = Payloads::new();
-        let places: Vec<PayloadLocation> = (0..10_000).map(|_| p.store(b"name", &[7; 100])).collect();
+        let locations: Vec<PayloadLocation> = (0..10_000).map(|_| p.store(b"name", &[7; 100])).collect();
         let full = p.held();
         assert!(full > 10_000 * 104 && full < 10_000 * 104 * 11 / 10, "{full}");
-        for place in &places {
-            p.free(*place);
+        for location in &locations {
+            p.free(*location);
         }
         assert!(p.held() <= CHUNK_BYTES, "{}", p.held());
         let again = p.store(b"name", &[8; 100]);
@@ -305,15 +305,15 @@ mod tests {
             let mut p = Payloads::new();
             let mut model: Vec<Option<(PayloadLocation, Vec<u8>)>> = vec![None; 40];
             for (i, len, fill) in ops {
-                if let Some((place, _)) = model[i].take() {
-                    p.free(place);
+                if let Some((location, _)) = model[i].take() {
+                    p.free(location);
                 } else {
                     let bytes = vec![fill; len];
                     let (a, b) = bytes.split_at(len / 3);
                     model[i] = Some((p.store(a, b), bytes));
                 }
-                for (place, bytes) in model.iter().flatten() {
-                    prop_assert_eq!(p.get(*place, bytes.len()), &bytes[..]);
+                for (location, bytes) in model.iter().flatten() {
+                    prop_assert_eq!(p.get(*location, bytes.len()), &bytes[..]);
                 }
             }
         }

@@ -284,7 +284,7 @@ impl Tree {
         let image = active.images.lock().remove(&id);
         let mut kept = image.as_ref().map(|_| self.snapshots.data.lock());
         let (stat, data, slot) = match (&image, &kept) {
-            (Some(i), Some(kept)) => (i.stat, i.data.map(|place| kept.get(place)), i.acl),
+            (Some(i), Some(kept)) => (i.stat, i.data.map(|range| kept.get(range)), i.acl),
             _ => (node.stat(), self.store.data(id), node.acl),
         };
         let path = std::str::from_utf8(&cursor.path)
@@ -301,14 +301,8 @@ impl Tree {
         let living = self.store.children(id).len();
         if living > 0 || active.zombies.contains_key(&id) {
             let path_len = cursor.path.len();
-            let portion = Default::default();
-            cursor.levels.push(TraversalFrame {
-                parent: id,
-                path_len,
-                batch: portion,
-                unread: living,
-                zombies: 0,
-            });
+            let batch = Default::default();
+            cursor.levels.push(TraversalFrame { parent: id, path_len, batch, unread: living, zombies: 0 });
         }
     }
 
@@ -416,8 +410,8 @@ impl Tree {
 
 /// Drops one reference to a pre-image, and releases its data if that was the last one.
 fn release(image: Arc<PreImage>, data: &mut PreImageArena) {
-    if let Some(place) = Arc::into_inner(image).and_then(|image| image.data) {
-        data.release(place);
+    if let Some(range) = Arc::into_inner(image).and_then(|image| image.data) {
+        data.release(range);
     }
 }
 

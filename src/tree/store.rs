@@ -267,8 +267,8 @@ impl NodeStore {
     }
 
     fn link(&mut self, parent: u32, name: &str, data: Option<&[u8]>, mut node: Node, writes: u64) -> u32 {
-        let place = self.payloads.store(name.as_bytes(), data.unwrap_or_default());
-        node.set_payload(place, name.len(), data.map(<[u8]>::len));
+        let location = self.payloads.store(name.as_bytes(), data.unwrap_or_default());
+        node.set_payload(location, name.len(), data.map(<[u8]>::len));
         node.parent = parent;
         node.position = self.list_of(parent).len() as u32;
         self.name_cache.invalidate(parent, node.position as usize);
@@ -355,16 +355,16 @@ impl NodeStore {
         let old = node.payload_len();
         let name = node.name_len();
         let len = name + data.map_or(0, <[u8]>::len);
-        let mut place = node.payload_location();
+        let mut location = node.payload_location();
         if Payloads::fits(old, len) {
-            self.payloads.get_mut(place, len)[name..].copy_from_slice(data.unwrap_or_default());
+            self.payloads.get_mut(location, len)[name..].copy_from_slice(data.unwrap_or_default());
         } else {
             self.scratch.clear();
-            self.scratch.extend_from_slice(&self.payloads.get(place, old)[..name]);
-            self.payloads.free(place);
-            place = self.payloads.store(&self.scratch, data.unwrap_or_default());
+            self.scratch.extend_from_slice(&self.payloads.get(location, old)[..name]);
+            self.payloads.free(location);
+            location = self.payloads.store(&self.scratch, data.unwrap_or_default());
         }
-        node.set_payload(place, name, data.map(<[u8]>::len));
+        node.set_payload(location, name, data.map(<[u8]>::len));
         let parent = node.parent;
         let grown = len as i64 - old as i64;
         if id != ROOT {
@@ -475,7 +475,7 @@ impl NodeStore {
     /// Asserts that the nodes, child lists, totals and indexes are consistent, and calls `each` for every
     /// live node.
     pub(super) fn check_shape(&self, mut each: impl FnMut(u32)) {
-        let mut places = std::collections::HashSet::new();
+        let mut locations = std::collections::HashSet::new();
         let mut open = vec![ROOT];
         let mut seen = 0;
         let mut by_data = SizeIndex::default();
@@ -496,8 +496,8 @@ impl NodeStore {
             each(id);
             let node = self.node(id);
             if node.payload_len() > 0 {
-                let place = node.payload_location();
-                assert!(places.insert((place.class, place.slot)), "two payloads in one place");
+                let location = node.payload_location();
+                assert!(locations.insert((location.class, location.slot)), "two payloads in one place");
             }
             for (i, &child) in self.children(id).iter().enumerate() {
                 let c = self.node(child);

@@ -214,17 +214,17 @@ impl Watches {
         let round = self.round;
         // A connection can match more than once: in both tables, or through recursive watches on several
         // ancestors. The round number ensures that it is notified only once.
-        let mut tell = |watcher: &mut Watcher| {
+        let mut deliver = |watcher: &mut Watcher| {
             if watcher.notified_round != round {
                 watcher.notified_round = round;
                 hit(watcher.id);
             }
         };
         if !matches!(kind, EventKind::ChildrenChanged) {
-            visits += self.data.fire(&mut self.conns, path, &mut tell);
+            visits += self.data.fire(&mut self.conns, path, &mut deliver);
         }
         if matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted) {
-            visits += self.child.fire(&mut self.conns, path, &mut tell);
+            visits += self.child.fire(&mut self.conns, path, &mut deliver);
         }
         visits
     }

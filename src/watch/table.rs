@@ -194,13 +194,13 @@ impl WatchTable {
         first != NONE
     }
 
-    /// Calls `tell` for each watcher of a path and for each recursive watcher of its ancestors, and removes
+    /// Calls `deliver` for each watcher of a path and for each recursive watcher of its ancestors, and removes
     /// the one-shot watches on the path. Returns the number of ancestors and watches examined.
     pub(super) fn fire(
         &mut self,
         conns: &mut Slab<Watcher>,
         text: &str,
-        tell: &mut dyn FnMut(&mut Watcher),
+        deliver: &mut dyn FnMut(&mut Watcher),
     ) -> usize {
         let mut visits = 0;
         let mut next = self.find_path(text).map_or(NONE, |path| self.paths[path].first);
@@ -214,7 +214,7 @@ impl WatchTable {
             if !watcher.alive {
                 continue;
             }
-            tell(watcher);
+            deliver(watcher);
             if watch.modes.get() & mode::STANDARD != 0 && !mutant::on("one-shot-stays") {
                 self.clear_modes(conns, number, mode::STANDARD);
             }
@@ -235,7 +235,7 @@ impl WatchTable {
                 visits += 1;
                 let watch = &self.watches[next];
                 if watch.modes.get() & mode::RECURSIVE != 0 && conns[watch.conn].alive {
-                    tell(&mut conns[watch.conn]);
+                    deliver(&mut conns[watch.conn]);
                 }
                 next = watch.path_after;
             }

@@ -28,17 +28,17 @@ fn at_or_above(watched: &str, path: &str) -> bool {
 }
 
 fn fire(table: &mut ModelTable, path: &str) -> BTreeSet<u64> {
-    let mut told = BTreeSet::new();
+    let mut notified = BTreeSet::new();
     for ((watched, conn), modes) in table.iter_mut() {
         if watched == path || (modes.contains(&Mode::Recursive) && at_or_above(watched, path)) {
-            told.insert(*conn);
+            notified.insert(*conn);
         }
         if watched == path {
             modes.remove(&Mode::Standard);
         }
     }
     table.retain(|_, modes| !modes.is_empty());
-    told
+    notified
 }
 
 fn take(table: &mut ModelTable, path: &str, conn: u64, modes: &[Mode]) -> bool {
@@ -85,9 +85,9 @@ impl Naive {
             EventKind::Created | EventKind::DataChanged => fire(&mut self.data, path),
             EventKind::ChildrenChanged => fire(&mut self.child, path),
             EventKind::Deleted => {
-                let mut told = fire(&mut self.data, path);
-                told.extend(fire(&mut self.child, path));
-                told
+                let mut notified = fire(&mut self.data, path);
+                notified.extend(fire(&mut self.child, path));
+                notified
             }
         }
     }
@@ -117,15 +117,15 @@ impl Naive {
         self.listed.remove(&conn);
     }
 
-    fn compare(&self, watches: &mut Watches, portion: usize) {
+    fn compare(&self, watches: &mut Watches, batch: usize) {
         assert_eq!(watches.count(), self.data.len() + self.child.len());
         assert_eq!(watches.is_empty(), watches.count() == 0);
         let pairs: BTreeSet<(String, u64)> = self.data.keys().cloned().collect();
-        let by_path = listed(watches, Listing::by_path(), portion);
+        let by_path = listed(watches, Listing::by_path(), batch);
         let path = |entry: &ListingEntry| matches!(entry, ListingEntry::Path(_));
         assert!(by_path.chunk_by(|a, b| path(a) || !path(b)).all(|group| group.len() > 1), "{by_path:?}");
         assert_eq!(paired(&by_path, true), pairs);
-        let by_conn = listed(watches, Listing::by_connection(), portion);
+        let by_conn = listed(watches, Listing::by_connection(), batch);
         assert_eq!(paired(&by_conn, false), pairs);
         let heads: Vec<u64> = by_conn.iter().filter_map(conn).collect();
         assert_eq!(heads.len(), self.listed.len());
@@ -146,9 +146,9 @@ fn conn(entry: &ListingEntry) -> Option<u64> {
     if let ListingEntry::Conn(id) = entry { Some(id.0) } else { None }
 }
 
-fn listed(watches: &mut Watches, mut listing: Listing, portion: usize) -> Vec<ListingEntry> {
+fn listed(watches: &mut Watches, mut listing: Listing, batch: usize) -> Vec<ListingEntry> {
     let mut all = Vec::new();
-    while watches.list(&mut listing, portion, &mut all) {}
+    while watches.list(&mut listing, batch, &mut all) {}
     all
 }
 
@@ -214,7 +214,7 @@ proptest! {
     fn every_sequence_tells_whom_the_table_of_events_says(
         steps in prop::collection::vec(any_step(), 1..80),
         pace in 0usize..3,
-        portion in 1usize..9,
+        batch in 1usize..9,
     ) {
         let mut watches = Watches { sweep_per_removal: pace, ..Watches::new() };
         let mut naive = Naive::default();
@@ -225,10 +225,10 @@ proptest! {
                     naive.add(c, &p, k);
                 }
                 Step::Trigger(k, p) => {
-                    let mut told = Vec::new();
-                    watches.trigger(k, &p, &mut |c| told.push(c.0));
-                    let once: BTreeSet<u64> = told.iter().copied().collect();
-                    prop_assert_eq!(told.len(), once.len(), "told twice: {:?}", told);
+                    let mut notified = Vec::new();
+                    watches.trigger(k, &p, &mut |c| notified.push(c.0));
+                    let once: BTreeSet<u64> = notified.iter().copied().collect();
+                    prop_assert_eq!(notified.len(), once.len(), "told twice: {:?}", notified);
                     prop_assert_eq!(once, naive.trigger(k, &p));
                 }
                 Step::Check(c, p, t) => prop_assert_eq!(watches.check(ConnId(c), &p, t), naive.check(c, &p, t)),
@@ -244,10 +244,10 @@ proptest! {
                     prop_assert_eq!(more, !watches.dead.is_empty());
                 }
             }
-            naive.compare(&mut watches, portion);
+            naive.compare(&mut watches, batch);
         }
         naive.compare_summary(&mut watches);
-        naive.compare(&mut watches, portion);
+        naive.compare(&mut watches, batch);
         for conn in 0..4 {
             watches.remove_connection(ConnId(conn));
         }
@@ -263,9 +263,9 @@ fn a_deletion_notifies_a_connection_with_data_and_child_watches_once() {
     w.add(ConnId(1), "/a", WatchKind::Child);
     w.add(ConnId(2), "/a", WatchKind::Child);
     w.add(ConnId(3), "/", WatchKind::Recursive);
-    let mut told = Vec::new();
-    w.trigger(EventKind::Deleted, "/a", &mut |c| told.push(c.0));
-    assert_eq!(told, [1, 3, 2]);
+    let mut notified = Vec::new();
+    w.trigger(EventKind::Deleted, "/a", &mut |c| notified.push(c.0));
+    assert_eq!(notified, [1, 3, 2]);
     assert_eq!(w.count(), 1);
 }
 
@@ -308,14 +308,14 @@ fn a_connection_with_many_watches_closes_at_once_and_is_swept_in_batches() {
     let mut w = after_a_large_connection(20_000, 8);
     let left = |w: &Watches| w.data.capacity() + w.child.capacity();
     assert!(w.is_empty() && left(&w) >= 80_000, "closing the connection must not free its watches yet");
-    let mut told = 0;
-    w.trigger(EventKind::Deleted, "/n7", &mut |_| told += 1);
-    assert_eq!(told, 0);
-    let mut portions = 1;
+    let mut notified = 0;
+    w.trigger(EventKind::Deleted, "/n7", &mut |_| notified += 1);
+    assert_eq!(notified, 0);
+    let mut batches = 1;
     while w.sweep(1000) {
-        portions += 1;
+        batches += 1;
     }
-    assert!((40..=41).contains(&portions), "{portions}");
+    assert!((40..=41).contains(&batches), "{batches}");
     assert!(left(&w) < 20_000, "{}", left(&w));
 }
 
@@ -339,12 +339,12 @@ fn a_dead_watch_is_not_revived_by_the_same_connection_path_or_record() {
     w.add(ConnId(1), "/b", WatchKind::Child);
     w.add(ConnId(2), "/a", WatchKind::Data);
     assert!(!w.check(ConnId(1), "/a", WatcherType::Any) && !w.check(ConnId(1), "/b", WatcherType::Data));
-    let mut told = Vec::new();
+    let mut notified = Vec::new();
     for path in ["/a", "/b"] {
-        w.trigger(EventKind::DataChanged, path, &mut |c| told.push(c.0));
+        w.trigger(EventKind::DataChanged, path, &mut |c| notified.push(c.0));
         w.sweep(1);
     }
-    assert_eq!(told, [2]);
+    assert_eq!(notified, [2]);
 }
 
 #[test]
@@ -380,8 +380,8 @@ fn a_recursive_watch_is_found_at_every_depth_of_a_long_path() {
     for depth in 1..400 {
         w.add(ConnId(depth as u64), &path[..3 * depth], WatchKind::Recursive);
     }
-    let mut told = Vec::new();
-    let visits = w.trigger(EventKind::Created, &path, &mut |c| told.push(c.0));
-    assert!(told.into_iter().eq((1..400).rev()));
+    let mut notified = Vec::new();
+    let visits = w.trigger(EventKind::Created, &path, &mut |c| notified.push(c.0));
+    assert!(notified.into_iter().eq((1..400).rev()));
     assert_eq!(visits, 400 + 399);
 }

@@ -166,8 +166,8 @@ fn same_members(a: &Quorum, b: &Quorum) -> bool {
 
 /// Whether `id` is a voter in both configurations, with the same quorum addresses.
 fn same_quorum_addresses(before: &Quorum, after: &Quorum, id: ServerId) -> bool {
-    let places = addresses(before, id);
-    !places.is_empty() && places == addresses(after, id)
+    let endpoints = addresses(before, id);
+    !endpoints.is_empty() && endpoints == addresses(after, id)
 }
 
 /// The sorted quorum addresses of `id`, or an empty list if it is not a voter.

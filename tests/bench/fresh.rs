@@ -42,8 +42,8 @@ fn times(count: usize, once: impl Fn() -> io::Result<Duration>) -> io::Result<Me
 fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     let home = tempfile::tempdir_in(&programs.base)?;
     // The length of a Unix socket path is limited, and the path of the data directory may be too long.
-    let place = tempfile::tempdir()?;
-    let socket = place.path().join("notify");
+    let directory = tempfile::tempdir()?;
+    let socket = directory.path().join("notify");
     let manager = UnixDatagram::bind(&socket)?;
     manager.set_read_timeout(Some(NOTIFY_TIMEOUT))?;
     let config = home.path().join("zoo.cfg");
@@ -55,11 +55,11 @@ fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let begun = Instant::now();
     let mut child = command.spawn()?;
-    let told = wait_for_ready(&manager).map(|()| begun.elapsed());
+    let ready_after = wait_for_ready(&manager).map(|()| begun.elapsed());
     // The data is disposable, so a clean shutdown is unnecessary.
     child.kill()?;
     child.wait()?;
-    told
+    ready_after
 }
 
 /// Waits until `READY=1` arrives on the notification socket.

@@ -49,16 +49,16 @@ const CONTROL_ROUNDS: usize = 5;
 /// client, and one with a client that stays at the allowed rate.
 pub fn run(
     programs: &Programs,
-    place: &SecureEnv,
+    secure_env: &SecureEnv,
     quick: bool,
     wanted: &dyn Fn(&str) -> bool,
 ) -> io::Result<Measurements> {
-    let limit = format!("limit.greedy.who=sasl:{}\nlimit.greedy.writes={ALLOWED}\n", place.client());
+    let limit = format!("limit.greedy.who=sasl:{}\nlimit.greedy.writes={ALLOWED}\n", secure_env.client());
     let ratios = |limit: &str, writes| -> io::Result<Vec<f64>> {
-        let server = servers::start(programs, Kind::Oxkeeper, &(place.zoo_cfg(ports::free()) + limit))?;
+        let server = servers::start(programs, Kind::Oxkeeper, &(secure_env.zoo_cfg(ports::free()) + limit))?;
         scenes::prepare(server.addr)?;
         let rounds = if limit.is_empty() { CONTROL_ROUNDS } else { ROUNDS };
-        (0..if quick { 1 } else { rounds }).map(|_| slowdown(&server, place, writes)).collect()
+        (0..if quick { 1 } else { rounds }).map(|_| slowdown(&server, secure_env, writes)).collect()
     };
     let row = |(id, size)| {
         let values = ratios(&limit, (ASKED, size))?;
@@ -76,13 +76,19 @@ pub fn run(
 
 /// Returns the p99 of the other clients while one client sends `rate` writes of `size` bytes per second,
 /// divided by their p99 without that client.
-fn slowdown(server: &RunningServer, place: &SecureEnv, (rate, size): (usize, usize)) -> io::Result<f64> {
+fn slowdown(server: &RunningServer, secure_env: &SecureEnv, (rate, size): (usize, usize)) -> io::Result<f64> {
     let opened: io::Result<Vec<Session>> = (0..16).map(|_| Session::open(server.addr)).collect();
     let mut sessions = opened?;
     let calm = measure(server.pid(), &mut sessions)?.steady_p99();
     let mut greedy = Command::new(std::env::current_exe()?)
-        .args(["--greedy", &server.addr.to_string(), &rate.to_string(), &size.to_string(), &place.client()])
-        .arg(&place.client_keytab)
+        .args([
+            "--greedy",
+            &server.addr.to_string(),
+            &rate.to_string(),
+            &size.to_string(),
+            &secure_env.client(),
+        ])
+        .arg(&secure_env.client_keytab)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
@@ -92,13 +98,13 @@ fn slowdown(server: &RunningServer, place: &SecureEnv, (rate, size): (usize, usi
     says.read_line(&mut String::new())?;
     let beside = measure(server.pid(), &mut sessions);
     drop(greedy.stdin.take());
-    let mut told = String::new();
-    says.read_to_string(&mut told)?;
+    let mut printed = String::new();
+    says.read_to_string(&mut printed)?;
     if !greedy.wait()?.success() {
         return Err(io::Error::other("the greedy client failed"));
     }
     let beside = beside?.steady_p99();
-    print!("  p99 {calm:.0} µs at baseline, {beside:.0} µs with the {told}");
+    print!("  p99 {calm:.0} µs at baseline, {beside:.0} µs with the {printed}");
     Ok(beside / calm)
 }
 

@@ -336,7 +336,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
         Group::Tree | Group::Backup => Some(tree::write_seed(&programs.base, pace.leaves)?),
         _ => None,
     };
-    let place = match group {
+    let secure_env = match group {
         Group::Secure | Group::Flood | Group::Greedy => Some(secure::SecureEnv::new()?),
         _ => None,
     };
@@ -352,18 +352,18 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
                 tree::run_backup(programs, kind, seed, &pace, &|id| options.wants(id))
                     .map(|found| add_wanted(options, kind, found, results))
             }
-            (Group::Secure, _) => match &place {
-                Some(place) => secure::run(programs, kind, place, &pace, &|id| options.wants(id))
+            (Group::Secure, _) => match &secure_env {
+                Some(secure_env) => secure::run(programs, kind, secure_env, &pace, &|id| options.wants(id))
                     .map(|found| add_wanted(options, kind, found, results)),
                 None => Ok(()),
             },
-            (Group::Flood, _) => match &place {
-                Some(place) => secure::flood(programs, kind, place, options.quick)
+            (Group::Flood, _) => match &secure_env {
+                Some(secure_env) => secure::flood(programs, kind, secure_env, options.quick)
                     .map(|seen| add_wanted(options, kind, vec![("flood", seen)], results)),
                 None => Ok(()),
             },
-            (Group::Greedy, _) => match &place {
-                Some(place) => greedy::run(programs, place, options.quick, &|id| options.wants(id))
+            (Group::Greedy, _) => match &secure_env {
+                Some(secure_env) => greedy::run(programs, secure_env, options.quick, &|id| options.wants(id))
                     .map(|found| add_wanted(options, kind, found, results)),
                 None => Ok(()),
             },

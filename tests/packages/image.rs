@@ -101,10 +101,10 @@ impl Image {
         command.args(["--die-with-parent", "--clearenv", "--setenv", "PATH", "/usr/bin"]);
         command.arg("--ro-bind").arg(self.home.path().join("root")).arg("/");
         command.args(["--proc", "/proc", "--dev", "/dev"]);
-        for (volume, place) in volumes {
+        for (volume, mount_point) in volumes {
             let folder = self.home.path().join("volumes").join(volume);
             fs::create_dir_all(&folder).expect("a volume");
-            command.arg("--bind").arg(folder).arg(place);
+            command.arg("--bind").arg(folder).arg(mount_point);
         }
         for (name, value) in variables {
             command.args(["--setenv", name, value]);

@@ -152,9 +152,9 @@ impl Installation {
     /// Takes a server through its whole life cycle with `zkServer.sh`, and returns the transcript of each
     /// step.
     fn run_life_cycle(&self) -> Vec<(&'static str, Transcript)> {
-        let mut told = Vec::new();
+        let mut printed = Vec::new();
         let mut run = |what: &'static str, args: &[&str], env: &[(&str, &str)]| {
-            told.push((what, self.run(args, env)));
+            printed.push((what, self.run(args, env)));
         };
         run("nothing asked", &[], &[]);
         run("nonsense asked", &["begin"], &[("JMXDISABLE", "true")]);
@@ -171,7 +171,7 @@ impl Installation {
         run("stop", &["stop"], &[]);
         self.wait_for_serving_state(false);
         run("status after the end", &["status"], &[]);
-        told
+        printed
     }
 }
 
@@ -213,13 +213,13 @@ fn a_failed_start_is_reported_immediately() {
     let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     home.dir.write("conf/zoo.cfg", &format!("dataDir={}/data\nclientPort=x\n", home.dir.path().display()));
     let begun = Instant::now();
-    let told = home.run(&["start"], &[]);
-    assert_eq!((told.code, told.out.as_str()), (Some(1), "Starting zookeeper ... FAILED TO START\n"));
+    let printed = home.run(&["start"], &[]);
+    assert_eq!((printed.code, printed.out.as_str()), (Some(1), "Starting zookeeper ... FAILED TO START\n"));
     assert!(begun.elapsed() < Duration::from_secs(30));
     let log = home.logs("logs");
     assert!(log.contains("clientPort"), "the reason is in the logs: {log}");
-    let told = home.run(&["stop"], &[]);
-    assert_eq!((told.code, told.out.as_str()), (Some(0), "Stopping zookeeper ... STOPPED\n"));
+    let printed = home.run(&["stop"], &[]);
+    assert_eq!((printed.code, printed.out.as_str()), (Some(0), "Stopping zookeeper ... STOPPED\n"));
 }
 
 #[test]
@@ -238,10 +238,10 @@ fn each_server_is_stopped_by_its_own_configuration_however_the_key_is_written() 
     let nameless = Installation::new(Kind::Oxkeeper).expect("an installation");
     nameless.dir.write("conf/zoo.cfg", "clientPort=2181\n");
     for action in ["start", "stop"] {
-        let told = nameless.run(&[action], &[]);
-        assert_eq!(told.code, Some(1));
-        assert!(told.out.ends_with("FAILED: no data directory is known\n"), "{told:?}");
-        assert!(told.err.contains("dataDir: this required key is not set"), "{told:?}");
+        let printed = nameless.run(&[action], &[]);
+        assert_eq!(printed.code, Some(1));
+        assert!(printed.out.ends_with("FAILED: no data directory is known\n"), "{printed:?}");
+        assert!(printed.err.contains("dataDir: this required key is not set"), "{printed:?}");
     }
 }
 
@@ -251,11 +251,11 @@ fn the_printed_command_starts_the_server_and_config_names_a_directory() {
     home.dir.write("conf/logging", "level=debug\n");
     fs::create_dir_all(home.dir.path().join("logs")).expect("a directory");
     let conf = home.dir.path().join("conf").display().to_string();
-    let told = home.run(&["--config", &conf, "print-cmd"], &[("ZOOCFGDIR", "/nowhere")]);
-    assert_eq!(told.code, Some(0));
-    assert_eq!(told.err, "ZooKeeper JMX enabled by default\nUsing config: HOME/conf/zoo.cfg\n");
-    assert!(told.out.ends_with(".out\" 2>&1 < /dev/null\n"), "{}", told.out);
-    let line = told.out.replace("HOME", &home.dir.path().display().to_string());
+    let printed = home.run(&["--config", &conf, "print-cmd"], &[("ZOOCFGDIR", "/nowhere")]);
+    assert_eq!(printed.code, Some(0));
+    assert_eq!(printed.err, "ZooKeeper JMX enabled by default\nUsing config: HOME/conf/zoo.cfg\n");
+    assert!(printed.out.ends_with(".out\" 2>&1 < /dev/null\n"), "{}", printed.out);
+    let line = printed.out.replace("HOME", &home.dir.path().display().to_string());
     let mut command = Command::new("bash");
     command.arg("-c").arg(format!("exec {line}"));
     let mut server = process::Process::start(command, &home.dir.path().join("sh")).expect("the command runs");

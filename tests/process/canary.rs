@@ -66,14 +66,14 @@ impl Canaries {
         Canaries(all)
     }
 
-    fn of(&self, place: &str) -> &str {
-        &self.0[place]
+    fn of(&self, location: &str) -> &str {
+        &self.0[location]
     }
 
     /// Returns the location and the encoding of each canary that appears in `output`.
     fn found(&self, output: &[u8]) -> Vec<String> {
         let mut found = Vec::new();
-        for (place, text) in &self.0 {
+        for (location, text) in &self.0 {
             // In a digest id, only the part after the colon is secret.
             let text = text.rsplit(':').next().unwrap_or(text);
             let hex: String = text.bytes().map(|b| format!("{b:02x}")).collect();
@@ -86,7 +86,7 @@ impl Canaries {
             ];
             for (form, needle) in forms {
                 if output.windows(needle.len()).any(|w| w.eq_ignore_ascii_case(needle.as_bytes())) {
-                    found.push(format!("{place} {form}"));
+                    found.push(format!("{location} {form}"));
                 }
             }
         }
@@ -194,7 +194,7 @@ fn flags(canaries: &Canaries) -> String {
 }
 
 fn write_configuration(home: &Dir, canaries: &Canaries, layout: &str, port: u16) {
-    let c = |place: &str| canaries.of(place);
+    let c = |location: &str| canaries.of(location);
     let at = |name: &str| home.path().join(name).display().to_string();
     std::fs::create_dir(at("audit")).expect("made");
     let cfg = format!(

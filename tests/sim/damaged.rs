@@ -94,7 +94,7 @@ fn every_mutant_of_a_damaged_log_is_noticed() {
     mutant::here(Some("cut-at-damage"));
     let cut = refuses_to_truncate();
     mutant::here(Some("neighbours-behind-damage"));
-    let told = search_stops_at_damage();
+    let reported = search_stops_at_damage();
     mutant::here(None);
-    assert!(!cut && !told, "cut-at-damage {cut}, neighbours-behind-damage {told}");
+    assert!(!cut && !reported, "cut-at-damage {cut}, neighbours-behind-damage {reported}");
 }

@@ -56,7 +56,7 @@ pub fn last(log: &Log) -> i64 {
 }
 
 /// Bit flags for the watch events that a transaction triggers on a znode.
-pub mod told {
+pub mod event_kind {
     pub const CREATED: u8 = 1;
     pub const DELETED: u8 = 2;
     pub const CHANGED: u8 = 4;
@@ -79,7 +79,7 @@ pub struct PathVersion {
     pub zxid: i64,
     /// The znode after the transaction, or `None` if it does not exist.
     pub state: Option<NodeState>,
-    /// The watch events that the transaction triggers on this path, as flags from [`told`].
+    /// The watch events that the transaction triggers on this path, as flags from [`event_bits`].
     pub events: u8,
 }
 
@@ -146,14 +146,16 @@ impl History {
         if matches!(record.txn, Txn::CloseSession { .. }) {
             self.closed.entry(record.header.client_id).or_insert(next.zxid);
         }
-        for (path, told) in touched {
+        for (path, event_bits) in touched {
             let list = self.paths.entry(path.clone()).or_default();
             // A multi can affect the same path several times. Its events are merged into one version.
             match list.last_mut().filter(|v| v.zxid == next.zxid) {
-                Some(same) => same.events |= told,
-                None => {
-                    list.push(PathVersion { zxid: next.zxid, state: state(&self.tree, &path), events: told })
-                }
+                Some(same) => same.events |= event_bits,
+                None => list.push(PathVersion {
+                    zxid: next.zxid,
+                    state: state(&self.tree, &path),
+                    events: event_bits,
+                }),
             }
         }
         self.log.push(next.clone());
@@ -164,8 +166,8 @@ impl History {
 
     /// Returns the delivered transaction with this zxid.
     pub fn at(&self, zxid: i64) -> Option<&DeliveredTxn> {
-        let place = count_up_to(&self.log, zxid).checked_sub(1)?;
-        (self.log[place].zxid == zxid).then(|| &self.txns[place])
+        let position = count_up_to(&self.log, zxid).checked_sub(1)?;
+        (self.log[position].zxid == zxid).then(|| &self.txns[position])
     }
 
     /// Returns whether `zxid`, which a client has seen, was discarded by the promotion of a site.
@@ -176,15 +178,15 @@ impl History {
     /// Returns the digest that a tree must have after `zxid`, or `None` if `zxid` precedes the first
     /// transaction.
     pub fn digest_at(&self, zxid: i64) -> Option<i64> {
-        count_up_to(&self.log, zxid).checked_sub(1).map(|place| self.txns[place].digest)
+        count_up_to(&self.log, zxid).checked_sub(1).map(|position| self.txns[position].digest)
     }
 
     /// Returns the state of `path` after `zxid`. The result is `None` if no transaction up to `zxid` has
     /// affected the path, and `Some(None)` if the znode has been deleted.
     pub fn node_at(&self, path: &str, zxid: i64) -> Option<Option<&NodeState>> {
         let list = self.paths.get(path)?;
-        let place = list.partition_point(|v| v.zxid <= zxid).checked_sub(1)?;
-        Some(list[place].state.as_ref())
+        let position = list.partition_point(|v| v.zxid <= zxid).checked_sub(1)?;
+        Some(list[position].state.as_ref())
     }
 
     /// Returns the zxid of the first transaction later than `after` that triggers one of the events in
@@ -198,8 +200,8 @@ impl History {
     /// Returns the flags of the watch events that the transaction `zxid` triggers on `path`.
     pub fn events_at(&self, path: &str, zxid: i64) -> u8 {
         let Some(list) = self.paths.get(path) else { return 0 };
-        let place = list.partition_point(|v| v.zxid < zxid);
-        list.get(place).filter(|v| v.zxid == zxid).map_or(0, |v| v.events)
+        let position = list.partition_point(|v| v.zxid < zxid);
+        list.get(position).filter(|v| v.zxid == zxid).map_or(0, |v| v.events)
     }
 }
 
@@ -242,20 +244,20 @@ fn affected_paths(txn: &Txn, session: i64, before: &Tree) -> Vec<(String, u8)> {
     let mut out = Vec::new();
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => {
-            out.push((c.path.clone(), told::CREATED));
-            out.push((parent(&c.path), told::CHILDREN));
+            out.push((c.path.clone(), event_kind::CREATED));
+            out.push((parent(&c.path), event_kind::CHILDREN));
         }
         Txn::Delete { path } => {
-            out.push((path.clone(), told::DELETED));
-            out.push((parent(path), told::CHILDREN));
+            out.push((path.clone(), event_kind::DELETED));
+            out.push((parent(path), event_kind::CHILDREN));
         }
-        Txn::SetData { path, .. } => out.push((path.clone(), told::CHANGED)),
+        Txn::SetData { path, .. } => out.push((path.clone(), event_kind::CHANGED)),
         Txn::SetAcl { path, .. } => out.push((path.clone(), 0)),
         Txn::CloseSession { .. } => {
             let owned: BTreeSet<String> = before.ephemerals(session).collect();
             for path in owned {
-                out.push((parent(&path), told::CHILDREN));
-                out.push((path, told::DELETED));
+                out.push((parent(&path), event_kind::CHILDREN));
+                out.push((path, event_kind::DELETED));
             }
         }
         Txn::Multi(parts) if !parts.iter().any(|p| matches!(p.txn, Txn::Error { .. })) => {

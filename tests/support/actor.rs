@@ -50,8 +50,8 @@ impl Actor {
 
     /// Sends a command without waiting for a reply.
     pub fn send(&mut self, line: &str) {
-        let told = writeln!(self.input, "{line}").and_then(|()| self.input.flush());
-        told.unwrap_or_else(|e| {
+        let written = writeln!(self.input, "{line}").and_then(|()| self.input.flush());
+        written.unwrap_or_else(|e| {
             panic!("cannot send to {} the line {line:?}: {e}\n{}", self.name, self.log_end())
         });
     }

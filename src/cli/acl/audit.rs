@@ -133,8 +133,8 @@ fn read_principals(path: &Path) -> Result<BTreeSet<String>, CommandError> {
 
 fn print_json(totals: &SurveyTotals, forbidden: u64, planned: u64) -> std::io::Result<()> {
     let findings = totals.problems.iter().map(|(problem, found)| {
-        let (name, meaning, cure) = problem.text();
-        json!({ "finding": name, "meaning": meaning, "cure": cure, "znodes": found.count, "examples": found.examples })
+        let (name, meaning, remedy) = problem.text();
+        json!({ "finding": name, "meaning": meaning, "cure": remedy, "znodes": found.count, "examples": found.examples })
     });
     let all = json!({ "znodes": totals.znodes, "forbidden": forbidden, "findings": findings.collect::<Vec<_>>(),
         "identities": totals.identities, "otherIdentities": totals.other_identities, "planned": planned });
@@ -157,8 +157,8 @@ fn print_text(
         )?;
     }
     for (problem, found) in &totals.problems {
-        let (name, meaning, cure) = problem.text();
-        writeln!(out, "{name}: {} znodes; {meaning}. Remedy: {cure}", found.count)?;
+        let (name, meaning, remedy) = problem.text();
+        writeln!(out, "{name}: {} znodes; {meaning}. Remedy: {remedy}", found.count)?;
         found.examples.iter().try_for_each(|example| writeln!(out, "    {example}"))?;
     }
     writeln!(out, "number of ACL entries per identity:")?;

@@ -144,8 +144,8 @@ fn open(file: &Path) -> Result<impl BufRead, CommandError> {
     let mut lines = BufReader::new(open.take(ACL_PLAN_BYTES as u64));
     let start = lines.fill_buf().map_err(|e| CommandError::io("cannot read", file, &e))?;
     let mark = byte_order_mark(start).map_err(|bad| {
-        let (what, cure) = bad.explain();
-        CommandError::Usage(format!("{}: {what}: {cure}", file.display()))
+        let (what, remedy) = bad.explain();
+        CommandError::Usage(format!("{}: {what}: {remedy}", file.display()))
     })?;
     lines.consume(mark);
     Ok(lines)
@@ -217,10 +217,10 @@ mod tests {
             AclChange::from_line(Line { path: "/a".into(), acl: vec![entry], was: None })
         };
         assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a custom provider may use any scheme name");
-        for (typed, cure) in
+        for (typed, remedy) in
             [("SASL", "write sasl"), (" sasl", "write sasl"), ("", "such as"), ("ｓasl", "such as")]
         {
-            assert!(of(typed).unwrap_err().contains(cure), "{typed:?}");
+            assert!(of(typed).unwrap_err().contains(remedy), "{typed:?}");
         }
     }
 
@@ -232,13 +232,13 @@ mod tests {
         let text = format!("\u{feff}{}\r\n", change.to_line());
         std::fs::write(&file, &text).unwrap();
         assert_eq!(read(&file).unwrap(), [change]);
-        let told = |bytes: &[u8]| {
+        let error_of = |bytes: &[u8]| {
             std::fs::write(&file, bytes).unwrap();
             read(&file).unwrap_err().to_string()
         };
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert!(told(&wide).contains("the file is encoded as UTF-16: save it as UTF-8"));
-        assert!(told(b"{\"path\":\"/\xfc\"").contains("line 1: the line is not valid UTF-8"));
+        assert!(error_of(&wide).contains("the file is encoded as UTF-16: save it as UTF-8"));
+        assert!(error_of(b"{\"path\":\"/\xfc\"").contains("line 1: the line is not valid UTF-8"));
     }
 
     #[test]

@@ -134,7 +134,7 @@ pub(crate) fn full<D: Disk>(
 /// Plans an incremental backup into an archive that ends at `known`, and whose newest snapshot has the zxid
 /// `have`.
 ///
-/// The plan contains the log after `known` and, if `anew` is set, the server's newest snapshot. If the
+/// The plan contains the log after `known` and, if `from_scratch` is set, the server's newest snapshot. If the
 /// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
 /// start after the gap.
 pub(crate) fn incremental<D: Disk>(
@@ -142,13 +142,14 @@ pub(crate) fn incremental<D: Disk>(
     dirs: &Dirs,
     known: PreviousBackup,
     have: Zxid,
-    anew: bool,
+    from_scratch: bool,
     pace: &mut CopyThrottle,
 ) -> Result<BackupPlan<D>, CommandError> {
     // Read snapshots before the log. The log then extends at least as far as the snapshots do, with no gap in
     // between.
     let mut notices = Vec::new();
-    let mut newest = if anew { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
+    let mut newest =
+        if from_scratch { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
     let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
     // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
     // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
@@ -166,7 +167,7 @@ pub(crate) fn incremental<D: Disk>(
             names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last),
         )
     };
-    if !anew && (gap || plan.logs.is_empty() && newer()?) {
+    if !from_scratch && (gap || plan.logs.is_empty() && newer()?) {
         newest = plan_snapshots(disk, dirs, false, pace, &mut notices)?;
         // Plan the log again, because it must be read after the snapshot.
         plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
@@ -229,9 +230,9 @@ fn plan_snapshots<D: Disk>(
     }
     if found.is_empty() {
         let what = format!("{} contains no valid snapshot", dirs.snap().display());
-        let cure = "check that dataDir and dataLogDir are those in the server's configuration, or restart the \
+        let remedy = "check that dataDir and dataLogDir are those in the server's configuration, or restart the \
              server so that it takes a snapshot";
-        return Err(StorageError::directory(what, cure).into());
+        return Err(StorageError::directory(what, remedy).into());
     }
     found.reverse();
     Ok(found)
@@ -249,11 +250,11 @@ fn snapshot_member<D: Disk>(
     let name = snapshot.path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let name = format!("{FOLDER}{name}");
     let sums = FileSums { name: name.clone(), size: len, sha256: String::new(), blocks: Vec::new() };
-    let told = info.last_zxid.or(info.digest.map(|d| d.zxid));
+    let recorded_zxid = info.last_zxid.or(info.digest.map(|d| d.zxid));
     let member = SnapshotMember {
         file: sums,
         zxid: HexZxid(snapshot.zxid),
-        reach: told.map(|z| HexZxid(z.max(seen))),
+        reach: recorded_zxid.map(|z| HexZxid(z.max(seen))),
         znodes: info.nodes,
     };
     let extents = vec![(0, len)];
@@ -425,12 +426,12 @@ impl LogPlanner {
     /// Checks that the server's log continues the history in the archive.
     fn check_same_history(&self) -> Result<(), CommandError> {
         let Some(known) = self.known else { return Ok(()) };
-        let cure = "start a new backup directory for this server";
+        let remedy = "start a new backup directory for this server";
         if self.expects_previous_end && !self.found_previous_end {
             return Err(CommandError::Refused(format!(
                 "the server's history differs from this backup: transaction {} of the backup is missing \
                  or different on the server (either uncommitted transactions were rolled back, or this \
-                 is a different server); {cure}",
+                 is a different server); {remedy}",
                 known.last
             )));
         }

@@ -87,7 +87,7 @@ fn verify_checksums<D: Disk>(
 /// Converts a storage error that has a file offset into an archive error for the member `name`.
 fn member_error(name: &str, e: StorageError) -> CommandError {
     match &e.location {
-        Some(place) => CommandError::archive(name, place.offset, e.message.clone()),
+        Some(location) => CommandError::archive(name, location.offset, e.message.clone()),
         None => CommandError::Storage(e),
     }
 }

@@ -153,8 +153,8 @@ impl OrderChecker {
         }
         // ZooKeeper may log a failed request with the same zxid as the request before it.
         let failed = entry_kind(entry.bytes) == Some(kind::ERROR) && before == Some(zxid);
-        let place = self.recent.binary_search_by_key(&zxid, |(z, _)| *z).ok();
-        let same = place.and_then(|i| self.recent.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
+        let position = self.recent.binary_search_by_key(&zxid, |(z, _)| *z).ok();
+        let same = position.and_then(|i| self.recent.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
         if zxid <= last && (failed || same) {
             return Ok(false);
         }

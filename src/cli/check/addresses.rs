@@ -65,7 +65,7 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
     }
     let key = format!("server.{id}");
     let line = loaded.keys.iter().rfind(|line| line.key == key);
-    let place = line.map_or_else(
+    let location = line.map_or_else(
         || ConfigLocation::whole("start"),
         |line| ConfigLocation { source: line.source.clone(), line: line.line },
     );
@@ -83,7 +83,7 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         let resolved: Vec<IpAddr> = resolved.iter().map(SocketAddr::ip).collect();
         let local: Vec<IpAddr> = sockets.addresses().map(|address| address.ip()).collect();
         if let Some(problem) = problem(host, &resolved, &local, settings.ip_stack) {
-            loaded.findings.warn(&place, &key, format!("{host} {problem}"), problem.remedy());
+            loaded.findings.warn(&location, &key, format!("{host} {problem}"), problem.remedy());
         }
     }
 }

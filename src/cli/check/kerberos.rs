@@ -27,14 +27,14 @@ pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
             realms.push(realm);
         }
     }
-    let place = ConfigLocation::whole("Kerberos");
+    let location = ConfigLocation::whole("Kerberos");
     for realm in realms.into_iter().take(MAX_REALMS) {
-        loaded.findings.note(&place, "", describe_realm(&names, realm), "");
+        loaded.findings.note(&location, "", describe_realm(&names, realm), "");
     }
     if names.allows_other_realms() {
         let what = "users of any other realm that the KDC trusts can authenticate, and their id is the full \
              principal";
-        loaded.findings.note(&place, "", what, "set kerberos.allowedRealms to reject them");
+        loaded.findings.note(&location, "", what, "set kerberos.allowedRealms to reject them");
     }
 }
 
@@ -68,17 +68,20 @@ mod tests {
 
     #[test]
     fn each_realm_is_described_with_an_example_user() {
-        let told_of = |auth: &AuthSettings, realm: &str| {
+        let findings_of = |auth: &AuthSettings, realm: &str| {
             describe_realm(&NamePolicy::new(auth, Some("OWN")).unwrap(), realm)
         };
         let bare = AuthSettings { kerberos_remove_realm_from_principal: true, ..AuthSettings::default() };
-        assert_eq!(told_of(&bare, "OWN"), "users of OWN can authenticate: alice@OWN is sasl:alice in ACLs");
         assert_eq!(
-            told_of(&bare, "FAR"),
+            findings_of(&bare, "OWN"),
+            "users of OWN can authenticate: alice@OWN is sasl:alice in ACLs"
+        );
+        assert_eq!(
+            findings_of(&bare, "FAR"),
             "users of FAR can authenticate: alice@FAR is sasl:alice@FAR in ACLs"
         );
         let listed =
             AuthSettings { kerberos_allowed_realms: vec!["OWN".to_owned()], ..AuthSettings::default() };
-        assert_eq!(told_of(&listed, "FAR"), "users of FAR are refused: kerberos.allowedRealms is OWN");
+        assert_eq!(findings_of(&listed, "FAR"), "users of FAR are refused: kerberos.allowedRealms is OWN");
     }
 }

@@ -41,12 +41,12 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         let Some(Mismatch { reason, remedy }) = found else { continue };
         let key = format!("limit.{}.who", limit.name);
         // Search from the end, because the last occurrence of a key is the one in effect.
-        let place = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
+        let location = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
             Some(report) => ConfigLocation { source: report.source.clone(), line: report.line },
             None => ConfigLocation::whole("limits"),
         };
         loaded.findings.warn(
-            &place,
+            &location,
             &key,
             format!("this limit does not apply to any client: {reason}"),
             remedy,

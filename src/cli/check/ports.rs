@@ -25,8 +25,8 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         let is_used =
             |line: &&mut KeyReport| line.key == key && !matches!(line.verdict, KeyVerdict::Overridden { .. });
         let line = loaded.keys.iter_mut().find(is_used);
-        let place = line.map_or_else(|| ConfigLocation::whole("start"), mark_invalid);
-        loaded.findings.error(&place, &key, why, "");
+        let location = line.map_or_else(|| ConfigLocation::whole("start"), mark_invalid);
+        loaded.findings.error(&location, &key, why, "");
         loaded.settings = None;
     }
 }

@@ -198,11 +198,11 @@ pub(crate) fn parse_members(text: &str) -> Result<Ensemble, String> {
 }
 
 fn read_ensemble<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Ensemble, String> {
-    let place = ConfigLocation::whole("znode /zookeeper/config");
+    let location = ConfigLocation::whole("znode /zookeeper/config");
     let entries: Vec<(&str, &str)> = entries.collect();
     let mut findings = Findings::default();
     let ensemble =
-        Ensemble::read(entries.iter().map(|(key, value)| (*key, *value, &place)), true, &mut findings);
+        Ensemble::read(entries.iter().map(|(key, value)| (*key, *value, &location)), true, &mut findings);
     match findings.iter().next() {
         Some(finding) => Err(sanitize(&finding.to_string())),
         None => Ok(ensemble),

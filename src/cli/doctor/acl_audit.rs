@@ -140,11 +140,11 @@ impl OpenZnodes {
         }
         let examples: Vec<&str> = self.first.iter().take(3).map(|(path, _)| path.as_str()).collect();
         let what = format!("{} of {znodes} znodes, such as {}", self.count, examples.join(" "));
-        let cure = format!(
+        let remedy = format!(
             "review the current ACLs with the dry run below, check that {owner} is the right owner \
              (change it with --owner), then run the setAcl commands"
         );
-        report.add_finding(Finding::error(Doc::WorldWritable, what).with_remedy(cure));
+        report.add_finding(Finding::error(Doc::WorldWritable, what).with_remedy(remedy));
     }
 
     /// Adds the commands that show and then restrict the ACLs of the open znodes.

@@ -11,7 +11,7 @@
 use crate::auth::reason::Reason;
 
 macro_rules! codes {
-    ($($name:ident $code:literal $cause:literal, $cure:literal;)*) => {
+    ($($name:ident $code:literal $cause:literal, $remedy:literal;)*) => {
         /// The codes for problems that have no corresponding refusal reason in the server.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub(crate) enum Doc {
@@ -26,7 +26,7 @@ macro_rules! codes {
             /// Returns the code, the cause and the remedy.
             pub(crate) const fn text(self) -> (&'static str, &'static str, &'static str) {
                 match self {
-                    $(Doc::$name => ($code, $cause, $cure),)*
+                    $(Doc::$name => ($code, $cause, $remedy),)*
                 }
             }
         }

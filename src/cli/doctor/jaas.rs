@@ -109,13 +109,13 @@ fn report_missing_section(wanted: &str, key: &str, jaas: &Jaas, file: &Path, rep
     let near = nearest(wanted, had.iter().copied());
     let listed = if had.is_empty() { "none".to_owned() } else { had.join(", ") };
     let what = format!("{} has no section {wanted}; sections found: {listed}", file.display());
-    let cure = match near {
+    let remedy = match near {
         Some(near) => {
             format!("rename the section {near} to {wanted}, or set -Dzookeeper.sasl.{key}={near}")
         }
         None => format!("add the section {wanted} {{ ... }}; to {}", file.display()),
     };
-    report.add_finding(Finding::error(Doc::JaasSection, what).with_remedy(cure));
+    report.add_finding(Finding::error(Doc::JaasSection, what).with_remedy(remedy));
 }
 
 /// Checks one section of a JAAS file.
@@ -158,16 +158,16 @@ impl SectionCheck<'_> {
     fn check_digest(&self, module: &LoginModule, at: &str, report: &mut DoctorReport) {
         let users = module.digest_users().count();
         if self.server && users == 0 {
-            let cure = "add user_<name>=\"<password>\" lines to the login module";
+            let remedy = "add user_<name>=\"<password>\" lines to the login module";
             report.add_finding(
-                Finding::error(Doc::JaasModule, format!("{at}: no users are defined")).with_remedy(cure),
+                Finding::error(Doc::JaasModule, format!("{at}: no users are defined")).with_remedy(remedy),
             );
         }
         if !self.server && module.digest_login().is_none() {
-            let cure = "add username=\"<name>\" password=\"<password>\" to the login module";
+            let remedy = "add username=\"<name>\" password=\"<password>\" to the login module";
             report.add_finding(
                 Finding::error(Doc::JaasModule, format!("{at}: username or password is missing"))
-                    .with_remedy(cure),
+                    .with_remedy(remedy),
             );
         }
     }
@@ -281,9 +281,9 @@ impl SectionCheck<'_> {
                     "{at}: neither a keytab nor a ticket cache is configured, and the client cannot \
                          prompt for a password"
                 );
-                let cure =
+                let remedy =
                     "add useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\" to the login module";
-                report.add_finding(Finding::error(Doc::JaasModule, what).with_remedy(cure));
+                report.add_finding(Finding::error(Doc::JaasModule, what).with_remedy(remedy));
             }
             (None, _) => {}
         }
@@ -293,11 +293,11 @@ impl SectionCheck<'_> {
                 "{at}: useTicketCache=true (Java reports: Could not renew TGT due to problem running \
                  shell command)"
             );
-            let cure = format!(
+            let remedy = format!(
                 "set useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\", \
                  and create the keytab in kadmin.local with ktadd -norandkey -k <path> {principal}"
             );
-            report.add_finding(Finding::warning(Doc::JaasKinit, what).with_remedy(cure));
+            report.add_finding(Finding::warning(Doc::JaasKinit, what).with_remedy(remedy));
         }
         if self.server
             && let Some(principal) = principal
@@ -306,11 +306,11 @@ impl SectionCheck<'_> {
             let realm = principal.split_once('@').map_or("<REALM>", |(_, realm)| realm);
             let service = principal.split('@').next().unwrap_or(principal);
             let what = format!("{at}: principal {principal} has no host part");
-            let cure = format!(
+            let remedy = format!(
                 "in kadmin, run addprinc -randkey {service}/<host>@{realm} and add it to the keytab \
                  with ktadd, then set principal=\"{service}/<host>@{realm}\""
             );
-            report.add_finding(Finding::warning(Doc::ServerNoHost, what).with_remedy(cure));
+            report.add_finding(Finding::warning(Doc::ServerNoHost, what).with_remedy(remedy));
         }
     }
 

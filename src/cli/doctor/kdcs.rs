@@ -57,10 +57,10 @@ pub(crate) fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorRepo
     if named.is_empty() {
         let what = format!("realm {realm} has no kdc line, and dns_lookup_kdc is off");
         let file = here.krb5_paths.first().map(|p| p.display().to_string()).unwrap_or_default();
-        let cure = format!(
+        let remedy = format!(
             "add to {file}: [realms] {realm} = {{ kdc = <host>:88 }} (FusionInsight and MRS: port 21732)"
         );
-        report.add_finding(Finding::error(Doc::NoKdc, what).with_remedy(cure));
+        report.add_finding(Finding::error(Doc::NoKdc, what).with_remedy(remedy));
         return None;
     }
     let probes = probe_all(report.limit_items(&named, MAX_KDCS, "KDCs"), realm);
@@ -213,8 +213,8 @@ fn report_probe(
                 true => format!("realm {realm}: KDC {kdc}: UDP requests of {LONG} bytes get no answer"),
             };
             let file = here.krb5_paths.first().map(|p| p.display().to_string()).unwrap_or_default();
-            let cure = format!("add to [libdefaults] of {file}: udp_preference_limit = 1");
-            report.add_finding(Finding::warning(Doc::UdpLost, what).with_remedy(cure));
+            let remedy = format!("add to [libdefaults] of {file}: udp_preference_limit = 1");
+            report.add_finding(Finding::warning(Doc::UdpLost, what).with_remedy(remedy));
         }
         (false, true, _) => report.add_finding(
             Finding::warning(Doc::KdcSome, format!("{what}; large tickets require TCP"))
@@ -236,11 +236,11 @@ fn check_clock_skew(here: &DoctorContext, kdc: Kdc, report: &mut DoctorReport) {
         return;
     }
     let what = format!("this machine's clock is {words}; the allowed skew is {limit} s");
-    let cure = "on the machine with the wrong time, run chronyc makestep (or ntpdate <server>), then verify \
+    let remedy = "on the machine with the wrong time, run chronyc makestep (or ntpdate <server>), then verify \
          with chronyc tracking";
     report.add_finding(match kdc.offset.abs() > limit {
-        true => Finding::error(Reason::KrbSkew, what).with_remedy(cure),
-        false => Finding::warning(Reason::KrbSkew, what).with_remedy(cure),
+        true => Finding::error(Reason::KrbSkew, what).with_remedy(remedy),
+        false => Finding::warning(Reason::KrbSkew, what).with_remedy(remedy),
     });
 }
 

@@ -64,13 +64,13 @@ fn check_ticket_cache(cache: Option<&str>, report: &mut DoctorReport) {
     if renewable.is_none() {
         let realm = principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let what = format!("the ticket of {principal} expires in {left} s and cannot be renewed beyond that");
-        let cure = format!(
+        let remedy = format!(
             "kinit -r 7d {principal}; if the ticket is still not renewable, run on the KDC: \
              kadmin.local -q 'modprinc -maxrenewlife 7d krbtgt/{realm}' and kadmin.local -q 'modprinc \
              -maxrenewlife 7d {principal}' (FusionInsight and MRS: set kdc_renew_lifetime and \
              kdc_max_renewable_life in KrbServer)"
         );
-        report.add_finding(Finding::warning(Doc::NotRenewable, what).with_remedy(cure));
+        report.add_finding(Finding::warning(Doc::NotRenewable, what).with_remedy(remedy));
     }
 }
 
@@ -89,8 +89,8 @@ fn check_replay_cache(report: &mut DoctorReport) {
         let flags = std::env::var(name).unwrap_or_default();
         if flags.contains("-Dsun.security.krb5.rcache=none") {
             let what = format!("{name} contains -Dsun.security.krb5.rcache=none");
-            let cure = format!("remove -Dsun.security.krb5.rcache=none from {name}");
-            report.add_finding(Finding::warning(Doc::ReplayOff, what).with_remedy(cure));
+            let remedy = format!("remove -Dsun.security.krb5.rcache=none from {name}");
+            report.add_finding(Finding::warning(Doc::ReplayOff, what).with_remedy(remedy));
         }
     }
 }

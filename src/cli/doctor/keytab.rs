@@ -131,7 +131,7 @@ pub(crate) fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
         }
         Err(why) => {
             let what = format!("{}: {why}", file.display());
-            let cure = match file.strip_prefix("~") {
+            let remedy = match file.strip_prefix("~") {
                 Ok(rest) => {
                     format!(
                         "~ is expanded only by a shell; use the absolute path instead, as printed by: \
@@ -144,7 +144,7 @@ pub(crate) fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
                     file.display()
                 ),
             };
-            report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(cure));
+            report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(remedy));
             None
         }
     }
@@ -156,19 +156,19 @@ pub(crate) fn check_host_part(name: &str, report: &mut DoctorReport) {
     let (local, _) = name.rsplit_once('@').unwrap_or((name, ""));
     let Some((service, host)) = local.split_once('/') else { return };
     if host == "_HOST" {
-        let cure =
+        let remedy =
             format!("use {service}/<fully qualified host name in lower case>; hostname -f prints the name");
         let what = format!(
             "{name}: _HOST is substituted only for authentication between servers, never in a \
                  keytab or a Server section"
         );
-        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(cure));
+        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(remedy));
     } else if host.chars().any(char::is_uppercase) {
-        let cure = format!("{service}/{}", host.to_lowercase());
+        let remedy = format!("{service}/{}", host.to_lowercase());
         let what = format!(
             "{name}: clients request the host name in lower case, and principal names are case-sensitive"
         );
-        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(cure));
+        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(remedy));
     }
 }
 
@@ -177,11 +177,11 @@ pub(crate) fn report_missing_principal(name: &str, keytab: &Keytab, file: &Path,
     let had = keytab.principals();
     let near = nearest(name, had.iter().map(String::as_str));
     let what = format!("{} has no key for {name}; it contains {}", file.display(), had.join(", "));
-    let cure = match near {
+    let remedy = match near {
         Some(near) => format!("use principal {near}"),
         None => format!("on the KDC, run: kadmin.local -q 'ktadd -norandkey -k {} {name}'", file.display()),
     };
-    report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(cure));
+    report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(remedy));
 }
 
 fn types(entries: &[&KeytabEntry]) -> Vec<i32> {
@@ -357,7 +357,7 @@ impl PrincipalCheck<'_> {
             format_types(&common)
         );
         let strong: Vec<i32> = kdc.iter().copied().filter(|e| !WEAK.contains(e)).collect();
-        let cure = match strong.as_slice() {
+        let remedy = match strong.as_slice() {
             [] => format!(
                 "create AES keys on the KDC (kadmin.local -q 'cpw -randkey {}'), then {}",
                 self.name,
@@ -368,7 +368,7 @@ impl PrincipalCheck<'_> {
                 format_types(strong).replace(", ", " ")
             ),
         };
-        report.add_finding(Finding::error(Reason::KrbEnctype, what).with_remedy(cure));
+        report.add_finding(Finding::error(Reason::KrbEnctype, what).with_remedy(remedy));
     }
 
     /// Tries to decrypt the KDC's reply with each key in the keytab, and reports the mismatch if none works.

@@ -51,7 +51,7 @@ pub(crate) fn run(
             let finding = Finding::error(refusal.reason, what);
             report.add_finding(
                 match allowed_realms_remedy(refusal.reason, &args.principal, explained.mapped_realms) {
-                    Some(cure) => finding.with_remedy(cure),
+                    Some(remedy) => finding.with_remedy(remedy),
                     None => finding,
                 },
             );

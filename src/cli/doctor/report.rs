@@ -31,7 +31,8 @@ pub(crate) struct Finding {
     /// A one-sentence explanation of this kind of problem.
     pub cause: &'static str,
     /// The remedy, where possible as a command or setting to copy.
-    pub cure: String,
+    #[serde(rename = "cure")] // The released name of the JSON field.
+    pub remedy: String,
 }
 
 impl Finding {
@@ -46,12 +47,12 @@ impl Finding {
     }
 
     fn new(severity: Severity, code: FindingCode, what: String) -> Finding {
-        Finding { severity, code: code.name(), what, cause: code.cause(), cure: code.remedy().to_owned() }
+        Finding { severity, code: code.name(), what, cause: code.cause(), remedy: code.remedy().to_owned() }
     }
 
     /// Replaces the code's default remedy with one that is specific to this case.
-    pub(crate) fn with_remedy(mut self, cure: impl Into<String>) -> Finding {
-        self.cure = cure.into();
+    pub(crate) fn with_remedy(mut self, remedy: impl Into<String>) -> Finding {
+        self.remedy = remedy.into();
         self
     }
 }
@@ -134,7 +135,7 @@ impl DoctorReport {
                 replace_control_chars(&finding.what)
             )?;
             writeln!(out, "         cause:  {}", finding.cause)?;
-            writeln!(out, "         remedy: {}", replace_control_chars(&finding.cure))?;
+            writeln!(out, "         remedy: {}", replace_control_chars(&finding.remedy))?;
         }
         if self.is_healthy() {
             writeln!(out, "healthy")?;

@@ -50,24 +50,24 @@ pub(crate) fn run(
                 .into(),
         )
     })?;
-    let told = match request_sessions(&socket) {
-        Ok(told) => told,
+    let listing = match request_sessions(&socket) {
+        Ok(listing) => listing,
         Err(why) => {
             let what = format!("{}: {why}", socket.display());
-            let cure = "run this command as root on the server's host, and check that the server is running \
+            let remedy = "run this command as root on the server's host, and check that the server is running \
                  with rescue.socket set";
-            report.add_finding(Finding::error(Doc::ServerUnreachable, what).with_remedy(cure));
+            report.add_finding(Finding::error(Doc::ServerUnreachable, what).with_remedy(remedy));
             return Ok(());
         }
     };
-    report.add_fact("sessions", (told.sessions.len() + told.more).to_string());
+    report.add_fact("sessions", (listing.sessions.len() + listing.more).to_string());
     // A session without SASL is worth a warning only if the server has a keytab or other sessions do use
     // SASL.
-    let logins = here.keytab().is_some() || told.sessions.iter().any(|row| row.mechanism.is_some());
-    for row in report.limit_items(&told.sessions, MAX_LISTED_SESSIONS, "sessions") {
-        report_session(row, told.now_ms, logins, report);
+    let logins = here.keytab().is_some() || listing.sessions.iter().any(|row| row.mechanism.is_some());
+    for row in report.limit_items(&listing.sessions, MAX_LISTED_SESSIONS, "sessions") {
+        report_session(row, listing.now_ms, logins, report);
     }
-    report_refusals(&told, report);
+    report_refusals(&listing, report);
     Ok(())
 }
 
@@ -112,8 +112,8 @@ fn report_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Doct
     report.add_fact(&row.session, value);
 }
 
-fn report_refusals(told: &Sessions, report: &mut DoctorReport) {
-    for (code, count) in &told.refusals {
+fn report_refusals(listing: &Sessions, report: &mut DoctorReport) {
+    for (code, count) in &listing.refusals {
         report.add_fact(format!("refused {code}"), count.to_string());
         if code == Reason::KrbReplay.code() {
             report.add_finding(Finding::warning(

@@ -212,10 +212,10 @@ fn check_port(server: &str, aliases: &[&str], report: &mut DoctorReport) {
                 let what = format!("{server} presents a certificate for {hosts}");
                 let name =
                     asked.iter().find(|name| name.parse::<IpAddr>().is_err()).unwrap_or(&"<host name>");
-                let cure = format!(
+                let remedy = format!(
                     "reissue the certificate with the subject alternative name DNS:{name} or IP:{ip}"
                 );
-                report.add_finding(Finding::warning(Reason::TlsHost, what).with_remedy(cure));
+                report.add_finding(Finding::warning(Reason::TlsHost, what).with_remedy(remedy));
             }
         }
         None => {

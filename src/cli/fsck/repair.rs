@@ -34,7 +34,7 @@ pub(super) fn repair<D: Disk>(
 ) -> RepairResult<bool> {
     copy_all(disk, dirs, backup, out)?;
     let most = names::logs(disk, &dirs.log())?.len() + names::snapshots(disk, &dirs.snap())?.len() + 2;
-    let mut last_place = None;
+    let mut last_location = None;
     for _ in 0..=most {
         let e = match examine(disk, dirs, &StorageRules::default(), &mut FsckLoader::new()) {
             Ok(examined) => {
@@ -48,13 +48,13 @@ pub(super) fn repair<D: Disk>(
         };
         // Stop if the error does not point to a file, or if it points to the same location as last time,
         // which means that the previous step did not help.
-        let Some(place) = e.location.clone().filter(|p| Some(p) != last_place.as_ref()) else {
+        let Some(location) = e.location.clone().filter(|p| Some(p) != last_location.as_ref()) else {
             writeln!(out, "fsck cannot repair this problem: {e}")?;
             return Ok(false);
         };
         writeln!(out, "repairing: {e}")?;
-        discard_damage(disk, dirs, &place, out)?;
-        last_place = Some(place);
+        discard_damage(disk, dirs, &location, out)?;
+        last_location = Some(location);
     }
     Ok(false)
 }
@@ -78,12 +78,12 @@ fn remove_snapshots<'a, D: Disk>(
     Ok(())
 }
 
-/// Discards the damage at `place`. A damaged snapshot is removed. A damaged log is truncated at the damage,
+/// Discards the damage at `location`. A damaged snapshot is removed. A damaged log is truncated at the damage,
 /// and all later logs are removed.
 fn discard_damage<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    place: &DamageLocation,
+    location: &DamageLocation,
     out: &mut dyn Write,
 ) -> RepairResult<()> {
     // The marks record how far the logs were synced. Recovery would report the discarded transactions as lost
@@ -93,18 +93,18 @@ fn discard_damage<D: Disk>(
             remove(disk, &mark, out)?;
         }
     }
-    let file = file_name_of(&place.file);
+    let file = file_name_of(&location.file);
     if snapshot_zxid(&file).is_some() {
-        remove(disk, &place.file, out)?;
+        remove(disk, &location.file, out)?;
     } else if let Some(first) = log_zxid(&file) {
         for later in names::logs(disk, &dirs.log())?.iter().rev().filter(|l| l.first > first) {
             remove(disk, &later.path, out)?;
         }
         // A log that is damaged in its header or its first record has nothing worth keeping.
-        if place.offset <= HEADER as u64 {
-            remove(disk, &place.file, out)?;
+        if location.offset <= HEADER as u64 {
+            remove(disk, &location.file, out)?;
         } else {
-            truncate(disk, &place.file, place.offset, out)?;
+            truncate(disk, &location.file, location.offset, out)?;
         }
     }
     for dir in [dirs.log(), dirs.snap()] {

@@ -109,11 +109,11 @@ fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
         return older::accept(args).map(|()| true);
     };
     if from.as_os_str() == "-" {
-        let cure = "save the stream to a file, or unpack it into a directory with tar -x, and pass that path \
+        let remedy = "save the stream to a file, or unpack it into a directory with tar -x, and pass that path \
              to --from";
         return Err(CommandError::Usage(format!(
             "cannot restore from standard input, because the archive must be verified before anything \
-             is written; {cure}"
+             is written; {remedy}"
         )));
     }
     if args.subtree.is_some() && args.data.data_dir.is_some() {

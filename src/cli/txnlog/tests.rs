@@ -88,7 +88,7 @@ fn a_chopped_log_ends_at_the_given_zxid() {
     let mut log = RawLogReader::open(&path).unwrap();
     let first = txn::decode(&log.next().unwrap().unwrap().bytes).unwrap().header.zxid.0;
     let mut out = Vec::new();
-    assert_eq!(chop(&path, first, &mut out), Ok(true));
+    assert_eq!(chop(&path, first, &mut out), Ok(()));
     let made = fs::read(dir.path().join(format!("log.1.chopped{first}"))).unwrap();
     let good = fs::read(&path).unwrap();
     assert_eq!(made, good[..second_record_offset(&good)]);

@@ -220,8 +220,8 @@ fn an_unknown_key_gets_one_warning_with_a_suggestion_and_becomes_a_property() {
     let s = loaded.settings.as_ref().unwrap();
     assert_eq!(s.unknown_properties["zookeeper.my.own"].reveal(), "hunter2");
     assert_eq!(s.storage.snap_count, 100_000);
-    let unknown = |line, key: &str, cure: &str| {
-        format!("/c/zoo.cfg:{line}: {key}: this key is unknown and has no effect ({cure})")
+    let unknown = |line, key: &str, remedy: &str| {
+        format!("/c/zoo.cfg:{line}: {key}: this key is unknown and has no effect ({remedy})")
     };
     assert_eq!(
         texts(&loaded, Severity::Warning),
@@ -352,8 +352,8 @@ fn several_voters_are_read_in_full() {
     assert_eq!(texts(&run("one"), Severity::Error), [what]);
     // Files saved on Windows: UTF-8 with a byte order mark is accepted, and UTF-16 is rejected.
     assert_eq!(run("\u{feff}1\r\n").settings.unwrap().quorum.my_id, Some(1));
-    let told = texts(&run("1\0\r\0\n\0"), Severity::Error);
-    assert_eq!(told, ["/d/myid: the file is encoded as UTF-16 (save it as UTF-8)"]);
+    let messages = texts(&run("1\0\r\0\n\0"), Severity::Error);
+    assert_eq!(messages, ["/d/myid: the file is encoded as UTF-16 (save it as UTF-8)"]);
     let single = load_files(&[("/c/zoo.cfg", BASE), ("/d/myid", "replace me")], &[], &[]);
     assert_eq!(texts(&single, Severity::Warning), [what]);
     assert_eq!(single.settings.unwrap().quorum.my_id, None);
@@ -364,11 +364,11 @@ fn a_dynamic_file_without_members_is_an_error() {
     let zoo = with("dynamicConfigFile=/c/d");
     for text in ["", "\n", "# server.1=a:1:2\n"] {
         let loaded = load_files(&[("/c/zoo.cfg", &zoo), ("/c/d", text), ("/d/myid", "1")], &[], &[]);
-        let told = texts(&loaded, Severity::Error);
+        let messages = texts(&loaded, Severity::Error);
         assert!(
-            told.len() == 1
-                && told[0].starts_with("/c/d: the dynamic configuration file has no server lines"),
-            "{told:?}"
+            messages.len() == 1
+                && messages[0].starts_with("/c/d: the dynamic configuration file has no server lines"),
+            "{messages:?}"
         );
     }
 }
@@ -380,8 +380,11 @@ fn a_java_env_with_carriage_returns_is_read_as_it_was_meant() {
     for (end, warnings) in [("\n", 0), ("\r\n", 1), ("\r", 1)] {
         let env = unix.replace('\n', end);
         let loaded = load_files(&[("/c/zoo.cfg", BASE), ("/c/java.env", &env)], &[], &[]);
-        let told = texts(&loaded, Severity::Warning);
-        assert!(told.len() == warnings && told.iter().all(|w| w.contains("/c/java.env")), "{told:?}");
+        let messages = texts(&loaded, Severity::Warning);
+        assert!(
+            messages.len() == warnings && messages.iter().all(|w| w.contains("/c/java.env")),
+            "{messages:?}"
+        );
         let s = loaded.settings.unwrap();
         let read = (s.storage.snap_count, s.client.max_cnxns, s.storage.flush_delay);
         assert_eq!(read, (20, Some(30), 40), "{end:?}");

@@ -12,11 +12,11 @@ fn shown(value: &str) -> String {
 }
 
 fn read(text: &str, multi: bool) -> (Ensemble, Vec<String>) {
-    let place = ConfigLocation::line("zoo.cfg", 1);
+    let location = ConfigLocation::line("zoo.cfg", 1);
     let mut findings = Findings::default();
     let pairs = text.lines().filter_map(|l| l.split_once('='));
-    let ensemble = Ensemble::read(pairs.map(|(k, v)| (k, v, &place)), multi, &mut findings);
-    ensemble.check_groups(&place, &mut findings);
+    let ensemble = Ensemble::read(pairs.map(|(k, v)| (k, v, &location)), multi, &mut findings);
+    ensemble.check_groups(&location, &mut findings);
     let errors = findings.iter().map(|f| format!("{}: {}", f.key.as_deref().unwrap_or(""), f.message));
     (ensemble, errors.collect())
 }

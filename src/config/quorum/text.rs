@@ -66,7 +66,7 @@ impl Ensemble {
         let mut findings = Findings::default();
         ensemble.check_groups(&ConfigLocation::default(), &mut findings);
         if let Some(error) = findings.errors().next() {
-            return Err(QuorumConfigError::new(error.message.clone(), error.cure.clone()));
+            return Err(QuorumConfigError::new(error.message.clone(), error.remedy.clone()));
         }
         if ensemble.voters() == 0 {
             return Err(QuorumConfigError::malformed_number(

@@ -97,7 +97,9 @@ impl TlsSide {
                     given.insert(key.id().to_owned(), value, ConfigLocation::whole(key.property));
                 }
                 ValueCheck::Unset(..) => {}
-                ValueCheck::Invalid(what, cure) => return Err(format!("{}: {what}: {cure}", key.property)),
+                ValueCheck::Invalid(what, remedy) => {
+                    return Err(format!("{}: {what}: {remedy}", key.property));
+                }
             }
         }
         Ok(TlsSide::read(&given, &keys::CLIENT_TLS))

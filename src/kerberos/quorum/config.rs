@@ -92,10 +92,10 @@ pub(crate) fn server_logins(
             let kerberos = module.kerberos().unwrap_or_default();
             let keytab = keytab_of(&kerberos);
             let (Some(principal), Some(keytab)) = (kerberos.principal, keytab) else {
-                let cure = "add useKeyTab=true, keyTab=\"...\" and principal=\"zkquorum/host@REALM\"";
+                let remedy = "add useKeyTab=true, keyTab=\"...\" and principal=\"zkquorum/host@REALM\"";
                 return Err(KerberosError::config(
                     at("the login module needs both a principal and a keytab"),
-                    cure,
+                    remedy,
                 ));
             };
             own = Some(principal.clone());

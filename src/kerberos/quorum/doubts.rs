@@ -173,8 +173,8 @@ mod tests {
         let of = |user: &str, password: &str| config_warning(&settings(&digest(user, password))).unwrap();
         assert_eq!(of("zk", "p"), None);
         for (user, password) in [("zk", "q"), ("zk1", "p")] {
-            let told = of(user, password).unwrap();
-            assert!(told.contains("QuorumLearner") && told.contains("user_ entry"), "{told}");
+            let warning = of(user, password).unwrap();
+            assert!(warning.contains("QuorumLearner") && warning.contains("user_ entry"), "{warning}");
         }
     }
 

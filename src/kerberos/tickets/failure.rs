@@ -52,14 +52,14 @@ const KNOWN: &[(i32, Reason, &str)] = &[
 pub(crate) fn failure(error: &KrbError, what: &str) -> AuthRefusal {
     let offset = error.code.checked_sub(BASE);
     let known = KNOWN.iter().find(|(code, ..)| Some(*code) == offset);
-    let (reason, cure) = match known {
-        Some((_, reason, cure)) => (*reason, *cure),
+    let (reason, remedy) = match known {
+        Some((_, reason, remedy)) => (*reason, *remedy),
         None if matches!(error.code, NO_FILE | NO_ACCESS) => {
             (Reason::KrbKeytab, "check that the file exists and that this user can read it")
         }
         None => (Reason::KrbOther, "set KRB5_TRACE=/dev/stderr and retry to see each step"),
     };
-    AuthRefusal::new(reason, format!("{what}: {error}; {cure}"))
+    AuthRefusal::new(reason, format!("{what}: {error}; {remedy}"))
 }
 
 #[cfg(test)]

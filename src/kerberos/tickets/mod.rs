@@ -275,8 +275,8 @@ impl SharedTickets {
             TicketSource::Keytab { path, principal } => {
                 // Check the keytab first. If the KDC is unreachable too, libkrb5 would report only that.
                 std::fs::File::open(path).map_err(|e| {
-                    let cure = "check that the file exists and that this user can read it";
-                    AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {cure}", path.display()))
+                    let remedy = "check that the file exists and that this user can read it";
+                    AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {remedy}", path.display()))
                         .with_peer_name(principal)
                 })?;
                 // libkrb5 matches the principal case-sensitively, so use the spelling from the keytab.

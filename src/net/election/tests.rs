@@ -57,8 +57,8 @@ impl Node {
         };
         change(&mut config);
         let (sender, events) = unbounded_channel();
-        let tell: ElectionEvents = Arc::new(move |event| drop(sender.send(event)));
-        let network = ElectionNetwork::start(config, Arc::new(PeerAuth::default()), tell).unwrap();
+        let on_event: ElectionEvents = Arc::new(move |event| drop(sender.send(event)));
+        let network = ElectionNetwork::start(config, Arc::new(PeerAuth::default()), on_event).unwrap();
         network.set_ensembles(members, None);
         Node { network, events, port }
     }
@@ -323,10 +323,10 @@ async fn all_addresses_of_a_member_are_announced_and_tried() {
     members.members.get_mut(&1).unwrap().addresses.push(second);
     let members = Arc::new(members);
     let elsewhere = ElectionAddress { host: "::1".to_owned(), port: 9 };
-    let told = elsewhere.clone();
+    let reached = elsewhere.clone();
     let node = Node::with(2, &members, |c| {
         c.multi_address = true;
-        c.own.push(told);
+        c.own.push(reached);
     });
     let listener = TcpListener::bind(("127.0.0.1", alive)).await.unwrap();
     node.network.send(ServerId(1), &note(1));
@@ -401,10 +401,10 @@ async fn the_election_port_follows_the_server_line_unless_the_new_port_is_in_use
 async fn a_port_in_use_is_named() {
     let members = ensemble(&[(1, ports::free())]);
     let node = Node::start(1, &members);
-    let tell: ElectionEvents = Arc::new(|_| ());
+    let on_event: ElectionEvents = Arc::new(|_| ());
     let config = node.network.shared.config.clone();
     let failure =
-        ElectionNetwork::start(config, Arc::new(PeerAuth::default()), tell).unwrap_err().to_string();
+        ElectionNetwork::start(config, Arc::new(PeerAuth::default()), on_event).unwrap_err().to_string();
     assert!(failure.contains(&format!("127.0.0.1:{}", node.port)), "{failure}");
 }
 

@@ -105,10 +105,10 @@ pub(super) async fn run<S>(
     };
     if !asked {
         let mut stream = connection.into_parts().io.into_inner();
-        let told = stream
+        let written = stream
             .write_all(b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
         // Ignore errors, because the client may have disconnected.
-        let _ = tokio::time::timeout(Duration::from_millis(HTTP_STALL_MS), told).await;
+        let _ = tokio::time::timeout(Duration::from_millis(HTTP_STALL_MS), written).await;
     }
 }
 

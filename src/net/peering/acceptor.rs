@@ -89,11 +89,11 @@ impl PeerAcceptor {
                     // Convert an IPv4-mapped IPv6 address to plain IPv4.
                     let from = SocketAddr::new(from.ip().to_canonical(), from.port());
                     match self.handshake_limiter.try_acquire(from.ip()) {
-                        Ok(place) => {
+                        Ok(permit) => {
                             let greeting = greet(stream, from);
                             self.spawn(async move {
                                 greeting.await;
-                                drop(place);
+                                drop(permit);
                             });
                         }
                         Err(why) => self.log.closed(from, &why.to_string()),

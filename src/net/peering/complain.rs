@@ -43,15 +43,15 @@ impl PeerConnectionLog {
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
         let cause = reason.cause();
-        let cure = reason.remedy();
+        let remedy = reason.remedy();
         let detail = escape(detail).into_owned();
-        warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {cure}");
+        warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {remedy}");
     }
 
     /// Logs that a connection was closed because it sent data that violates the protocol.
     pub(crate) fn malformed(&self, from: SocketAddr, bad: &BadPacket) {
-        let cure = "an ensemble member would not send this, so check what is connecting to this port";
-        self.closed(from, &format!("{bad}; {cure}"));
+        let remedy = "an ensemble member would not send this, so check what is connecting to this port";
+        self.closed(from, &format!("{bad}; {remedy}"));
     }
 
     /// Logs that an incoming connection was closed. The caller must escape any text in `why` that came from

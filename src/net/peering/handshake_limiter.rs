@@ -85,7 +85,7 @@ mod tests {
         let mut others = Vec::new();
         for n in 2.. {
             match handshake_limiter.try_acquire(at(n)) {
-                Ok(place) => others.push(place),
+                Ok(permit) => others.push(permit),
                 Err(_) => break,
             }
         }

@@ -115,7 +115,7 @@ mod tests {
     fn long_work_runs_at_normal_priority() {
         let runtime = PeerRuntime::start("quorum", 1).unwrap();
         let usual = getpriority_process(None).unwrap();
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         let niceness = || getpriority_process(None).unwrap();
         runtime.spawn(async move {
             let first = (niceness(), NORMAL_NICENESS.get().is_some());
@@ -123,9 +123,9 @@ mod tests {
                 restore_normal_priority();
                 niceness()
             });
-            tell.send((first, long.await.unwrap())).unwrap();
+            sender.send((first, long.await.unwrap())).unwrap();
         });
-        let ((first, allowed), long) = told.recv().unwrap();
+        let ((first, allowed), long) = receiver.recv().unwrap();
         assert_eq!(first, if allowed { usual - PEER_PRIORITY } else { usual });
         assert_eq!(long, usual);
     }
@@ -133,14 +133,14 @@ mod tests {
     #[test]
     fn it_ends_from_one_of_its_own_threads() {
         let runtime = Arc::new(PeerRuntime::start("quorum", 1).unwrap());
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         let me = Arc::clone(&runtime);
         runtime.spawn(async move {
             let name = std::thread::current().name().map(str::to_owned);
             me.shutdown();
-            tell.send(name).unwrap();
+            sender.send(name).unwrap();
         });
-        assert_eq!(told.recv().unwrap().as_deref(), Some("quorum"));
+        assert_eq!(receiver.recv().unwrap().as_deref(), Some("quorum"));
         let late = runtime.spawn(std::future::pending());
         while !late.is_finished() {
             std::thread::yield_now();

@@ -229,7 +229,7 @@ fn admit(
 
 /// Starts the sending and receiving tasks of a registered link.
 ///
-/// `learns` is true if this member is the learner, that is, if it dialed the connection. `stranger` is the
+/// `learns` is true if this member is the learner, that is, if it dialed the connection. `unknown_peer` is the
 /// peer's address on an accepted connection, and is used to log malformed packets.
 ///
 /// `announce` is called when the link is ready to send, but before anything is read from it. The code that
@@ -239,7 +239,7 @@ pub(crate) fn run_link(
     link: super::LinkId,
     conn: PeerConnection,
     learns: bool,
-    stranger: Option<SocketAddr>,
+    unknown_peer: Option<SocketAddr>,
     announce: impl FnOnce(),
 ) {
     let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
@@ -275,7 +275,7 @@ pub(crate) fn run_link(
     let inbox = conn.read_buffer;
     let receiving = shared.acceptor.spawn(async move {
         let why = Receiver::new(reading, inbox, learns, is_native).run(&me, link).await;
-        if let (LinkError::Malformed(bad), Some(from)) = (&why, stranger) {
+        if let (LinkError::Malformed(bad), Some(from)) = (&why, unknown_peer) {
             me.acceptor.log.malformed(from, bad);
         }
         me.close_link(link, why);

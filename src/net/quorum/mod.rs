@@ -178,7 +178,7 @@ impl LinksContext {
     /// Does nothing if the link has already ended.
     fn close_link(&self, link: LinkId, why: LinkError) {
         let Some(ended) = self.links.lock().remove(&link) else { return };
-        let told = !ended.outbox.was_hung_up();
+        let closed_by_peer = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
         if let Some((at, _)) = ended.unanswered {
             warn!(
@@ -186,7 +186,7 @@ impl LinksContext {
                  tried first"
             );
         }
-        if told {
+        if closed_by_peer {
             self.acceptor.log.ended(ended.member, &why.to_string());
             self.emit(LinkEvent::Down { link, why });
         }

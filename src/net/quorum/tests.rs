@@ -77,7 +77,7 @@ impl Node {
             follower_nodelay: true,
         };
         let (sender, events) = unbounded_channel();
-        let tell: LinkEvents = Arc::new(move |event| {
+        let on_event: LinkEvents = Arc::new(move |event| {
             let is_greeting = matches!(&event, LinkEvent::Packets { packets, .. } if packets[0].kind == PacketKind::FollowerInfo);
             drop(sender.send(event));
             // Stall the link's thread, as a busy machine would, so that the test acts on the new link before
@@ -90,7 +90,7 @@ impl Node {
             config,
             Arc::new(PeerAuth::default()),
             Arc::new(FakeSnapshotStore),
-            tell,
+            on_event,
             Arc::default(),
         )
         .unwrap();

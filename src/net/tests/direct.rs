@@ -23,10 +23,10 @@ impl DirectTestConnection {
         let mut far = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connected");
         let (near, _) = listener.accept().await.expect("accepted");
         let open = |id, waker: &_| service.open(id, peer(), waker);
-        let place = registry.admit(peer(), Instant(1), open).expect("room");
-        let client = Arc::clone(place.client());
+        let registration = registry.admit(peer(), Instant(1), open).expect("room");
+        let client = Arc::clone(registration.client());
         let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: None });
-        let task = tokio::spawn(Connection::plain(near, service, place, limits));
+        let task = tokio::spawn(Connection::plain(near, service, registration, limits));
         far.write_all(&connect_frame(0)).await.expect("written");
         let mut rig = DirectTestConnection { client, client_stream: far, task };
         assert_eq!(rig.reply().await, b"welcome");

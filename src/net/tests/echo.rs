@@ -141,8 +141,8 @@ impl Service for Echo {
     fn take_outgoing(&self, client: &Arc<EchoClient>, into: &mut Vec<u8>) -> OutputStatus {
         let mut rest = client.rest.lock();
         if !rest.is_empty() {
-            let portion = rest.len().min(OUTGOING_CHUNK_BYTES);
-            into.extend(rest.drain(..portion));
+            let batch = rest.len().min(OUTGOING_CHUNK_BYTES);
+            into.extend(rest.drain(..batch));
             return OutputStatus { close_after: false, withheld: false, has_more_chunks: true };
         }
         std::mem::swap(&mut *client.outgoing.lock(), into);

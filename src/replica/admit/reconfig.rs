@@ -190,19 +190,19 @@ struct UsedAddresses(BTreeSet<((String, u16), u64)>);
 
 impl UsedAddresses {
     fn add(&mut self, id: u64, member: &ConfiguredMember) {
-        self.0.extend(exclusive_addresses(member).into_iter().map(|place| (place, id)));
+        self.0.extend(exclusive_addresses(member).into_iter().map(|endpoint| (endpoint, id)));
     }
 
     fn remove(&mut self, id: u64, member: &ConfiguredMember) {
-        for place in exclusive_addresses(member) {
-            self.0.remove(&(place, id));
+        for endpoint in exclusive_addresses(member) {
+            self.0.remove(&(endpoint, id));
         }
     }
 
     /// Returns whether a member other than `id` already uses one of this member's addresses.
     fn is_used_by_other(&self, id: u64, member: &ConfiguredMember) -> bool {
-        let at = |place: (String, u16)| self.0.range((place.clone(), 0)..=(place, u64::MAX));
-        exclusive_addresses(member).into_iter().any(|place| at(place).any(|(_, other)| *other != id))
+        let at = |endpoint: (String, u16)| self.0.range((endpoint.clone(), 0)..=(endpoint, u64::MAX));
+        exclusive_addresses(member).into_iter().any(|endpoint| at(endpoint).any(|(_, other)| *other != id))
     }
 }
 

@@ -69,13 +69,13 @@ mod tests {
         let mut txn_pool = TxnPool::default();
         let long = set("/a/long/path");
         let Txn::SetData { path, .. } = &long.txn else { unreachable!("a set") };
-        let place = path.as_ptr();
+        let pointer = path.as_ptr();
         let mut list = Vec::with_capacity(8);
         list.push(long);
         txn_pool.recycle(Txn::Multi(list));
         assert!(txn_pool.list().is_empty());
         let path = txn_pool.path("/b");
-        assert_eq!((path.as_str(), path.as_ptr()), ("/b", place));
+        assert_eq!((path.as_str(), path.as_ptr()), ("/b", pointer));
         assert_eq!(txn_pool.path("/c"), "/c");
     }
 

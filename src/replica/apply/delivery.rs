@@ -202,13 +202,13 @@ impl Delivery {
             }
         }
         if self.handled == self.watchers.len() {
-            let told = self.notified;
+            let already_notified = self.notified;
             let withheld = self.withheld;
             shared.note(&Event::Fired {
                 kind: change.kind,
-                notified: told,
+                notified: already_notified,
                 withheld,
-                bytes: told * self.frame.len(),
+                bytes: already_notified * self.frame.len(),
             });
         }
         cost

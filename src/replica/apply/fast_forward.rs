@@ -120,9 +120,9 @@ impl Applier {
                 }
                 Txn::CloseSession { paths } if !long.is_complete => {
                     let listed = paths.as_deref().unwrap_or_default();
-                    let portion = store.tree.apply_close_batch(&record.header, listed, most, &mut changes);
-                    long.is_complete = portion.is_last;
-                    meter.charge(portion.cost as u64);
+                    let batch = store.tree.apply_close_batch(&record.header, listed, most, &mut changes);
+                    long.is_complete = batch.is_last;
+                    meter.charge(batch.cost as u64);
                 }
                 _ => {
                     // All changes are in the tree. Applying the record now only completes the transaction.

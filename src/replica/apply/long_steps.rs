@@ -49,29 +49,24 @@ impl Applier {
             Txn::Multi(parts) => {
                 let (done, results) = store.tree.apply_multi_batch(header, parts, most, &mut changes);
                 long.is_complete = done.end == parts.len();
-                let portion = &parts[done];
+                let batch = &parts[done];
                 if shared.audited() {
-                    audit::parts_applied(shared, pending, &mut long.audited, portion, results, &changes.all);
+                    audit::parts_applied(shared, pending, &mut long.audited, batch, results, &changes.all);
                 }
                 if results.iter().all(|(of, result)| *of != kind::ERROR && result.code == Code::Ok) {
-                    parts_written(shared, portion);
+                    parts_written(shared, batch);
                 }
-                cx.meter.charge(portion.len() as u64);
+                cx.meter.charge(batch.len() as u64);
             }
             Txn::CloseSession { paths } => {
                 let listed = paths.as_deref().unwrap_or_default();
-                let portion = store.tree.apply_close_batch(header, listed, most, &mut changes);
-                long.is_complete = portion.is_last;
+                let batch = store.tree.apply_close_batch(header, listed, most, &mut changes);
+                long.is_complete = batch.is_last;
                 if shared.audited() {
-                    audit::ephemerals(
-                        shared,
-                        header,
-                        portion.listed.iter().map(String::as_str),
-                        &changes.all,
-                    );
+                    audit::ephemerals(shared, header, batch.listed.iter().map(String::as_str), &changes.all);
                 }
-                paths_deleted(shared, portion.listed);
-                cx.meter.charge(portion.cost as u64);
+                paths_deleted(shared, batch.listed);
+                cx.meter.charge(batch.cost as u64);
             }
             _ => unreachable!("only a multi and a close are applied in steps"),
         }

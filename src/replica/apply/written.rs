@@ -19,7 +19,7 @@ pub(super) fn apply_cost(txn: &Txn, deleted: usize) -> u64 {
 
 /// Reports the znodes that a transaction has written.
 pub(super) fn report_written(shared: &Shared, txn: &Txn) {
-    let tell = |path: &str, bytes: usize, times: usize| {
+    let report = |path: &str, bytes: usize, times: usize| {
         shared.note(&Event::Written { path, bytes, times });
     };
     match txn {
@@ -29,7 +29,7 @@ pub(super) fn report_written(shared: &Shared, txn: &Txn) {
         }
         one => {
             if let Some((path, bytes)) = written_znode(one) {
-                tell(path, bytes, 1);
+                report(path, bytes, 1);
             }
         }
     }
@@ -43,7 +43,7 @@ pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
 /// Reports the znodes that parts of a multi have written. Consecutive parts are reported as one event if they
 /// have the same top-level ancestor, path length and data length.
 pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
-    let tell =
+    let report =
         |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });
     let mut alike: Option<(&str, usize, usize)> = None;
     for (path, bytes) in parts.iter().filter_map(|part| written_znode(&part.txn)) {
@@ -53,10 +53,10 @@ pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
             {
                 *times += 1;
             }
-            _ => alike.replace((path, bytes, 1)).into_iter().for_each(tell),
+            _ => alike.replace((path, bytes, 1)).into_iter().for_each(report),
         }
     }
-    alike.into_iter().for_each(tell);
+    alike.into_iter().for_each(report);
 }
 
 /// Returns the path and data length of the znode that a single operation has created, changed or deleted.

@@ -596,9 +596,9 @@ impl Conn {
         q.is_sendable(may_send).then(|| self.take(&mut q, into, OUTGOING_CHUNK_BYTES))
     }
 
-    /// Holds back the queued bytes until the audit records up to the position `place` are on disk.
-    pub(crate) fn wait_for_record(&self, place: u64) {
-        self.audit_position.fetch_max(place, Ordering::AcqRel);
+    /// Holds back the queued bytes until the audit records up to the position `sequence` are on disk.
+    pub(crate) fn wait_for_record(&self, sequence: u64) {
+        self.audit_position.fetch_max(sequence, Ordering::AcqRel);
     }
 
     /// Like [`Conn::take_chunk`], but takes nothing while the queue is waiting for an audit record after

@@ -27,7 +27,7 @@ pub enum BadProposal {
     #[error("peer: cannot decode transaction {zxid} from the leader: {cause}")]
     Malformed { zxid: Zxid, cause: TxnError },
     #[error("peer: the leader's proposal {zxid} contains a transaction with a different zxid, {contained}")]
-    Mislabelled { zxid: Zxid, contained: Zxid },
+    Mislabeled { zxid: Zxid, contained: Zxid },
     #[error("peer: the leader proposed {zxid} out of order, after {last}")]
     OutOfOrder { zxid: Zxid, last: Zxid },
 }
@@ -175,7 +175,7 @@ impl Node {
             txn::decode_lazily(&proposal.bytes, self.shared.config.batch_size("multi-applied-at-once"))
                 .map_err(|cause| BadProposal::Malformed { zxid, cause })?;
         if record.header.zxid != zxid {
-            return Err(BadProposal::Mislabelled { zxid, contained: record.header.zxid });
+            return Err(BadProposal::Mislabeled { zxid, contained: record.header.zxid });
         }
         if zxid <= self.proposer.last() {
             return Err(BadProposal::OutOfOrder { zxid, last: self.proposer.last() });

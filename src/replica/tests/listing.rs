@@ -87,18 +87,18 @@ fn a_long_reply_is_sent_in_chunks_and_later_events_follow_it() {
         "shared names do not count as the connection's own memory"
     );
     let mut bytes = Vec::new();
-    let mut portions = 0;
+    let mut batches = 0;
     loop {
-        let mut portion = Vec::new();
-        let more = c.take_chunk(&mut portion, || true).unwrap().more;
-        assert!(portion.len() <= OUTGOING_CHUNK_BYTES + 100);
-        bytes.append(&mut portion);
-        portions += 1;
+        let mut batch = Vec::new();
+        let more = c.take_chunk(&mut batch, || true).unwrap().more;
+        assert!(batch.len() <= OUTGOING_CHUNK_BYTES + 100);
+        bytes.append(&mut batch);
+        batches += 1;
         if !more {
             break;
         }
     }
-    assert!(portions > 1 && c.outgoing_len() == 0);
+    assert!(batches > 1 && c.outgoing_len() == 0);
     let mut r = Reader::new(&bytes);
     let reply = r.buffer().unwrap().unwrap().to_vec();
     assert_eq!(names(&w, &reply).0.len(), 3 * CHILDREN_COPIED);

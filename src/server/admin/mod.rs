@@ -169,8 +169,8 @@ fn address(settings: &Settings) -> ListenAddress {
 fn cannot_listen(admin: &AdminSettings, e: &std::io::Error) -> ServerFailure {
     let host = &admin.server_address;
     let port = admin.server_port;
-    let cure = "change admin.serverPort, or set admin.enableServer=false";
-    let text = format!("config: the admin server cannot listen on {host}:{port}: {e}: {cure}");
+    let remedy = "change admin.serverPort, or set admin.enableServer=false";
+    let text = format!("config: the admin server cannot listen on {host}:{port}: {e}: {remedy}");
     ServerFailure::new(ExitCode::AdminServer, text)
 }
 

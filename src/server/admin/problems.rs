@@ -42,7 +42,7 @@ pub(crate) fn problems(context: &AdminContext, now: i64) -> Vec<ReportedProblem>
             add(what, "free up space; writes fail once the disk is full");
         }
     }
-    problems_from_metrics(context.metrics()).for_each(|(what, cure)| add(what.to_owned(), cure));
+    problems_from_metrics(context.metrics()).for_each(|(what, remedy)| add(what.to_owned(), remedy));
     let large =
         context.state().shared().map(|shared| shared.store().tree.large_znodes(1)).unwrap_or_default();
     if large
@@ -124,5 +124,5 @@ fn problems_from_metrics(metrics: &Metrics) -> impl Iterator<Item = (&'static st
             "check the log; this server no longer acknowledges writes",
         ),
     ];
-    switches.into_iter().filter(|(count, _, _)| *count > 0).map(|(_, what, cure)| (what, cure))
+    switches.into_iter().filter(|(count, _, _)| *count > 0).map(|(_, what, remedy)| (what, remedy))
 }

@@ -59,11 +59,11 @@ pub(crate) fn open(
     audit: Option<Auditor>,
 ) -> Result<JoinHandle<()>, ServerFailure> {
     let listener = bind(path).map_err(|e| {
-        let cure = "choose a path in a directory that the server's user can write to, such as \
+        let remedy = "choose a path in a directory that the server's user can write to, such as \
              /run/oxkeeper/rescue.sock";
         ServerFailure::new(
             ExitCode::Invocation,
-            format!("config: rescue.socket: {}: {e}: {cure}", path.display()),
+            format!("config: rescue.socket: {}: {e}: {remedy}", path.display()),
         )
     })?;
     info!(path = %path.display(), "the rescue socket is open to root on this machine");

@@ -104,8 +104,8 @@ impl AdminSite {
             return log_out(&asked);
         }
         let path = asked.path.clone();
-        let place = self.route_of(&path);
-        if place == Route::NotFound {
+        let route = self.route_of(&path);
+        if route == Route::NotFound {
             return Reply::text(
                 StatusCode::NOT_FOUND,
                 format!("not found; the admin commands are listed at {}\n", self.commands),
@@ -120,10 +120,10 @@ impl AdminSite {
         }
         let known = match self.authenticator.identify(&asked) {
             Ok(known) => known,
-            Err(refusal) => return self.unauthenticated(&asked, &place, Some(&refusal)),
+            Err(refusal) => return self.unauthenticated(&asked, &route, Some(&refusal)),
         };
-        let reply = match self.authorize(&asked, &place, known.as_ref()) {
-            Ok(()) => self.respond(asked, &place, known.as_ref()),
+        let reply = match self.authorize(&asked, &route, known.as_ref()) {
+            Ok(()) => self.respond(asked, &route, known.as_ref()),
             Err(reply) => *reply,
         };
         // Complete Kerberos mutual authentication, even if the request itself was denied.
@@ -136,8 +136,8 @@ impl AdminSite {
     }
 
     /// Returns the role that a route requires.
-    fn required_role(place: &Route<'_>) -> AdminRole {
-        match place {
+    fn required_role(route: &Route<'_>) -> AdminRole {
+        match route {
             Route::Command(name) => Command::parse(name).map_or(AdminRole::Read, Command::role),
             Route::EndSession | Route::Transfer => AdminRole::Operate,
             Route::CommandList | Route::Page(_) | Route::NotFound => AdminRole::Read,
@@ -148,28 +148,28 @@ impl AdminSite {
     fn authorize(
         &self,
         asked: &HttpRequest,
-        place: &Route<'_>,
+        route: &Route<'_>,
         known: Option<&AuthenticatedUser>,
     ) -> Result<(), Box<Reply>> {
-        let needed = AdminSite::required_role(place);
-        let command = match place {
+        let needed = AdminSite::required_role(route);
+        let command = match route {
             Route::Command(name) => Command::parse(name),
             _ => None,
         };
         // Check for cross-site request forgery first. This check applies to an open admin server and to
         // authenticated users alike.
         if needed > AdminRole::Read
-            && let Some(why) = forgery_refusal(asked, place)
+            && let Some(why) = forgery_refusal(asked, route)
         {
-            self.audit_denial(asked, known, place, why);
-            return Err(Box::new(refuse(StatusCode::FORBIDDEN, place, why)));
+            self.audit_denial(asked, known, route, why);
+            return Err(Box::new(refuse(StatusCode::FORBIDDEN, route, why)));
         }
         let needs_login =
-            needed == AdminRole::Restore || matches!(place, Route::EndSession | Route::Transfer);
+            needed == AdminRole::Restore || matches!(route, Route::EndSession | Route::Transfer);
         if is_public(command) || self.open && !needs_login {
             return Ok(());
         }
-        let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, place, None))) };
+        let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, route, None))) };
         let role = known.role.or_else(|| self.root_role(known, needed));
         if role >= Some(needed) || self.root_role(known, needed).is_some() {
             return Ok(());
@@ -179,12 +179,12 @@ impl AdminSite {
             // Answer with 401 so that the browser prompts again. After a 403 it would keep sending the same
             // password.
             let why = "Not authenticated: wrong user or password, or the user has no role in admin.auth";
-            self.audit_denial(asked, Some(known), place, why);
-            return Err(Box::new(self.challenge(asked, place, why)));
+            self.audit_denial(asked, Some(known), route, why);
+            return Err(Box::new(self.challenge(asked, route, why)));
         }
         let why = format!("Not authorized: this needs the role {0}; see admin.auth.{0}", needed.name());
-        self.audit_denial(asked, Some(known), place, &why);
-        Err(Box::new(refuse(StatusCode::FORBIDDEN, place, &why)))
+        self.audit_denial(asked, Some(known), route, &why);
+        Err(Box::new(refuse(StatusCode::FORBIDDEN, route, &why)))
     }
 
     /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
@@ -198,7 +198,7 @@ impl AdminSite {
     fn unauthenticated(
         &self,
         asked: &HttpRequest,
-        place: &Route<'_>,
+        route: &Route<'_>,
         refusal: Option<&AuthRefusal>,
     ) -> Reply {
         let text = match refusal {
@@ -214,14 +214,14 @@ impl AdminSite {
                 "Not authenticated"
             }
         };
-        if refusal.is_none() && AdminSite::required_role(place) > AdminRole::Read {
-            self.audit_denial(asked, None, place, text);
+        if refusal.is_none() && AdminSite::required_role(route) > AdminRole::Read {
+            self.audit_denial(asked, None, route, text);
         }
-        self.challenge(asked, place, text)
+        self.challenge(asked, route, text)
     }
 
-    fn challenge(&self, asked: &HttpRequest, place: &Route<'_>, text: &str) -> Reply {
-        let mut reply = refuse(StatusCode::UNAUTHORIZED, place, text);
+    fn challenge(&self, asked: &HttpRequest, route: &Route<'_>, text: &str) -> Reply {
+        let mut reply = refuse(StatusCode::UNAUTHORIZED, route, text);
         for challenge in self.authenticator.challenges(asked) {
             reply = reply.with(header::WWW_AUTHENTICATE, challenge);
         }
@@ -232,16 +232,16 @@ impl AdminSite {
         &self,
         asked: &HttpRequest,
         known: Option<&AuthenticatedUser>,
-        place: &Route<'_>,
+        route: &Route<'_>,
         why: &str,
     ) {
         let name = known.map(|known| known.name.as_str());
-        self.audit_result(name, asked.peer.ip(), place, Code::NoAuth, why);
+        self.audit_result(name, asked.peer.ip(), route, Code::NoAuth, why);
     }
 
-    fn audit_result(&self, user: Option<&str>, peer: IpAddr, place: &Route<'_>, code: Code, detail: &str) {
+    fn audit_result(&self, user: Option<&str>, peer: IpAddr, route: &Route<'_>, code: Code, detail: &str) {
         if let Some(audit) = self.context.audit() {
-            audit.admin(user, Some(peer), audit_name(place), code, detail);
+            audit.admin(user, Some(peer), audit_name(route), code, detail);
         }
     }
 
@@ -251,15 +251,15 @@ impl AdminSite {
         &self,
         user: Option<&str>,
         peer: IpAddr,
-        place: &Route<'_>,
+        route: &Route<'_>,
         detail: &str,
     ) -> Option<Reply> {
-        let why = self.context.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
-        Some(refuse(StatusCode::SERVICE_UNAVAILABLE, place, &why.to_string()))
+        let why = self.context.audit()?.begin_admin(user, Some(peer), audit_name(route), detail).err()?;
+        Some(refuse(StatusCode::SERVICE_UNAVAILABLE, route, &why.to_string()))
     }
 
     /// Answers a request that has been authorized.
-    fn respond(&self, asked: HttpRequest, place: &Route<'_>, known: Option<&AuthenticatedUser>) -> Reply {
+    fn respond(&self, asked: HttpRequest, route: &Route<'_>, known: Option<&AuthenticatedUser>) -> Reply {
         let source = LiveSource::new(&self.context, &self.config);
         let visit = ConsoleRequest {
             console: &self.console,
@@ -270,10 +270,10 @@ impl AdminSite {
             providers: self.authenticator.providers(),
             commands: &self.commands,
         };
-        match place {
+        match route {
             Route::CommandList => pages::with_security_headers(Reply::html(StatusCode::OK, self.links())),
             Route::Page(page) => visit.page(*page),
-            Route::EndSession | Route::Transfer => self.action(place, &visit),
+            Route::EndSession | Route::Transfer => self.action(route, &visit),
             Route::Command(name) => match Command::parse(name) {
                 Some(command) => self.command(command, name, asked, known, &source),
                 None => Reply::json(StatusCode::OK, json::print(&answers::unknown(name))),
@@ -282,10 +282,10 @@ impl AdminSite {
         }
     }
 
-    fn action(&self, place: &Route<'_>, visit: &ConsoleRequest<'_>) -> Reply {
+    fn action(&self, route: &Route<'_>, visit: &ConsoleRequest<'_>) -> Reply {
         let asked = visit.request;
         let user = visit.user.map(|known| known.name.as_str());
-        let action = match place {
+        let action = match route {
             Route::EndSession => asked.parameter("session").and_then(parse_session).map(Action::EndSession),
             _ => {
                 asked.parameter("to").and_then(|to| to.parse().ok()).map(|to| Action::Transfer(ServerId(to)))
@@ -296,10 +296,10 @@ impl AdminSite {
                 "missing or invalid parameter: expected {END_SESSION}?session=0x100000a1b2c0000 or \
                  {TRANSFER}?to=2"
             );
-            return refuse(StatusCode::BAD_REQUEST, place, &why);
+            return refuse(StatusCode::BAD_REQUEST, route, &why);
         };
         if asked.method == Method::POST
-            && let Some(refusal) = self.audit_begin(user, asked.peer.ip(), place, &action.title())
+            && let Some(refusal) = self.audit_begin(user, asked.peer.ip(), route, &action.title())
         {
             return refusal;
         }
@@ -307,7 +307,7 @@ impl AdminSite {
         if let Some(outcome) = outcome {
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
             warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), ?outcome, "console: {}", action.title());
-            self.audit_result(user, asked.peer.ip(), place, code, &action.title());
+            self.audit_result(user, asked.peer.ip(), route, code, &action.title());
         }
         reply
     }
@@ -320,11 +320,11 @@ impl AdminSite {
         known: Option<&AuthenticatedUser>,
         source: &LiveSource<'_>,
     ) -> Reply {
-        let place = Route::Command(name);
+        let route = Route::Command(name);
         if command.is_post() != (asked.method == Method::POST) {
             let (takes, also) = if command.is_post() { ("POST", "") } else { ("GET", ", HEAD") };
             let why = format!("{} requires the HTTP method {takes}", command.name());
-            let reply = refuse(StatusCode::METHOD_NOT_ALLOWED, &place, &why);
+            let reply = refuse(StatusCode::METHOD_NOT_ALLOWED, &route, &why);
             return reply.with(header::ALLOW, &format!("{takes}{also}"));
         }
         if let Some(fields) = answers::not_serving(command, name, source) {
@@ -338,7 +338,7 @@ impl AdminSite {
             if permit.is_none() {
                 return refuse(
                     StatusCode::TOO_MANY_REQUESTS,
-                    &place,
+                    &route,
                     "too many requests for expensive commands; try again later",
                 );
             }
@@ -346,7 +346,7 @@ impl AdminSite {
         let user = known.map(|known| known.name.clone());
         let peer = asked.peer;
         if command.role() > AdminRole::Read
-            && let Some(refusal) = self.audit_begin(user.as_deref(), peer.ip(), &place, "")
+            && let Some(refusal) = self.audit_begin(user.as_deref(), peer.ip(), &route, "")
         {
             return refusal;
         }
@@ -370,7 +370,7 @@ impl AdminSite {
             let code = if reply.status == StatusCode::OK { Code::Ok } else { Code::SystemError };
             let who = user.as_deref().unwrap_or("nobody").escape_debug().to_string();
             info!(%peer, who, command = command.name(), status = reply.status.as_u16(), "admin command");
-            self.audit_result(user.as_deref(), peer.ip(), &place, code, &detail);
+            self.audit_result(user.as_deref(), peer.ip(), &route, code, &detail);
         }
         reply
     }
@@ -395,8 +395,8 @@ fn log_out(request: &HttpRequest) -> Reply {
 }
 
 /// Returns the value of the `command` field in the audit record for a route.
-fn audit_name(place: &Route<'_>) -> &'static str {
-    match place {
+fn audit_name(route: &Route<'_>) -> &'static str {
+    match route {
         Route::Command(name) => Command::parse(name).map_or("unknown", Command::name),
         Route::CommandList => "list",
         Route::EndSession => "end_session",
@@ -407,8 +407,8 @@ fn audit_name(place: &Route<'_>) -> &'static str {
 
 /// Builds an error reply: JSON in the usual response format for a command, and plain text for any other
 /// route.
-fn refuse(status: StatusCode, place: &Route<'_>, why: &str) -> Reply {
-    match place {
+fn refuse(status: StatusCode, route: &Route<'_>, why: &str) -> Reply {
+    match route {
         Route::Command(name) => {
             Reply::json(status, json::print(&answers::finish(name, json::JsonObject::new(), Some(why))))
         }
@@ -417,9 +417,9 @@ fn refuse(status: StatusCode, place: &Route<'_>, why: &str) -> Reply {
 }
 
 /// Returns the reason for refusing a privileged request if another site may have caused it.
-fn forgery_refusal(asked: &HttpRequest, place: &Route<'_>) -> Option<&'static str> {
+fn forgery_refusal(asked: &HttpRequest, route: &Route<'_>) -> Option<&'static str> {
     // A GET request for a console action only shows the confirmation page, so an operator may type its URL.
-    let only_asks = matches!(place, Route::EndSession | Route::Transfer) && asked.method != Method::POST;
+    let only_asks = matches!(route, Route::EndSession | Route::Transfer) && asked.method != Method::POST;
     match RequestInitiator::of(asked) {
         RequestInitiator::Program | RequestInitiator::OwnPage => None,
         RequestInitiator::UnknownPage if only_asks => None,

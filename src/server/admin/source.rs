@@ -66,9 +66,9 @@ fn without_secrets(text: &str) -> String {
     let text = text.replace("\r\n", "\n");
     let mut goes_on = false;
     let lines = text.split_terminator(['\n', '\r']).map(|line| {
-        let told = if goes_on { HIDDEN.to_owned() } else { without_secret(line) };
+        let redacted = if goes_on { HIDDEN.to_owned() } else { without_secret(line) };
         goes_on = line.ends_with('\\');
-        told + "\n"
+        redacted + "\n"
     });
     lines.collect()
 }
@@ -106,10 +106,10 @@ pub(crate) struct LiveSource<'a> {
 }
 
 impl<'a> LiveSource<'a> {
-    /// Creates a source that reports on the running server. `told` is the redacted configuration.
-    pub(crate) fn new(context: &'a AdminContext, told: &'a RedactedConfig) -> LiveSource<'a> {
+    /// Creates a source that reports on the running server. `redacted` is the redacted configuration.
+    pub(crate) fn new(context: &'a AdminContext, redacted: &'a RedactedConfig) -> LiveSource<'a> {
         let [plain, secure] = [false, true].map(|secure| WordSource::of_port(context.monitor(), secure));
-        LiveSource { context, plain, secure, config: told }
+        LiveSource { context, plain, secure, config: redacted }
     }
 }
 
@@ -304,8 +304,8 @@ mod tests {
     #[test]
     fn continuation_lines_are_masked() {
         let text = "tickTime=2000\r\nssl.keyStore.password=ge\\\r\n  tickTime=heim\r\n\r\ninitLimit=5\rsyncLimit=2\n";
-        let told = "tickTime=2000\nssl.keyStore.password=***\n***\n\ninitLimit=5\nsyncLimit=2\n";
-        assert_eq!(without_secrets(text), told);
+        let redacted = "tickTime=2000\nssl.keyStore.password=***\n***\n\ninitLimit=5\nsyncLimit=2\n";
+        assert_eq!(without_secrets(text), redacted);
     }
 
     #[test]

@@ -124,9 +124,9 @@ impl UnauthenticatedSessions {
     /// Returns an `AUTH_BUDGET` refusal if the connection has now exceeded the budget.
     pub(crate) fn received(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
-        let Some(place) = state.slots.get_mut(&conn.id) else { return Ok(()) };
-        place.bytes = place.bytes.saturating_add(bytes as u64);
-        if place.bytes > self.caps.bytes {
+        let Some(slot) = state.slots.get_mut(&conn.id) else { return Ok(()) };
+        slot.bytes = slot.bytes.saturating_add(bytes as u64);
+        if slot.bytes > self.caps.bytes {
             let detail = format!("sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
             return Err(AuthRefusal::new(Reason::AuthBudget, detail));
         }
@@ -136,7 +136,7 @@ impl UnauthenticatedSessions {
     /// Returns whether a frame of this length fits in the connection's byte budget. This is checked before
     /// the body of the frame is read.
     pub(crate) fn has_room(&self, conn: &Conn, length: usize) -> bool {
-        let taken = self.state.lock().slots.get(&conn.id).map_or(0, |place| place.bytes);
+        let taken = self.state.lock().slots.get(&conn.id).map_or(0, |slot| slot.bytes);
         taken.saturating_add(length as u64) <= self.caps.bytes
     }
 
@@ -150,8 +150,8 @@ impl UnauthenticatedSessions {
     /// Releases the slot of a connection that has authenticated.
     pub(crate) fn authenticated(&self, conn: &Conn) {
         let mut state = self.state.lock();
-        if let Some(place) = state.slots.remove(&conn.id) {
-            state.release(place.source);
+        if let Some(slot) = state.slots.remove(&conn.id) {
+            state.release(slot.source);
         }
     }
 
@@ -159,14 +159,14 @@ impl UnauthenticatedSessions {
     /// that session times out. Otherwise the slot is released now.
     pub(crate) fn connection_closed(&self, conn: &Conn, now: Instant) {
         let mut state = self.state.lock();
-        let Some(place) = state.slots.remove(&conn.id) else { return };
+        let Some(slot) = state.slots.remove(&conn.id) else { return };
         match conn.session().filter(|_| !conn.is_rejected()) {
             Some(session) => {
                 let ends = now + Duration::from_millis(u64::from(session.timeout_ms()));
                 let at = state.disconnected.partition_point(|(other, _)| *other <= ends);
-                state.disconnected.insert(at, (ends, place.source));
+                state.disconnected.insert(at, (ends, slot.source));
             }
-            None => state.release(place.source),
+            None => state.release(slot.source),
         }
     }
 
@@ -181,9 +181,9 @@ impl UnauthenticatedSessions {
         let sources: Vec<IpAddr> = state.disconnected.drain(..ended).map(|(_, source)| source).collect();
         sources.into_iter().for_each(|source| state.release(source));
         let mut due = Vec::new();
-        let portion =
+        let batch =
             state.deadlines.front().map_or(0, |(by, _)| close_batch_size(now.since(*by).as_millis() as u64));
-        while due.len() < portion && state.deadlines.front().is_some_and(|(by, _)| *by <= now) {
+        while due.len() < batch && state.deadlines.front().is_some_and(|(by, _)| *by <= now) {
             due.extend(state.deadlines.pop_front().and_then(|(_, conn)| conn.upgrade()));
         }
         due
@@ -270,9 +270,9 @@ mod tests {
         let crowd: Vec<_> = (0..30).map(|i| conn(10 + i, 2)).collect();
         crowd.iter().for_each(|conn| unauthenticated.accepted(conn, at(200)));
         let kept: Vec<_> = crowd.into_iter().skip(15).collect();
-        let portions: Vec<_> = (0..8).map(|_| unauthenticated.take_overdue(at(300)).len()).collect();
+        let batches: Vec<_> = (0..8).map(|_| unauthenticated.take_overdue(at(300)).len()).collect();
         assert_eq!(
-            portions,
+            batches,
             [2, 2, 2, 2, 2, 2, 2, 1],
             "batches are small, and dropped connections do not count"
         );

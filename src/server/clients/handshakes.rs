@@ -59,8 +59,8 @@ pub(crate) fn refused(
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
         let cause = reason.cause();
-        let cure = reason.remedy();
+        let remedy = reason.remedy();
         let detail = escape(detail).into_owned();
-        warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {cure}");
+        warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {remedy}");
     }
 }

@@ -85,14 +85,14 @@ fn key(secure: bool) -> &'static str {
 fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> ServerFailure {
     let key = key(secure);
     let host = at.host.as_deref().unwrap_or("*");
-    let cure = match e.kind() {
+    let remedy = match e.kind() {
         io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(at.port, key),
         io::ErrorKind::PermissionDenied => {
             format!("ports below 1024 require special privileges: change {key}")
         }
         _ => format!("{key}Address must be an address of this machine"),
     };
-    let text = format!("config: cannot listen on {host}:{}: {e}: {cure}", at.port);
+    let text = format!("config: cannot listen on {host}:{}: {e}: {remedy}", at.port);
     ServerFailure::new(ExitCode::Unexpected, text)
 }
 

@@ -280,11 +280,11 @@ impl ClientService {
         now: Now,
     ) -> Accepted {
         let bytes = body.len() + 4;
-        let place = match conn.phase() {
+        let admission_slot = match conn.phase() {
             ConnPhase::Fresh => unauthenticated.acquire_slot(conn, bytes),
             _ => unauthenticated.received(conn, bytes),
         };
-        if let Err(refusal) = place {
+        if let Err(refusal) = admission_slot {
             note_refusal(shared, conn, "", &refusal);
             return Accepted::FlushAndClose;
         }

@@ -66,7 +66,7 @@ impl<D: Disk> FallbackConfig<D> {
     ///
     /// Fails if a file cannot be read or parsed. The message includes the remedy.
     pub(crate) fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, String> {
-        let mut told = None;
+        let mut notice = None;
         for active in [true, false] {
             let path = self.path(active);
             let Some(kept) = self.read(&path, quorum.multi_address_enabled)? else { continue };
@@ -75,7 +75,7 @@ impl<D: Disk> FallbackConfig<D> {
             if kept.version <= quorum.ensemble.version || (!active && kept.version <= seen) {
                 continue;
             }
-            told = Some(format!(
+            notice = Some(format!(
                 "config: using the ensemble configuration in {}, which could not be written next to \
                  zoo.cfg and is newer than the one there; make the directory of zoo.cfg writable, or \
                  remove this file if it should no longer apply",
@@ -86,17 +86,17 @@ impl<D: Disk> FallbackConfig<D> {
                 false => quorum.last_seen = Some(kept),
             }
         }
-        Ok(told)
+        Ok(notice)
     }
 
     fn read(&self, path: &Path, multi: bool) -> Result<Option<Ensemble>, String> {
-        let cure = "write the current ensemble configuration next to zoo.cfg and remove this file";
+        let remedy = "write the current ensemble configuration next to zoo.cfg and remove this file";
         let bytes = match self.disk.read_small(path, CONFIG_MAX_BYTES) {
             Ok(bytes) => bytes,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(format!("disk: {} cannot be read: {e}; {cure}", path.display())),
+            Err(e) => return Err(format!("disk: {} cannot be read: {e}; {remedy}", path.display())),
         };
-        let bad = || format!("disk: {} is not a valid ensemble configuration; {cure}", path.display());
+        let bad = || format!("disk: {} is not a valid ensemble configuration; {remedy}", path.display());
         let text = String::from_utf8(bytes).map_err(|_| bad())?;
         Ensemble::parse(&text, multi).map(Some).map_err(|_| bad())
     }
@@ -120,7 +120,9 @@ mod tests {
         assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
         kept.save(&ensemble(6), true).expect("kept");
         kept.save(&ensemble(7), false).expect("kept");
-        assert!(kept.load_if_newer(&mut quorum).expect("read").is_some_and(|told| told.contains("writable")));
+        assert!(
+            kept.load_if_newer(&mut quorum).expect("read").is_some_and(|notice| notice.contains("writable"))
+        );
         assert_eq!((quorum.ensemble.version, quorum.last_seen.map(|next| next.version)), (6, Some(7)));
     }
 

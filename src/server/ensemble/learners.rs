@@ -69,10 +69,9 @@ impl LearnerTracker {
     /// Publishes the statistics to `status`, unless that was done very recently.
     pub(crate) fn publish(&mut self, member: &Member, status: &EnsembleStatus) {
         let now = clock::mono();
-        if self
-            .last_published
-            .is_some_and(|told| now.since(told) < Duration::from_millis(LEARNER_STATUS_INTERVAL_MS))
-        {
+        if self.last_published.is_some_and(|reported_at| {
+            now.since(reported_at) < Duration::from_millis(LEARNER_STATUS_INTERVAL_MS)
+        }) {
             return;
         }
         self.last_published = Some(now);

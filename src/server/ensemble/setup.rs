@@ -72,9 +72,9 @@ pub(crate) fn load_fallback_config(settings: &mut Settings) -> Result<(), Server
     if !(settings.quorum.is_distributed() && settings.quorum.reconfig_enabled) {
         return Ok(());
     }
-    let told = fallback_config(settings).load_if_newer(&mut settings.quorum);
-    let told = told.map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
-    told.into_iter().for_each(|told| warn!("{told}"));
+    let notice = fallback_config(settings).load_if_newer(&mut settings.quorum);
+    let notice = notice.map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
+    notice.into_iter().for_each(|notice| warn!("{notice}"));
     Ok(())
 }
 
@@ -221,11 +221,11 @@ fn connect(
     let settings = &starting.settings;
     let bound = |why: PortError| ServerFailure::new(ExitCode::QuorumPort, why.to_string());
     let core = Arc::clone(&handles.executor.inbox);
-    let told = Arc::new(move |event| {
+    let notice = Arc::new(move |event| {
         core.push(election_message(event));
     });
     let election =
-        ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), told).map_err(bound)?;
+        ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), notice).map_err(bound)?;
     election.enable_inquiries(&starting.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
@@ -237,7 +237,7 @@ fn connect(
     let metrics = Arc::clone(&starting.metrics);
     let executor = Arc::clone(&handles.executor);
     let counted = Arc::clone(&metrics);
-    let told = Arc::new(move |event| match event {
+    let notice = Arc::new(move |event| match event {
         // A few packets are handled on the thread that read them if the core loop is idle, which saves waking
         // the core thread. Larger batches are queued, so that this thread can go on reading meanwhile.
         LinkEvent::Packets { link, packets, permit: charge } if packets.len() <= SUBMITTED_PACKETS => {
@@ -249,7 +249,8 @@ fn connect(
             executor.inbox.push(link_message(event));
         }
     });
-    let links = Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), told, metrics);
+    let links =
+        Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), notice, metrics);
     Ok((election, links.map_err(bound)?))
 }
 

@@ -146,20 +146,20 @@ impl EnsembleStatus {
     /// Calls `ask`, which must queue a promotion request for the core loop, and returns a channel that
     /// receives the result.
     pub(crate) fn request_promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
-        let (told, report) = oneshot::channel();
+        let (reply_to, report) = oneshot::channel();
         // Results are matched to callers by order. Holding the lock during `ask` keeps this list in the same
         // order as the requests in the core loop's inbox.
         let mut waiting = self.promotions.lock();
-        waiting.push_back(told);
+        waiting.push_back(reply_to);
         ask();
         report
     }
 
     /// Sends `report` to the caller with the oldest pending promotion request.
     pub(crate) fn finish_promotion(&self, report: PromotionReport) {
-        if let Some(told) = self.promotions.lock().pop_front() {
+        if let Some(reply_to) = self.promotions.lock().pop_front() {
             // The caller may have stopped waiting.
-            let _ = told.send(report);
+            let _ = reply_to.send(report);
         }
     }
 

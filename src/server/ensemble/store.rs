@@ -99,14 +99,14 @@ impl<D: Disk> IncomingSnapshot<D> {
 /// Spawns the thread for slow work that must not delay the disk thread: searching the log for a learner's
 /// position, and freeing abandoned snapshots.
 ///
-/// Returns a function that submits work. Results for the member are passed to `tell`. The thread exits when
+/// Returns a function that submits work. Results for the member are passed to `on_done`. The thread exits when
 /// the returned function is dropped.
 ///
 /// # Errors
 ///
 /// Fails if the thread cannot be spawned.
 pub(crate) fn background_thread<D: Disk>(
-    tell: impl Fn(DiskDone) + Send + 'static,
+    on_done: impl Fn(DiskDone) + Send + 'static,
 ) -> io::Result<impl Fn(BackgroundWork<D>) + Send + 'static> {
     let (sender, receiver) = mpsc::channel::<BackgroundWork<D>>();
     let run = move || {
@@ -118,7 +118,7 @@ pub(crate) fn background_thread<D: Disk>(
                 warn!("{why}; learners that need this part of the log will be sent a snapshot instead");
                 logged = why;
             }
-            answer.into_iter().for_each(&tell);
+            answer.into_iter().for_each(&on_done);
         }
     };
     std::thread::Builder::new().name("log background".to_owned()).spawn(run)?;

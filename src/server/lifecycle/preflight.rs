@@ -82,8 +82,8 @@ fn missing_audit_directory(settings: &Settings) -> Option<ServerFailure> {
     let file = settings.audit.file.as_deref().filter(|_| settings.audit.enable)?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty())?;
     let why = directory.metadata().err().filter(|why| why.kind() == ErrorKind::NotFound)?;
-    let cure = "create its directory and make the server's account the owner, or correct audit.file";
-    let text = format!("config: audit.file: {}: {why}: {cure}", file.display());
+    let remedy = "create its directory and make the server's account the owner, or correct audit.file";
+    let text = format!("config: audit.file: {}: {why}: {remedy}", file.display());
     Some(ServerFailure::new(ExitCode::Invocation, text))
 }
 
@@ -164,9 +164,9 @@ mod tests {
         settings.auth.kerberos_keytab = Some(home.path().join("zk.keytab"));
         // A name that contains a NUL byte fails without a DNS lookup.
         settings.client.client_port_address = Some("no\0name".to_owned());
-        let told = failures(&settings);
+        let reported = failures(&settings);
         for file in ["server.pem", "zk.keytab", "clientPortAddress"] {
-            assert_eq!(told.iter().filter(|text| text.contains(file)).count(), 1, "{told:?}");
+            assert_eq!(reported.iter().filter(|text| text.contains(file)).count(), 1, "{reported:?}");
         }
         assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
     }
@@ -177,21 +177,21 @@ mod tests {
         let path = |name: &str| home.path().join(name);
         let mut settings = Settings::default();
         (settings.storage.data_dir, settings.storage.data_log_dir) = (path("data"), path("data"));
-        let told =
+        let reported =
             |settings: &Settings| refused_directories(settings).map(|why| why.text).unwrap_or_default();
         settings.storage.datadir_autocreate = true;
-        assert_eq!(told(&settings), "");
+        assert_eq!(reported(&settings), "");
         settings.storage.datadir_autocreate = false;
-        assert!(told(&settings).contains("does not exist and datadir.autocreate is false"));
+        assert!(reported(&settings).contains("does not exist and datadir.autocreate is false"));
         std::fs::create_dir_all(path("data/version-2")).unwrap();
-        assert_eq!(told(&settings), "");
+        assert_eq!(reported(&settings), "");
         std::fs::write(path("data/version-2/log.1"), "").unwrap();
-        assert!(told(&settings).contains("has no valid snapshot"));
+        assert!(reported(&settings).contains("has no valid snapshot"));
         settings.storage.snapshot_trust_empty = true;
-        assert_eq!(told(&settings), "");
+        assert_eq!(reported(&settings), "");
         settings.storage.data_log_dir = path("logs");
         settings.storage.datadir_autocreate = true;
-        assert!(told(&settings).contains("contains transaction logs"));
+        assert!(reported(&settings).contains("contains transaction logs"));
         (settings.audit.enable, settings.audit.file) = (true, Some(path("none/audit.log")));
         assert!(missing_audit_directory(&settings).unwrap().text.contains("none/audit.log: No such file"));
     }

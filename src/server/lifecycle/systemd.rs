@@ -63,15 +63,15 @@ pub(crate) fn status(state: &ServerState) -> String {
 /// Reports readiness, and then keeps the status line up to date until the task is aborted. If `with_quorum`
 /// is set, readiness waits until clients are served.
 pub(crate) async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, with_quorum: bool) {
-    let mut told = StatusLine::of(&state);
+    let mut reported = StatusLine::of(&state);
     if with_quorum && state.serving().is_none() {
-        notify.status(&told.line());
+        notify.status(&reported.line());
         while state.serving().is_none() {
             tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
         }
-        told = StatusLine::of(&state);
+        reported = StatusLine::of(&state);
     }
-    notify.ready(&told.line());
+    notify.ready(&reported.line());
     let mut look = tokio::time::interval(Duration::from_millis(STATUS_POLL_MS));
     let mut quiet = 0;
     loop {
@@ -79,9 +79,9 @@ pub(crate) async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, 
         let now = StatusLine::of(&state);
         quiet += 1;
         // Report a new role immediately, but new counters only occasionally, to keep the load on systemd low.
-        if now.role != told.role || (now != told && quiet >= STATUS_POLLS_PER_UPDATE) {
+        if now.role != reported.role || (now != reported && quiet >= STATUS_POLLS_PER_UPDATE) {
             notify.status(&now.line());
-            (told, quiet) = (now, 0);
+            (reported, quiet) = (now, 0);
         }
     }
 }

@@ -54,16 +54,16 @@ fn check_secret_files(settings: &Settings, metrics: &Metrics) -> Result<(), Serv
         .iter()
         .map(|(file, e)| format!("{} ({}, mode {:04o})", file.path.display(), file.description, e.mode))
         .collect();
-    let cures: Vec<&str> = open.iter().map(|(_, e)| e.remedy.as_str()).collect();
+    let remedies: Vec<&str> = open.iter().map(|(_, e)| e.remedy.as_str()).collect();
     let named = named.join(", ");
-    let cures = cures.join(" && ");
+    let remedies = remedies.join(" && ");
     if settings.safety.strict_permissions {
         let text = format!(
             "config: other users can read files with secrets (secrets.strictPermissions=true): \
-                 {named}: run {cures}"
+                 {named}: run {remedies}"
         );
         return Err(ServerFailure::new(ExitCode::Invocation, text));
     }
-    warn!("other users can read files with secrets: {named}: run {cures}");
+    warn!("other users can read files with secrets: {named}: run {remedies}");
     Ok(())
 }

@@ -62,7 +62,7 @@ impl<C> Schedule<C> {
         // Shorten the interval if necessary, so that even the last connection's grace period ends within
         // `limit`.
         let interval = Duration::from_millis(DRAIN_INTERVAL_MS).min((limit - patience) / count);
-        let turns = (0..count).rev().map(|place| interval * place);
+        let turns = (0..count).rev().map(|position| interval * position);
         Schedule { scheduled: turns.zip(connections).collect(), busy: Vec::new(), grace_period: patience }
     }
 
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn the_period_grows_with_the_number_of_connections() {
-        let expected: Vec<u64> = (0..100).map(|place| place * DRAIN_INTERVAL_MS).collect();
+        let expected: Vec<u64> = (0..100).map(|position| position * DRAIN_INTERVAL_MS).collect();
         assert_eq!(closing_times(100, 5000, |_| false), expected);
     }
 

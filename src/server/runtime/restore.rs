@@ -52,9 +52,9 @@ pub(crate) struct SnapshotRequests {
 
 impl SnapshotService for SnapshotRequests {
     fn take(&self) -> Result<WrittenSnapshot, String> {
-        let (told, written) = channel();
+        let (reply_to, written) = channel();
         // Register first, so that the snapshot thread finds this caller when it picks up the request.
-        self.waiting.push(told);
+        self.waiting.push(reply_to);
         let shutting_down = || Err("the server is shutting down".to_owned());
         if !self.snapshots.push(()) {
             return shutting_down();

@@ -30,8 +30,8 @@ pub(crate) struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, Strin
 
 impl SnapshotWaiters {
     /// Registers a channel that receives the result of the next snapshot.
-    pub(crate) fn push(&self, told: Sender<Result<WrittenSnapshot, String>>) {
-        self.0.lock().push(told);
+    pub(crate) fn push(&self, reply_to: Sender<Result<WrittenSnapshot, String>>) {
+        self.0.lock().push(reply_to);
     }
 
     /// Removes and returns all waiters. The snapshot thread calls this before it begins a snapshot, so no

@@ -149,8 +149,8 @@ fn notify_waiters(
     waiting: Vec<Sender<std::result::Result<WrittenSnapshot, String>>>,
     outcome: &Result<Option<(WrittenSnapshot, u64)>>,
 ) {
-    for told in waiting {
-        let _ = told.send(match outcome {
+    for reply_to in waiting {
+        let _ = reply_to.send(match outcome {
             Ok(Some((written, _))) => Ok(written.clone()),
             Ok(None) => Err("the server is shutting down".to_owned()),
             Err(e) => Err(e.to_string()),

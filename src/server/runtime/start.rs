@@ -275,7 +275,7 @@ impl Starting {
             let begun = clock::mono();
             let mut loaded = begun;
             let mut logged = begun;
-            let mut told = |progress| {
+            let mut on_progress = |progress| {
                 let now = clock::mono();
                 if progress == LoadProgress::Loaded {
                     loaded = now;
@@ -286,9 +286,11 @@ impl Starting {
             };
             let disk = RealDisk::new();
             let found = match member {
-                true => driver::start_member_with_progress(&disk, &dirs, &rules, tree, window, &mut told)
-                    .map(|files| RecoveredData::Member(Box::new(files))),
-                false => driver::start_with_progress(&disk, &dirs, &rules, tree, &mut told)
+                true => {
+                    driver::start_member_with_progress(&disk, &dirs, &rules, tree, window, &mut on_progress)
+                        .map(|files| RecoveredData::Member(Box::new(files)))
+                }
+                false => driver::start_with_progress(&disk, &dirs, &rules, tree, &mut on_progress)
                     .map(|start| RecoveredData::Standalone(Box::new(start))),
             };
             let ended = clock::mono();
@@ -470,10 +472,10 @@ impl<M: StateMachine> Handles<M> {
         let settings = starting.settings.storage.clone();
         let inbox: Arc<Queue<CoreMessage>> = Arc::default();
         let core = Arc::clone(&inbox);
-        let tell = move |done| {
+        let on_done = move |done| {
             core.push(CoreMessage::Disk(vec![done]));
         };
-        worker.set_background(ensemble::store::background_thread(tell).map_err(spawn_failure)?);
+        worker.set_background(ensemble::store::background_thread(on_done).map_err(spawn_failure)?);
         let branch = worker.history_lock();
         let log = worker.storage().reader();
         Ok(Handles {

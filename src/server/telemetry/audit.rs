@@ -70,8 +70,8 @@ impl Auditor {
 
     /// Records a decision. With `audit.required`, further replies on `conn` wait for the record.
     pub(crate) fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
-        if let (Some(conn), Some(place)) = (conn, self.record(conn, decision)) {
-            conn.wait_for_record(place);
+        if let (Some(conn), Some(sequence)) = (conn, self.record(conn, decision)) {
+            conn.wait_for_record(sequence);
         }
     }
 
@@ -116,7 +116,7 @@ impl Auditor {
     pub(crate) fn flush_writes(&self) {
         if let Some(hold) = &self.hold {
             // Writes that are still held back never take effect, and their clients get no reply.
-            let _ = hold.wait_until_safe(hold.writes.last_place(), Duration::from_millis(FLUSH_MS));
+            let _ = hold.wait_until_safe(hold.writes.last_sequence(), Duration::from_millis(FLUSH_MS));
         }
     }
 
@@ -129,8 +129,9 @@ impl Auditor {
     /// is recorded if the file becomes writable again.
     pub(crate) fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
         let Some(hold) = &self.hold else { return Ok(()) };
-        let place = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
-        let recorded = hold.wait_until_safe(place.unwrap_or(u64::MAX), Duration::from_millis(AUDIT_WAIT_MS));
+        let sequence = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
+        let recorded =
+            hold.wait_until_safe(sequence.unwrap_or(u64::MAX), Duration::from_millis(AUDIT_WAIT_MS));
         if recorded.is_err() {
             self.record(None, &Decision { outcome: Outcome::Failed, code: Code::SystemError, ..*action });
         }
@@ -140,10 +141,10 @@ impl Auditor {
     /// Records the result of an administrative action. With `audit.required`, blocks until the record is on
     /// disk.
     pub(crate) fn end(&self, action: &Decision<'_>) {
-        if let (Some(hold), Some(place)) = (&self.hold, self.record(None, action)) {
+        if let (Some(hold), Some(sequence)) = (&self.hold, self.record(None, action)) {
             // If this fails the operator still gets the result: the action has happened, and `begin` has
             // recorded it.
-            let _ = hold.wait_until_safe(place, Duration::from_millis(AUDIT_WAIT_MS));
+            let _ = hold.wait_until_safe(sequence, Duration::from_millis(AUDIT_WAIT_MS));
         }
     }
 
@@ -289,12 +290,12 @@ pub(crate) struct AuditBarrier {
 }
 
 impl AuditBarrier {
-    /// Blocks until the record at `place` is on disk. Fails after `patience`, or as soon as the log cannot be
+    /// Blocks until the record at `sequence` is on disk. Fails after `patience`, or as soon as the log cannot be
     /// written.
-    fn wait_until_safe(&self, place: u64, patience: Duration) -> Result<(), Unrecorded> {
+    fn wait_until_safe(&self, sequence: u64, patience: Duration) -> Result<(), Unrecorded> {
         let deadline = Instant::now() + patience;
         let mut guard = self.waiting.lock();
-        while self.safe.load(Ordering::Acquire) < place {
+        while self.safe.load(Ordering::Acquire) < sequence {
             if self.failed.load(Ordering::Acquire)
                 || self.changed.wait_until(&mut guard, deadline).timed_out()
             {

@@ -143,19 +143,19 @@ impl Observer {
         );
     }
 
-    /// Counts a watch event that was sent to `told` connections, in `bytes` bytes altogether.
-    fn count_watch_event(&self, kind: EventKind, told: usize, bytes: usize) {
+    /// Counts a watch event that was sent to `watchers` connections, in `bytes` bytes altogether.
+    fn count_watch_event(&self, kind: EventKind, watchers: usize, bytes: usize) {
         let metrics = &self.metrics;
-        let told_count = i64::try_from(told).unwrap_or(i64::MAX);
+        let watcher_count = i64::try_from(watchers).unwrap_or(i64::MAX);
         match kind {
-            EventKind::Created => metrics.node_created_watch_count.record(told_count),
-            EventKind::Deleted => metrics.node_deleted_watch_count.record(told_count),
-            EventKind::DataChanged => metrics.node_changed_watch_count.record(told_count),
-            EventKind::ChildrenChanged => metrics.node_children_watch_count.record(told_count),
+            EventKind::Created => metrics.node_created_watch_count.record(watcher_count),
+            EventKind::Deleted => metrics.node_deleted_watch_count.record(watcher_count),
+            EventKind::DataChanged => metrics.node_changed_watch_count.record(watcher_count),
+            EventKind::ChildrenChanged => metrics.node_children_watch_count.record(watcher_count),
         }
-        metrics.stats.packets_sent.add(told as u64);
+        metrics.stats.packets_sent.add(watchers as u64);
         // ZooKeeper does not count the 4-byte length prefix of each frame.
-        metrics.watch_bytes.add(bytes.saturating_sub(4 * told) as u64);
+        metrics.watch_bytes.add(bytes.saturating_sub(4 * watchers) as u64);
     }
 
     fn hold(&self, event: HoldEvent) {
@@ -248,7 +248,9 @@ impl Observe for Observer {
                     audit.authenticated(conn, scheme, principal, refused);
                 }
             }
-            Event::Fired { kind, notified: told, bytes, .. } => self.count_watch_event(kind, told, bytes),
+            Event::Fired { kind, notified: watchers, bytes, .. } => {
+                self.count_watch_event(kind, watchers, bytes)
+            }
             Event::Admitted { changes, .. } => {
                 self.metrics.prep_processor_request_queued.inc();
                 self.metrics.sync_processor_request_queued.inc();

@@ -17,7 +17,7 @@ use crate::server::runtime::{CoreMessage, Queue};
 /// A batch of messages that is being held back.
 struct GatedBatch {
     /// The sequence number of the audit record that must be on disk first.
-    place: u64,
+    sequence: u64,
     messages: Vec<CoreMessage>,
     core: Arc<Queue<CoreMessage>>,
 }
@@ -34,25 +34,25 @@ struct GateState {
 pub(crate) struct WriteGate(Mutex<GateState>);
 
 impl WriteGate {
-    /// Passes `messages` to `core` once the record numbered `place` is on disk and all earlier messages have
-    /// been passed on. `place` is 0 if they need no record.
-    pub(crate) fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
+    /// Passes `messages` to `core` once the record numbered `sequence` is on disk and all earlier messages have
+    /// been passed on. `sequence` is 0 if they need no record.
+    pub(crate) fn submit(&self, sequence: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let mut state = self.0.lock();
-        state.waiting.push_back(GatedBatch { place, messages, core: Arc::clone(core) });
+        state.waiting.push_back(GatedBatch { sequence, messages, core: Arc::clone(core) });
         state.release();
     }
 
-    /// Notes that all records up to `place` are on disk, and releases the messages that were waiting for
+    /// Notes that all records up to `sequence` are on disk, and releases the messages that were waiting for
     /// them.
-    pub(crate) fn open_up_to(&self, place: u64) {
+    pub(crate) fn open_up_to(&self, sequence: u64) {
         let mut state = self.0.lock();
-        state.safe = state.safe.max(place);
+        state.safe = state.safe.max(sequence);
         state.release();
     }
 
     /// Returns the highest sequence number that a queued write is waiting for, or 0 if there is none.
-    pub(crate) fn last_place(&self) -> u64 {
-        self.0.lock().waiting.iter().map(|waiting| waiting.place).max().unwrap_or(0)
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.0.lock().waiting.iter().map(|waiting| waiting.sequence).max().unwrap_or(0)
     }
 }
 
@@ -60,7 +60,7 @@ impl GateState {
     /// Passes on every batch at the front of the queue whose record is on disk. This happens under the gate's
     /// lock, so concurrent callers cannot reorder the batches.
     fn release(&mut self) {
-        while self.waiting.front().is_some_and(|first| first.place <= self.safe)
+        while self.waiting.front().is_some_and(|first| first.sequence <= self.safe)
             && let Some(mut first) = self.waiting.pop_front()
         {
             first.core.push_all(&mut first.messages);
@@ -89,15 +89,15 @@ mod tests {
             };
             messages.into_iter().map(number).collect::<Vec<_>>()
         };
-        for (number, place) in [(1, 0), (2, 5), (3, 0), (4, 4), (5, 6)] {
-            gate.submit(place, vec![CoreMessage::Input(Input::CloseSession(SessionId(number)))], &core);
+        for (number, sequence) in [(1, 0), (2, 5), (3, 0), (4, 4), (5, 6)] {
+            gate.submit(sequence, vec![CoreMessage::Input(Input::CloseSession(SessionId(number)))], &core);
         }
-        assert_eq!((passed(), gate.last_place()), (vec![1], 6));
+        assert_eq!((passed(), gate.last_sequence()), (vec![1], 6));
         gate.open_up_to(4);
         assert_eq!(passed(), Vec::<i64>::new());
         gate.open_up_to(5);
         assert_eq!(passed(), [2, 3, 4]);
         gate.open_up_to(6);
-        assert_eq!((passed(), gate.last_place()), (vec![5], 0));
+        assert_eq!((passed(), gate.last_sequence()), (vec![5], 0));
     }
 }

@@ -39,20 +39,21 @@ impl LogIndex {
     /// Returns the last entry at or before `zxid` in the given segment.
     pub(crate) fn find(&self, segment: Zxid, zxid: Zxid) -> Option<LogIndexEntry> {
         let segments = self.0.lock();
-        let places = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
-        let behind = places.partition_point(|p| p.zxid <= zxid);
-        places.get(behind.checked_sub(1)?).copied()
+        let checkpoints = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
+        let behind = checkpoints.partition_point(|p| p.zxid <= zxid);
+        checkpoints.get(behind.checked_sub(1)?).copied()
     }
 
     /// Appends an entry for the given segment. It is ignored unless it has a greater zxid than the segment's
     /// last entry and lies at least [`LOG_INDEX_BYTES`] after it.
-    pub(crate) fn add(&self, segment: Zxid, place: LogIndexEntry) {
+    pub(crate) fn add(&self, segment: Zxid, checkpoint: LogIndexEntry) {
         let mut segments = self.0.lock();
-        let places = segments.entry(segment).or_default();
-        let far =
-            |last: &LogIndexEntry| place.zxid > last.zxid && place.offset >= last.offset + LOG_INDEX_BYTES;
-        if places.last().is_none_or(far) {
-            places.push(place);
+        let checkpoints = segments.entry(segment).or_default();
+        let far = |last: &LogIndexEntry| {
+            checkpoint.zxid > last.zxid && checkpoint.offset >= last.offset + LOG_INDEX_BYTES
+        };
+        if checkpoints.last().is_none_or(far) {
+            checkpoints.push(checkpoint);
         }
     }
 

@@ -114,12 +114,14 @@ impl<F: DiskFile> SegmentReader<F> {
     ) -> Result<SegmentReader<F>> {
         let mut reader = SegmentReader::open(disk, &log.path)?;
         let mut from = None;
-        if let Some(place) = index.find(log.first, zxid).filter(|place| place.offset < reader.len) {
+        if let Some(checkpoint) =
+            index.find(log.first, zxid).filter(|checkpoint| checkpoint.offset < reader.len)
+        {
             // The index entry may be outdated, so read one record to check it, then seek back.
-            reader.seek(&place);
-            if reader.next_entry()?.is_some_and(|entry| entry.zxid == place.zxid) {
-                reader.seek(&place);
-                from = Some(place.offset);
+            reader.seek(&checkpoint);
+            if reader.next_entry()?.is_some_and(|entry| entry.zxid == checkpoint.zxid) {
+                reader.seek(&checkpoint);
+                from = Some(checkpoint.offset);
             } else {
                 // The file has been truncated or replaced since it was indexed. Start from the beginning.
                 reader = SegmentReader::open(disk, &log.path)?;
@@ -147,10 +149,10 @@ impl<F: DiskFile> SegmentReader<F> {
         self.next_index_offset = known + LOG_INDEX_BYTES;
     }
 
-    fn seek(&mut self, place: &LogIndexEntry) {
-        (self.pos, self.end) = (place.offset, None);
-        (self.sum, self.first) = (Adler32::from_checksum(place.sum), Some(place.first));
-        self.newest = place.zxid;
+    fn seek(&mut self, checkpoint: &LogIndexEntry) {
+        (self.pos, self.end) = (checkpoint.offset, None);
+        (self.sum, self.first) = (Adler32::from_checksum(checkpoint.sum), Some(checkpoint.first));
+        self.newest = checkpoint.zxid;
     }
 
     fn classify_header(&self) -> HeaderState {

@@ -235,8 +235,8 @@ impl<D: Disk> LogWriter<D> {
         if at >= live.next_index_offset
             && let Some(zxid) = entries.first().map(E::zxid)
         {
-            let place = LogIndexEntry { zxid, offset: at, sum: live.mark.sum, first: live.mark.first };
-            self.index.add(live.mark.name, place);
+            let checkpoint = LogIndexEntry { zxid, offset: at, sum: live.mark.sum, first: live.mark.first };
+            self.index.add(live.mark.name, checkpoint);
             live.next_index_offset = at + LOG_INDEX_BYTES;
         }
         live.sum.write(&self.scratch);
@@ -335,7 +335,7 @@ impl<D: Disk> LogWriter<D> {
         let mut sum = Adler32::new();
         sum.write(&header);
         let size = HEADER as u64;
-        let place_at = size + LOG_INDEX_BYTES;
+        let checkpoint_at = size + LOG_INDEX_BYTES;
         let mark = SegmentMark { name: first, size, sum: sum.finish(), first: 0, last: self.last };
         let mut live = LiveSegment {
             file,
@@ -344,7 +344,7 @@ impl<D: Disk> LogWriter<D> {
             sum,
             size,
             has_partial_write: false,
-            next_index_offset: place_at,
+            next_index_offset: checkpoint_at,
         };
         live.file.write_all_at(&header, 0).map_err(|e| io("cannot write", e))?;
         grow(&mut live, size, 0, self.rules.pre_alloc_size, space)?;

@@ -416,8 +416,8 @@ fn load_one<D: Disk, L: DatabaseLoader>(
     }
     loader.begin(snapshot);
     let info = read_snapshot(disk, snapshot, loader)?;
-    let told = loader.loaded(&info);
-    told.map_err(|e| StorageError::damage(&snapshot.path, 0, Some(info.zxid), e.to_string()))?;
+    let reported = loader.loaded(&info);
+    reported.map_err(|e| StorageError::damage(&snapshot.path, 0, Some(info.zxid), e.to_string()))?;
     Ok(Some(info))
 }
 

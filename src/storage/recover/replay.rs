@@ -258,8 +258,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// of the preceding request.
     fn is_duplicate(&self, entry: &SegmentRecord<'_>, before: Option<Zxid>) -> bool {
         let failed = entry_kind(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
-        let place = self.recent.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
-        let first = place.ok().and_then(|i| self.recent.get(i));
+        let position = self.recent.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
+        let first = position.ok().and_then(|i| self.recent.get(i));
         failed || first.is_some_and(|(_, checksum)| *checksum == entry.checksum)
     }
 

@@ -88,7 +88,7 @@ impl BadStore {
                 "has too many entries, or its key derivation uses too many iterations",
                 "recreate the store with only the required certificates and the default iteration count",
             ),
-            BadStore::Unsupported(what, cure) => TlsError::file(file, what, cure),
+            BadStore::Unsupported(what, remedy) => TlsError::file(file, what, remedy),
         }
     }
 }
@@ -290,14 +290,20 @@ mod tests {
             ("other", &file, "cannot be opened"),
         ] {
             std::fs::write(&path, text).unwrap();
-            let told = load(&store, &file).unwrap_err();
-            assert!(told.file.as_ref() == Some(at) && told.problem.contains(what), "{told}");
+            let error_text = load(&store, &file).unwrap_err();
+            assert!(
+                error_text.file.as_ref() == Some(at) && error_text.problem.contains(what),
+                "{error_text}"
+            );
         }
         std::fs::write(&path, "secret\n").unwrap();
         assert!(load(&store, &file).is_ok());
         let text = openssl::base64::encode_block(&sealed);
-        let told = parse(StoreKind::Pkcs12, text.as_bytes(), &Secret::new("secret")).unwrap_err();
-        assert!(matches!(told, BadStore::Unsupported("is Base64 text, not a binary store", _)), "{told:?}");
+        let error_text = parse(StoreKind::Pkcs12, text.as_bytes(), &Secret::new("secret")).unwrap_err();
+        assert!(
+            matches!(error_text, BadStore::Unsupported("is Base64 text, not a binary store", _)),
+            "{error_text:?}"
+        );
     }
 
     #[test]

@@ -325,7 +325,7 @@ mod tests {
     fn the_error_describes_a_file_that_is_not_pem() {
         let (pem, _, der) = generate_certificate();
         let utf16 = |to: fn(u16) -> [u8; 2]| pem.encode_utf16().flat_map(to).collect::<Vec<u8>>();
-        for (bytes, told) in [
+        for (bytes, error_text) in [
             (Vec::new(), "is empty"),
             (b" \r\n".to_vec(), "is empty"),
             (utf16(u16::to_le_bytes), "UTF-16"),
@@ -337,7 +337,7 @@ mod tests {
         ] {
             let why =
                 parse(&bytes, &Secret::default()).unwrap_err().with_file(std::path::Path::new("ca.pem"));
-            assert!(why.to_string().contains(told), "{why}");
+            assert!(why.to_string().contains(error_text), "{why}");
         }
     }
 }

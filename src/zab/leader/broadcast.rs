@@ -63,8 +63,8 @@ impl Leader {
         // Followers that are still synchronizing get the proposal too, queued after their sync stream.
         // Otherwise they would miss everything that is proposed before their ACK of NEWLEADER arrives.
         // Observers get a transaction only when it is committed.
-        let told = |p: &LearnerPeer| receives_broadcast(p.stage) && p.is_live() && !p.observer;
-        for (link, peer) in self.peers.iter_mut().filter(|(_, p)| told(p)) {
+        let is_recipient = |p: &LearnerPeer| receives_broadcast(p.stage) && p.is_live() && !p.observer;
+        for (link, peer) in self.peers.iter_mut().filter(|(_, p)| is_recipient(p)) {
             peer.record_queued(zxid, bytes, most, written);
             let packet = Packet::with(PacketKind::Proposal, zxid, proposal.bytes.clone());
             self.out.push_back(LeaderOutput::Send { link, item: super::ToLearner::Packet(packet) });

@@ -392,9 +392,9 @@ impl Learner {
                 Packet::with(PacketKind::InformAndActivate, proposal.zxid, activation.encode())
             }
         };
-        let told: Vec<LinkId> =
+        let recipients: Vec<LinkId> =
             relay.peers.iter().filter(|(_, p)| p.stage >= At::Syncing).map(|(link, _)| link).collect();
-        for link in told {
+        for link in recipients {
             self.send_to_observer(link, packet.clone());
         }
     }

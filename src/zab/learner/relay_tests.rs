@@ -38,16 +38,16 @@ impl Rig {
 
     /// Registers an observer whose last zxid is `last`, and returns what the relay sends to it.
     fn registers(&mut self, link: LinkId, id: i64, last: Zxid) -> Vec<String> {
-        let told = self.connect_learner(link, PacketKind::ObserverInfo, id, 0);
-        assert_eq!(told, [format!("{}< LeaderInfo 0x500000000", link.0)]);
+        let sent = self.connect_learner(link, PacketKind::ObserverInfo, id, 0);
+        assert_eq!(sent, [format!("{}< LeaderInfo 0x500000000", link.0)]);
         self.from(link, Packet::with(PacketKind::AckEpoch, last, encode_number(3)))
     }
 
     /// Connects an observer and takes it all the way to UPTODATE.
     pub(super) fn add_observer(&mut self, link: LinkId, id: i64) {
         self.registers(link, id, z(3, 2));
-        let told = self.from(link, Packet::bare(PacketKind::Ack, z(5, 0)));
-        assert_eq!(told, [format!("{}< UpToDate 0xffffffffffffffff", link.0)]);
+        let sent = self.from(link, Packet::bare(PacketKind::Ack, z(5, 0)));
+        assert_eq!(sent, [format!("{}< UpToDate 0xffffffffffffffff", link.0)]);
     }
 
     fn request(&mut self, link: LinkId, op: i32) -> Vec<String> {
@@ -70,8 +70,8 @@ fn an_observer_is_synchronized_and_receives_commits() {
         ]
     );
     rig.proposal(z(5, 1));
-    let told = ["2< Inform 0x500000001", "commit 0x500000001"];
-    assert_eq!(rig.bare(PacketKind::Commit, z(5, 1)), told, "its stream has begun");
+    let sent = ["2< Inform 0x500000001", "commit 0x500000001"];
+    assert_eq!(rig.bare(PacketKind::Commit, z(5, 1)), sent, "its stream has begun");
     assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), ["2< UpToDate 0xffffffffffffffff"]);
     assert_eq!(
         rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))),
@@ -191,8 +191,8 @@ fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
     assert_eq!(rig.from(A, Packet::with(PacketKind::Ping, Zxid(0), data)), NOTHING);
     rig.learner.pong(z(5, 0), &touches(&[(4, 44), (5, 50)]));
     let Some(LearnerOutput::Send(pong)) = rig.learner.poll_output() else { panic!("a pong") };
-    let told = Touch::decode_list(&pong.data.unwrap()).unwrap();
-    assert_eq!(told, touches(&[(3, 30), (4, 44), (5, 50)]));
+    let sent = Touch::decode_list(&pong.data.unwrap()).unwrap();
+    assert_eq!(sent, touches(&[(3, 30), (4, 44), (5, 50)]));
     rig.learner.pong(z(5, 0), &[]);
     let Some(LearnerOutput::Send(pong)) = rig.learner.poll_output() else { panic!("a pong") };
     assert_eq!(pong.data, Some(Bytes::new()), "once");
@@ -236,13 +236,13 @@ fn a_reconfiguration_is_relayed_to_observers() {
         LearnerInput::Packet(Packet::with(PacketKind::CommitAndActivate, z(5, 1), designated)),
         rig.now,
     );
-    let Some(LearnerOutput::ToObserver { link: A, item: ToLearner::Packet(told) }) =
+    let Some(LearnerOutput::ToObserver { link: A, item: ToLearner::Packet(sent) }) =
         rig.learner.poll_output()
     else {
         panic!("the observer is told")
     };
-    assert_eq!(told.kind, PacketKind::InformAndActivate);
-    let activation = Activation::decode(&told.data.unwrap()).unwrap();
+    assert_eq!(sent.kind, PacketKind::InformAndActivate);
+    let activation = Activation::decode(&sent.data.unwrap()).unwrap();
     assert_eq!(activation, Activation { leader: ServerId(3), txn: bytes });
     rig.learner.set_configuration(0x5_0000_0001, ensemble.to_string().into());
     let known = rig.connect_learner(B, PacketKind::ObserverInfo, 8, 0x5_0000_0001);

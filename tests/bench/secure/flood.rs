@@ -15,8 +15,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::crowd::{BAD_LOGINS, HALF_OPEN};
+use super::environment::SecureEnv;
 use super::login::Clients;
-use super::place::SecureEnv;
 use crate::alone::RealtimeGuard;
 use crate::open::{self, Outcome, Schedule};
 use crate::rows::Measurement;
@@ -35,8 +35,13 @@ const NODE_EXISTS: i32 = -110;
 
 /// Runs the row on a fresh server that requires authentication. If the Java server fails, for example by
 /// losing sessions, the error is printed but does not fail the benchmark.
-pub fn flood(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::Result<Measurement> {
-    match (run(programs, kind, place, quick), kind) {
+pub fn flood(
+    programs: &Programs,
+    kind: Kind,
+    secure_env: &SecureEnv,
+    quick: bool,
+) -> io::Result<Measurement> {
+    match (run(programs, kind, secure_env, quick), kind) {
         (Err(e), Kind::Java) => {
             println!("  Java: {e}");
             Ok(Measurement::default())
@@ -45,15 +50,15 @@ pub fn flood(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) ->
     }
 }
 
-fn run(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::Result<Measurement> {
+fn run(programs: &Programs, kind: Kind, secure_env: &SecureEnv, quick: bool) -> io::Result<Measurement> {
     let port = ports::free();
-    let cfg = place.zoo_cfg(port) + "sessionRequireClientSASLAuth=true\n";
-    let mut flags = place.java_flags();
+    let cfg = secure_env.zoo_cfg(port) + "sessionRequireClientSASLAuth=true\n";
+    let mut flags = secure_env.java_flags();
     flags.push("-Dzookeeper.sessionRequireClientSASLAuth=true".to_owned());
     let server = servers::start_with(programs, kind, &cfg, &flags)?;
     let secure = SocketAddr::from((server.addr.ip(), port));
 
-    let clients = Clients::new(place);
+    let clients = Clients::new(secure_env);
     let opened: io::Result<Vec<Session>> = (0..READERS + IDLE)
         .map(|n| clients.open(server.addr, if n < READERS { 64 << 10 } else { 1 << 10 }))
         .collect();
@@ -63,7 +68,7 @@ fn run(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::R
             session.expect(&wire::create(path, data), &[NODE_EXISTS])?;
         }
     }
-    let recorded = place.write("token", &clients.record_token(server.addr)?)?;
+    let recorded = secure_env.write("token", &clients.record_token(server.addr)?)?;
     let mut crowd = FloodProcess::new(server.addr, secure, &recorded)?;
 
     let length = Duration::from_secs(if quick { 5 } else { 15 });
@@ -76,10 +81,13 @@ fn run(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::R
     check_sessions_alive(&mut sessions)?;
     let since = Instant::now();
     let flooded = measure_realtime(server.pid(), &mut sessions, length)?.histogram();
-    let told = crowd.end(since.elapsed())?;
+    let crowd_report = crowd.end(since.elapsed())?;
     check_sessions_alive(&mut sessions)?;
     let flood = p99(&flooded);
-    println!("  {} get p99 {calm:.0} us at baseline, {flood:.0} us during the flood; {told}", kind.name());
+    println!(
+        "  {} get p99 {calm:.0} us at baseline, {flood:.0} us during the flood; {crowd_report}",
+        kind.name()
+    );
     Ok(Measurement { latency: Some(flooded), ..Measurement::one(flood / calm) })
 }
 
@@ -161,14 +169,14 @@ impl FloodProcess {
         let [open, opened, logins] = counts[..] else {
             return Err(io::Error::other(format!("unexpected output from the flood process: {line}")));
         };
-        let told = format!(
+        let crowd_report = format!(
             "{open} half-open connections on average, {opened} opened in total, {logins} bad logins rejected"
         );
         let enough = length.as_secs() * BAD_LOGINS * 9 / 10;
         if open < HALF_OPEN * 9 / 10 || logins < enough {
-            return Err(io::Error::other(format!("the flood was too weak: {told}")));
+            return Err(io::Error::other(format!("the flood was too weak: {crowd_report}")));
         }
-        Ok(told)
+        Ok(crowd_report)
     }
 }
 

@@ -13,7 +13,7 @@ use oxkeeper::kerberos::initiator::{
     Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
 };
 
-use super::place::{HOST, SecureEnv};
+use super::environment::{HOST, SecureEnv};
 use crate::session::Session;
 use crate::wire;
 
@@ -27,8 +27,8 @@ pub struct Clients {
 
 impl Clients {
     /// Uses the client keytab and principal of the environment.
-    pub fn new(place: &SecureEnv) -> Self {
-        Self::with_keytab(place.client_keytab.clone(), place.client())
+    pub fn new(secure_env: &SecureEnv) -> Self {
+        Self::with_keytab(secure_env.client_keytab.clone(), secure_env.client())
     }
 
     /// Uses the given keytab and principal. Like Java's clients, these do not request mutual authentication.

@@ -11,9 +11,9 @@
 //!   handshake it performs.
 
 mod crowd;
+mod environment;
 mod flood;
 mod login;
-mod place;
 mod tls;
 
 use std::io;
@@ -32,9 +32,9 @@ use crate::support::ports;
 use crate::tree::Measurements;
 
 pub use crowd::crowd;
+pub use environment::SecureEnv;
 pub use flood::flood;
 pub use login::Clients;
-pub use place::SecureEnv;
 
 /// Number of client threads, each of which performs one operation at a time.
 const THREADS: usize = 4;
@@ -43,12 +43,12 @@ const THREADS: usize = 4;
 pub fn run(
     programs: &Programs,
     kind: Kind,
-    place: &SecureEnv,
+    secure_env: &SecureEnv,
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
 ) -> io::Result<Measurements> {
     let port = ports::free();
-    let server = servers::start_with(programs, kind, &place.zoo_cfg(port), &place.java_flags())?;
+    let server = servers::start_with(programs, kind, &secure_env.zoo_cfg(port), &secure_env.java_flags())?;
     let secure = SocketAddr::from((server.addr.ip(), port));
     scenes::prepare(server.addr)?;
     scenes::warm_up(&server, pace.warm)?;
@@ -57,19 +57,19 @@ pub fn run(
         let pid = server.pid();
         let seen = match row.id {
             "krb-login" => {
-                let clients = login::Clients::new(place);
+                let clients = login::Clients::new(secure_env);
                 repeat(pid, pace.times, || clients.log_in(server.addr))
             }
             "tls-full" => {
-                let client = tls::Client::new(place, false)?;
+                let client = tls::Client::new(secure_env, false)?;
                 repeat(pid, pace.times, || client.handshake(secure, true))
             }
             "tls-resumed" => {
-                let client = tls::Client::new(place, true)?;
+                let client = tls::Client::new(secure_env, true)?;
                 client.prime(secure)?;
                 repeat(pid, pace.times, || client.handshake(secure, kind != Kind::Java))
             }
-            "tls-get" => tls::gets(&tls::Client::new(place, false)?, secure, pid, pace.times),
+            "tls-get" => tls::gets(&tls::Client::new(secure_env, false)?, secure, pid, pace.times),
             other => Err(io::Error::other(format!("no row {other} in this group"))),
         };
         results.push((row.id, seen?));

@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 
-use super::place::{HOST, SecureEnv};
+use super::environment::{HOST, SecureEnv};
 use super::{THREADS, repeat};
 use crate::load::Times;
 use crate::rows::Measurement;
@@ -34,8 +34,8 @@ type Stream = StreamOwned<ClientConnection, TcpStream>;
 impl Client {
     /// Creates a TLS 1.3 client. If `resumes` is set, it stores session tickets and resumes sessions with
     /// them.
-    pub fn new(place: &SecureEnv, resumes: bool) -> io::Result<Self> {
-        let pem = fs::read(&place.certificate)?;
+    pub fn new(secure_env: &SecureEnv, resumes: bool) -> io::Result<Self> {
+        let pem = fs::read(&secure_env.certificate)?;
         let mut roots = RootCertStore::empty();
         let certificate = CertificateDer::from_pem_slice(&pem).map_err(io::Error::other)?;
         roots.add(certificate).map_err(io::Error::other)?;

@@ -152,14 +152,14 @@ pub mod snapshot {
         // Even a truncated input yields some nodes. Writing them out with a new checksum gives a valid
         // snapshot.
         for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
-            let (again, told) = written(&all, info.as_ref(), compression);
+            let (again, reported) = written(&all, info.as_ref(), compression);
             // As in Java, characters outside the Basic Multilingual Plane do not survive a round trip.
             if !data.iter().any(|b| *b >= 0xf0) || compression == file.compression && info.is_some() {
                 assert_eq!(again.nodes, all.nodes);
             }
             if let Some(info) = info {
                 assert_eq!(
-                    (told.digest, told.last_zxid, told.nodes),
+                    (reported.digest, reported.last_zxid, reported.nodes),
                     (info.digest, info.last_zxid, info.nodes)
                 );
             }
@@ -181,8 +181,8 @@ pub mod snapshot {
         w.chunk(&nodes).expect("room");
         let durable = w.finish(info.and_then(|i| i.digest), info.and_then(|i| i.last_zxid)).expect("room");
         let mut again = Collected::default();
-        let told = read_snapshot(&disk, durable.get(), &mut again).expect("what we write, we read");
-        (again, told)
+        let reported = read_snapshot(&disk, durable.get(), &mut again).expect("what we write, we read");
+        (again, reported)
     }
 }
 

@@ -134,13 +134,17 @@ pub mod initial {
                 assert!(used <= data.len());
                 // No addresses remain if the sender listed only wildcard addresses. The receiver then uses
                 // the configured ones.
-                let told = initial.addresses.len();
-                if told == 0 && initial.protocol != InitialProtocol::Legacy {
+                let address_count = initial.addresses.len();
+                if address_count == 0 && initial.protocol != InitialProtocol::Legacy {
                     return;
                 }
                 let one = initial.protocol == InitialProtocol::One;
                 let initial = InitialMessage {
-                    protocol: if one && told > 1 { InitialProtocol::Several } else { initial.protocol },
+                    protocol: if one && address_count > 1 {
+                        InitialProtocol::Several
+                    } else {
+                        initial.protocol
+                    },
                     ..initial
                 };
                 let mut again = Vec::new();

@@ -174,11 +174,11 @@ pub mod members {
 
     /// Parses `key=value` lines as a dynamic configuration.
     fn ensemble(text: &str) -> Option<Ensemble> {
-        let place = ConfigLocation::default();
+        let location = ConfigLocation::default();
         let mut findings = Findings::default();
-        let entries = text.lines().filter_map(|line| line.split_once('=')).map(|(k, v)| (k, v, &place));
+        let entries = text.lines().filter_map(|line| line.split_once('=')).map(|(k, v)| (k, v, &location));
         let read = Ensemble::read(entries, true, &mut findings);
-        read.check_groups(&place, &mut findings);
+        read.check_groups(&location, &mut findings);
         assert!(read.voters() <= read.members.len());
         (!findings.has_errors()).then_some(read)
     }

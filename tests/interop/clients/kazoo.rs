@@ -11,7 +11,7 @@
 //! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output
 //! lists the retries.
 
-mod place;
+mod environment;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use place::KazooEnvironment;
+use environment::KazooEnvironment;
 
 use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
@@ -73,7 +73,7 @@ struct Suite {
     python: PathBuf,
     source: PathBuf,
     classpath: String,
-    place: Option<KazooEnvironment>,
+    environment: Option<KazooEnvironment>,
 }
 
 impl Suite {
@@ -85,14 +85,14 @@ impl Suite {
             python,
             source,
             classpath: java::classpath(Kind::Java396)?,
-            place: None,
+            environment: None,
         })
     }
 
     /// Creates a suite that runs with SASL on `servers` servers.
     fn with_sasl(servers: u16) -> Result<Self, String> {
-        let place = Some(KazooEnvironment::new(servers)?);
-        Ok(Self { place, ..Self::find(WITH_LOGINS)? })
+        let environment = Some(KazooEnvironment::new(servers)?);
+        Ok(Self { environment, ..Self::find(WITH_LOGINS)? })
     }
 
     /// Runs the tests that `args` selects against a server of `kind`.
@@ -111,11 +111,11 @@ impl Suite {
             command.env("OXKEEPER_PEER", ox::binary());
         }
         command.env_remove("CI").env_remove("ZOOKEEPER_JAAS_AUTH").env("ZOOKEEPER_PATH", &self.source);
-        let servers = self.place.as_ref().map_or(1, KazooEnvironment::servers);
+        let servers = self.environment.as_ref().map_or(1, KazooEnvironment::servers);
         command.env("ZOOKEEPER_VERSION", "3.9.6").env("ZOOKEEPER_CLUSTER_SIZE", servers.to_string());
         command.env("ZOOKEEPER_PORT_OFFSET", ports::block(10 * servers).to_string());
-        if let Some(place) = &self.place {
-            place.prepare(&mut command, dir.path());
+        if let Some(environment) = &self.environment {
+            environment.prepare(&mut command, dir.path());
         }
         let ended = process::run(command, None, limit);
         let outcomes = Outcomes::parse(&fs::read_to_string(&results).unwrap_or_default());

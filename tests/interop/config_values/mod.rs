@@ -118,7 +118,7 @@ fn oxkeeper_result(case: &Case) -> (String, usize) {
         panic!("{} is not reported", case.key.name);
     };
     if loaded.settings.is_none() {
-        assert!(loaded.findings.errors().all(|error| !error.cure.is_empty()), "{:?}", loaded.findings);
+        assert!(loaded.findings.errors().all(|error| !error.remedy.is_empty()), "{:?}", loaded.findings);
         return ("refused".to_owned(), 0);
     }
     (line.used.clone().unwrap_or_else(|| line.value.clone()), named(Severity::Warning))

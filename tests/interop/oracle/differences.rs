@@ -59,8 +59,8 @@ pub const INTENDED: &[Intended] = &[
              decoded",
         anywhere: false,
         explains: |frame, java, ours| {
-            let told = java.contains(" err=-5 ") && ours.contains(" err=-114 ");
-            frame.is_some_and(|f| f.op == 1 && f.text.contains("/null/acl")) && told
+            let codes_match = java.contains(" err=-5 ") && ours.contains(" err=-114 ");
+            frame.is_some_and(|f| f.op == 1 && f.text.contains("/null/acl")) && codes_match
         },
     },
     Intended {
@@ -79,8 +79,8 @@ pub const INTENDED: &[Intended] = &[
              would create a different kind of node than it asks for",
         anywhere: false,
         explains: |frame, java, ours| {
-            let told = java.contains(" err=-114 ") && ours.contains(" err=-8 ");
-            frame.is_some_and(|f| f.op == 21) && told
+            let codes_match = java.contains(" err=-114 ") && ours.contains(" err=-8 ");
+            frame.is_some_and(|f| f.op == 21) && codes_match
         },
     },
     Intended {

@@ -115,7 +115,7 @@ fn logs_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes() {
     let mut kinds = std::collections::BTreeSet::new();
     for dir in Recorded::all() {
         for log in dir.logs() {
-            let place = format!("{} {}", dir.name, log.display());
+            let location = format!("{} {}", dir.name, log.display());
             let records = records(&dir.disk, &log);
             let mut again = format::header().to_vec();
             let mut shown = Vec::new();
@@ -128,15 +128,15 @@ fn logs_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes() {
                 ));
                 // A failed operation does not change the tree, so its record has no digest.
                 let digest = (dir.has_digests() && h.kind != kind::ERROR).then_some(DIGEST_VERSION);
-                assert_eq!(record.digest.map(|d| d.version), digest, "{place} {h:?}");
-                assert_eq!(&record.to_bytes(), entry, "{place} {h:?}");
+                assert_eq!(record.digest.map(|d| d.version), digest, "{location} {h:?}");
+                assert_eq!(&record.to_bytes(), entry, "{location} {h:?}");
                 format::frame(&record.to_bytes(), &mut again);
                 kinds.insert(h.kind);
             }
-            assert_eq!(shown, listed_headers(&dir.listing(&log)), "{place}");
-            assert_eq!(again, dir.bytes(&log), "{place}");
+            assert_eq!(shown, listed_headers(&dir.listing(&log)), "{location}");
+            assert_eq!(again, dir.bytes(&log), "{location}");
             let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            assert_eq!(log_zxid(&name), records.first().map(|(r, _)| r.header.zxid), "{place}");
+            assert_eq!(log_zxid(&name), records.first().map(|(r, _)| r.header.zxid), "{location}");
         }
     }
     assert_eq!(kinds.len(), 11, "every type of transaction: {kinds:?}");
@@ -213,19 +213,20 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
     let mut compressions = Vec::new();
     for dir in Recorded::all() {
         for file in snapshots(&dir.disk, &dir.dirs.snap()).expect("a folder") {
-            let place = format!("{} {}", dir.name, file.path.display());
+            let location = format!("{} {}", dir.name, file.path.display());
             let mut all = Collected::default();
-            let info = read_snapshot(&dir.disk, &file, &mut all).unwrap_or_else(|e| panic!("{place}: {e}"));
+            let info =
+                read_snapshot(&dir.disk, &file, &mut all).unwrap_or_else(|e| panic!("{location}: {e}"));
             let listing = dir.listing(&file.path);
-            assert_eq!(format_nodes(&all, listing.contains("data = ")), listed_nodes(&listing), "{place}");
-            assert_eq!(info.nodes, all.nodes.len() as u64, "{place}");
+            assert_eq!(format_nodes(&all, listing.contains("data = ")), listed_nodes(&listing), "{location}");
+            assert_eq!(info.nodes, all.nodes.len() as u64, "{location}");
             for (id, timeout) in &all.head.sessions {
-                assert!(listing.contains(&format!("{id:#x}, {timeout}, ")), "{place}: session {id:#x}");
+                assert!(listing.contains(&format!("{id:#x}, {timeout}, ")), "{location}: session {id:#x}");
             }
-            assert_eq!(info.digest.is_some(), dir.has_digests(), "{place}");
-            assert_eq!(info.last_zxid.is_some(), dir.name.starts_with("java-3.9"), "{place}");
+            assert_eq!(info.digest.is_some(), dir.has_digests(), "{location}");
+            assert_eq!(info.last_zxid.is_some(), dir.name.starts_with("java-3.9"), "{location}");
             if file.compression == Compression::None {
-                assert_eq!(encode_snapshot(&all, &info, &file.path), dir.bytes(&file.path), "{place}");
+                assert_eq!(encode_snapshot(&all, &info, &file.path), dir.bytes(&file.path), "{location}");
             }
             compressions.push(file.compression);
         }

@@ -71,12 +71,12 @@ fn read(file: &Path) -> Vec<Frame> {
     let text = fs::read_to_string(file).unwrap_or_else(|e| panic!("{name}: {e}"));
     let mut frames: Vec<Frame> = Vec::new();
     for (number, line) in text.lines().enumerate() {
-        let place = format!("{name}:{}", number + 1);
+        let location = format!("{name}:{}", number + 1);
         if let Some(hex) = line.strip_prefix("    ") {
-            let frame = frames.last_mut().unwrap_or_else(|| panic!("{place}: bytes without a frame"));
-            frame.bytes.extend(decode_hex(hex).unwrap_or_else(|| panic!("{place}: no hex")));
+            let frame = frames.last_mut().unwrap_or_else(|| panic!("{location}: bytes without a frame"));
+            frame.bytes.extend(decode_hex(hex).unwrap_or_else(|| panic!("{location}: no hex")));
         } else if !line.starts_with('#') {
-            frames.push(parse_frame_line(place, line));
+            frames.push(parse_frame_line(location, line));
         }
     }
     for frame in frames.iter().filter(|f| f.name != "closed") {
@@ -88,12 +88,12 @@ fn read(file: &Path) -> Vec<Frame> {
 }
 
 /// Parses the first line of a frame, which has the form `<connection> <direction> <name> <fields>`.
-fn parse_frame_line(place: String, line: &str) -> Frame {
+fn parse_frame_line(location: String, line: &str) -> Frame {
     let mut parts = line.splitn(4, ' ');
     let connection =
-        parts.next().and_then(|n| n.parse().ok()).unwrap_or_else(|| panic!("{place}: no connection"));
+        parts.next().and_then(|n| n.parse().ok()).unwrap_or_else(|| panic!("{location}: no connection"));
     let direction = parts.next().unwrap_or_default();
-    assert!(matches!(direction, ">" | "<"), "{place}: {line:?} has no direction");
+    assert!(matches!(direction, ">" | "<"), "{location}: {line:?} has no direction");
     let name = parts.next().unwrap_or_default().to_owned();
     let all = parts.next().unwrap_or_default();
     let (fields, trailing) = match all.split_once("trailing=x'") {
@@ -101,7 +101,7 @@ fn parse_frame_line(place: String, line: &str) -> Frame {
         None => (all, 0),
     };
     Frame {
-        location: place,
+        location,
         connection,
         from_client: direction == ">",
         name,

@@ -220,10 +220,10 @@ async fn our_links_follow_a_java_leader() {
     let mut tries = 0;
     loop {
         ours.send_notification(3, PeerState::Looking, 1);
-        let told =
+        let announced =
             timeout(Duration::from_secs(1), ours.wait_for_notification(3, |n| n.state == PeerState::Leading))
                 .await;
-        if let Ok(note) = told {
+        if let Ok(note) = announced {
             assert_eq!(note.leader, ServerId(3));
             break;
         }

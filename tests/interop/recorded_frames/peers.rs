@@ -31,7 +31,7 @@ fn messages(of: &str) -> Vec<Message> {
     for file in found.iter().filter(|f| f.file_name().is_some_and(|n| n.to_string_lossy().starts_with(of))) {
         let text = fs::read_to_string(file).expect("a recording");
         for (number, line) in text.lines().enumerate() {
-            let place = format!("{}:{}", file.display(), number + 1);
+            let location = format!("{}:{}", file.display(), number + 1);
             if let Some(hex) = line.strip_prefix("    ") {
                 let digits = hex.as_bytes().chunks(2).map(|two| std::str::from_utf8(two).expect("hex"));
                 let bytes = digits.map(|two| u8::from_str_radix(two, 16).expect("hex"));
@@ -41,7 +41,7 @@ fn messages(of: &str) -> Vec<Message> {
                 let connection = parts.next().and_then(|n| n.parse().ok()).expect("a connection");
                 let from_dialler = parts.next() == Some(">");
                 let line = parts.next().expect("a line").to_owned();
-                all.push(Message { location: place, connection, from_dialler, line, bytes: Vec::new() });
+                all.push(Message { location, connection, from_dialler, line, bytes: Vec::new() });
             }
         }
     }

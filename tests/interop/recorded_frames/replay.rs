@@ -96,7 +96,7 @@ fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> us
     let mut streams: BTreeMap<u32, TcpStream> = BTreeMap::new();
     let mut compared = 0;
     for f in recording(name) {
-        let place = &f.location;
+        let location = &f.location;
         if f.from_client {
             let stream = streams.entry(f.connection).or_insert_with(|| {
                 let stream = TcpStream::connect_timeout(&address, TIMEOUT).expect("the server listens");
@@ -116,22 +116,22 @@ fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> us
         }
         compared += 1;
         if f.name == "closed" {
-            let over = received.expect_err(&format!("{place}: not closed"));
-            assert_ne!(over.kind(), io::ErrorKind::WouldBlock, "{place}: still open");
+            let over = received.expect_err(&format!("{location}: not closed"));
+            assert_ne!(over.kind(), io::ErrorKind::WouldBlock, "{location}: still open");
             continue;
         }
-        let body = received.unwrap_or_else(|e| panic!("{place}: {} {}: {e}", f.name, f.fields));
+        let body = received.unwrap_or_else(|e| panic!("{location}: {} {}: {e}", f.name, f.fields));
         if f.name == "connected" {
             compare_connect_response(&f, &body, sessions);
             continue;
         }
-        let shown = replies::format_reply(&f.name, &body).unwrap_or_else(|e| panic!("{place}: {e}"));
+        let shown = replies::format_reply(&f.name, &body).unwrap_or_else(|e| panic!("{location}: {e}"));
         let mut ours = normalize(&shown, sessions);
         let mut theirs = normalize(&f.fields, &Sessions::new());
         if old {
             (ours, theirs) = (without_event_zxid(&ours), without_event_zxid(&theirs));
         }
-        assert_eq!(ours, theirs, "{place}: {}", f.name);
+        assert_eq!(ours, theirs, "{location}: {}", f.name);
     }
     compared
 }

@@ -92,11 +92,11 @@ fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
     let after = session(&ox);
     assert!(exists(&after, "/before") && !exists(&after, "/after"), "the state is that of the snapshot");
     create_znode(&after, "/later");
-    let told = answer.json()["last_zxid"].as_i64().expect("a number");
+    let reported = answer.json()["last_zxid"].as_i64().expect("a number");
     let now = get(ox_port, "/commands/srvr").json()["server_stats"]["last_processed_zxid"]
         .as_i64()
         .expect("a number");
-    assert!(now > told, "new transactions must follow the restored zxid: {now:x} {told:x}");
+    assert!(now > reported, "new transactions must follow the restored zxid: {now:x} {reported:x}");
 
     // A restart recovers the restored state together with the writes that followed it.
     drop((late, after));

@@ -126,7 +126,7 @@ fn slow_disks(plan: &Plan) {
         let mut waits = loaded.load.so_far().waits_after(from);
         drop(disk);
         waits.sort_by(f64::total_cmp);
-        let waited = |place: usize| waits.get(place).copied().unwrap_or(f64::INFINITY);
+        let waited = |position: usize| waits.get(position).copied().unwrap_or(f64::INFINITY);
         let median = waited(waits.len() / 2);
         let longest = waited(waits.len().saturating_sub(1));
         let said = format!("{} writes, median {median:.0} ms, longest {longest:.0} ms", waits.len());

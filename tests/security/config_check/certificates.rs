@@ -63,12 +63,15 @@ fn members(case: &Case) -> Group {
 fn check_warns_about_certificates_that_prevent_a_quorum() {
     for case in &CASES {
         let mut group = members(case);
-        let told = start_and_expect(case.name, &mut group, (!case.forms_quorum).then_some("TLS_"));
-        assert_eq!(told.is_empty(), case.forms_quorum && !case.shared, "{}: {told}", case.name);
-        assert!(!case.shared || told.contains("members that do not share its key will reject it"), "{told}");
+        let reported = start_and_expect(case.name, &mut group, (!case.forms_quorum).then_some("TLS_"));
+        assert_eq!(reported.is_empty(), case.forms_quorum && !case.shared, "{}: {reported}", case.name);
+        assert!(
+            !case.shared || reported.contains("members that do not share its key will reject it"),
+            "{reported}"
+        );
         if case.name == "other names" {
             let line = "ssl.quorum.allowedNames=zk1.example";
-            assert!(told.contains(line), "{told}");
+            assert!(reported.contains(line), "{reported}");
             assert_fixed_by(case.name, &mut group, &format!("{line},zk2.example"));
         }
     }

@@ -22,8 +22,8 @@ fn check_warns_about_passwords_that_prevent_a_quorum() {
     ] {
         let mut group = two_members(Security::DIGEST).expect("two members");
         change_jaas(&group, from, to);
-        let told = start_and_expect(case, &mut group, refused);
-        assert_eq!(told.is_empty(), refused.is_none(), "{told}");
+        let reported = start_and_expect(case, &mut group, refused);
+        assert_eq!(reported.is_empty(), refused.is_none(), "{reported}");
     }
 }
 
@@ -40,8 +40,8 @@ fn check_warns_about_principals_that_prevent_a_quorum() {
     change_jaas(&group, &own, shared);
     let service = format!("quorum.auth.kerberos.servicePrincipal={shared}");
     group.members.iter_mut().for_each(|member| member.lines.push(service.clone()));
-    let told = start_and_expect("a shared principal", &mut group, Some("AUTH_REFUSED"));
+    let reported = start_and_expect("a shared principal", &mut group, Some("AUTH_REFUSED"));
     let line = format!("quorum.auth.allowedPrincipals={shared}@{REALM}");
-    assert!(told.contains(&line), "{told}");
+    assert!(reported.contains(&line), "{reported}");
     assert_fixed_by("a shared principal", &mut group, &line);
 }

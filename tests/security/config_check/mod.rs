@@ -41,15 +41,15 @@ fn warnings(group: &Group) -> String {
 /// Otherwise, expects both members to log a refusal that contains this text, and no quorum to form.
 fn start_and_expect(case: &str, group: &mut Group, refused: Option<&str>) -> String {
     launch(group);
-    let told = warnings(group);
-    println!("{case}: {}", if told.is_empty() { "no warning" } else { &told });
+    let reported = warnings(group);
+    println!("{case}: {}", if reported.is_empty() { "no warning" } else { &reported });
     let Some(reason) = refused else {
         group.leader(SETTLE).unwrap_or_else(|why| panic!("{case}: {why}"));
-        return told;
+        return reported;
     };
     eventually(case, || group.members.iter().all(|member| member.log().contains(reason)));
     assert!(group.members.iter().all(|member| member.mode().is_none()), "{case}: a quorum formed");
-    told
+    reported
 }
 
 /// Restarts both members with an additional configuration line, and expects a quorum and no warnings.

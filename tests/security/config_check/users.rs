@@ -41,13 +41,13 @@ fn check_predicts_the_identity_of_users_from_each_realm() {
         let server = start(Kind::Oxkeeper, &site.spec().cfg(line));
         for (user, id) in USERS.into_iter().zip(ids) {
             let (_, realm) = user.split_once('@').expect("a principal");
-            let told = match id {
+            let reported = match id {
                 Some(id) => format!("users of {realm} can authenticate: {user} is sasl:{id} in ACLs"),
                 None => format!("users of {realm} are refused"),
             };
             assert!(
-                server.check_output().contains(&told),
-                "{line}: {told} is not in\n{}",
+                server.check_output().contains(&reported),
+                "{line}: {reported} is not in\n{}",
                 server.check_output()
             );
             assert_eq!(login(&site, &server, user).as_deref(), id, "{line}: {user}\n{}", server.log());

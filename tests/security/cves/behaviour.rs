@@ -45,7 +45,7 @@ fn a_multi_in_a_multi_is_refused() {
 
 #[test]
 fn a_watch_on_a_subtree_ends_at_its_name() {
-    let told = |path: &str| {
+    let is_notified = |path: &str| {
         let mut watches = Watches::new();
         watches.add(ConnId(1), "/a", WatchKind::Recursive);
         let mut hits = 0;
@@ -53,10 +53,10 @@ fn a_watch_on_a_subtree_ends_at_its_name() {
         hits
     };
     for inside in ["/a", "/a/b", "/a/b/c", "/a/ab"] {
-        assert_eq!(told(inside), 1, "{inside}");
+        assert_eq!(is_notified(inside), 1, "{inside}");
     }
     for outside in ["/ab", "/ab/c", "/a.b", "/b/a", "/", "/A", "/a\u{30a}"] {
-        assert_eq!(told(outside), 0, "{outside}");
+        assert_eq!(is_notified(outside), 0, "{outside}");
     }
 }
 

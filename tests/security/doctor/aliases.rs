@@ -8,7 +8,7 @@ use oxkeeper::auth::{DigestAlgorithm, generate_digest};
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 
-use crate::doctor::told::doctor;
+use crate::doctor::report::doctor;
 use crate::support::dirs::Dir;
 use crate::support::{Server, Spec, ox, process};
 
@@ -49,13 +49,13 @@ fn the_pasted_commands_close_every_znode_and_keep_every_entry() {
     let (server, session) = server_with(&znodes);
     let at = server.address();
 
-    let told = doctor(&[], &["acl-audit", "/t", "--server", &at]);
-    told.assert_finding("22", "DOC_WORLD_WRITABLE", "sasl:kafka is the right owner");
-    assert!(!told.text().contains(&bob), "{}", told.text());
+    let diagnosis = doctor(&[], &["acl-audit", "/t", "--server", &at]);
+    diagnosis.assert_finding("22", "DOC_WORLD_WRITABLE", "sasl:kafka is the right owner");
+    assert!(!diagnosis.text().contains(&bob), "{}", diagnosis.text());
     assert_eq!(exit_code(&["acl", "audit", "/t", "--server", &at]), Some(1));
 
     let pasted: Vec<&str> =
-        told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
+        diagnosis.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
     let home = Dir::new("batch");
     let mut shell = Command::new("sh");
     shell.current_dir(home.path()).env("OXKEEPER", ox::binary());
@@ -79,9 +79,9 @@ fn the_pasted_commands_close_every_znode_and_keep_every_entry() {
 fn an_open_znode_is_found_although_its_children_cannot_be_listed() {
     let acl = vec![Acl { perms: perms::ADMIN | perms::CREATE, id: Id::new("world", "anyone") }];
     let (server, _session) = server_with(&[("/t", acl), ("/t/child", vec![Acl::open()])]);
-    let told = doctor(&[], &["acl-audit", "/t", "--server", &server.address()]);
-    told.assert_finding("22", "DOC_WORLD_WRITABLE", "dry run");
-    assert!(told.text().contains("could not be read"), "{}", told.text());
+    let diagnosis = doctor(&[], &["acl-audit", "/t", "--server", &server.address()]);
+    diagnosis.assert_finding("22", "DOC_WORLD_WRITABLE", "dry run");
+    assert!(diagnosis.text().contains("could not be read"), "{}", diagnosis.text());
 }
 
 #[test]
@@ -98,9 +98,13 @@ fn doctor_acl_agrees_with_acl_can_and_prints_no_hash() {
         ("world:anyone", "w", 1),
         ("sasl:eve", "rw", 1),
     ] {
-        let told = doctor(&[], &["acl", "/t", "--as", who, "--need", need, "--server", &at]);
-        assert_eq!(told.exit, Some(expected), "{}", told.text());
+        let diagnosis = doctor(&[], &["acl", "/t", "--as", who, "--need", need, "--server", &at]);
+        assert_eq!(diagnosis.exit, Some(expected), "{}", diagnosis.text());
         assert_eq!(exit_code(&["acl", "can", who, need, "/t", "--server", &at]), Some(expected), "{who}");
-        assert!(!told.text().contains(&bob) && !told.text().contains("setAcl"), "{}", told.text());
+        assert!(
+            !diagnosis.text().contains(&bob) && !diagnosis.text().contains("setAcl"),
+            "{}",
+            diagnosis.text()
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::doctor::told::{DoctorReport, doctor};
+use crate::doctor::report::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
 
@@ -67,20 +67,20 @@ fn unusable_server_sections() {
     let files = need!("doctor: server section", Files::new());
     let of = |options: &str| format!("Server {{ {SUN} storeKey=true {options}; }};");
     files.diagnose(&of("KEYTAB principal=\"zookeeper/localhost@ZK.TEST\""), &[]).assert_healthy();
-    let told = files.diagnose(&of("KEYTAB principal=\"zookeeper@ZK.TEST\""), &[]);
-    told.assert_finding("15", "DOC_SERVER_NO_HOST", "addprinc -randkey zookeeper/<host>@ZK.TEST");
-    let told = files.diagnose(&of("useTicketCache=true principal=\"zookeeper/localhost@ZK.TEST\""), &[]);
-    told.assert_finding("15", "DOC_JAAS_KEYTAB", "useKeyTab=true");
-    let told = files.diagnose(&of("KEYTAB"), &[]);
-    told.assert_finding("15", "DOC_JAAS_PRINCIPAL", "principal=\"alice@ZK.TEST\"");
+    let diagnosis = files.diagnose(&of("KEYTAB principal=\"zookeeper@ZK.TEST\""), &[]);
+    diagnosis.assert_finding("15", "DOC_SERVER_NO_HOST", "addprinc -randkey zookeeper/<host>@ZK.TEST");
+    let diagnosis = files.diagnose(&of("useTicketCache=true principal=\"zookeeper/localhost@ZK.TEST\""), &[]);
+    diagnosis.assert_finding("15", "DOC_JAAS_KEYTAB", "useKeyTab=true");
+    let diagnosis = files.diagnose(&of("KEYTAB"), &[]);
+    diagnosis.assert_finding("15", "DOC_JAAS_PRINCIPAL", "principal=\"alice@ZK.TEST\"");
 }
 
 /// Case 21, which Java reports as "Unable to obtain password from user".
 #[test]
 fn sections_whose_keytab_has_another_principal() {
     let files = need!("doctor: keytab of a section", Files::new());
-    let told = files.diagnose(&format!("Client {{ {SUN} KEYTAB principal=\"allice@ZK.TEST\"; }};"), &[]);
-    told.assert_finding("21", "KRB_KEYTAB", "use principal alice@ZK.TEST");
+    let diagnosis = files.diagnose(&format!("Client {{ {SUN} KEYTAB principal=\"allice@ZK.TEST\"; }};"), &[]);
+    diagnosis.assert_finding("21", "KRB_KEYTAB", "use principal alice@ZK.TEST");
 }
 
 /// Case 24: IBM's Java needs a different login module from other JDKs.
@@ -89,13 +89,14 @@ fn ibms_java_with_another_vendors_section() {
     let files = need!("doctor: IBM's Java", Files::new());
     let sun = format!("Client {{ {SUN} KEYTAB principal=\"alice@ZK.TEST\"; }};");
     files.diagnose(&sun, &[]).assert_healthy();
-    let told = files.diagnose(&sun, &["--vendor", "ibm"]);
-    told.assert_finding("24", "DOC_JAAS_IBM", "section printed at the end of the doctor report");
-    let section = told.json["paste"].to_string();
+    let diagnosis = files.diagnose(&sun, &["--vendor", "ibm"]);
+    diagnosis.assert_finding("24", "DOC_JAAS_IBM", "section printed at the end of the doctor report");
+    let section = diagnosis.json["paste"].to_string();
     for part in ["com.ibm.security.auth.module.Krb5LoginModule", "credsType=both", "alice@ZK.TEST"] {
         assert!(section.contains(part), "{section}");
     }
-    let lines: Vec<&str> = told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
+    let lines: Vec<&str> =
+        diagnosis.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
     files.diagnose(&lines.join("\n"), &["--vendor", "ibm"]).assert_healthy();
     files.diagnose(&lines.join("\n"), &[]).assert_finding(
         "24",
@@ -116,13 +117,13 @@ fn principals_that_no_rule_maps() {
     other.assert_healthy();
     assert!(other.text().contains("sasl:hdfs@OTHER.REALM"), "{}", other.text());
     let mapped = |property: &str| doctor(&env, &["map", "hdfs@OTHER.REALM", "-D", property]);
-    let cure = "kerberos.allowedRealms=ZK.TEST,OTHER.REALM";
-    mapped("zookeeper.kerberos.allowedRealms=ZK.TEST").assert_finding("19", "NAME_REALM", cure);
+    let remedy = "kerberos.allowedRealms=ZK.TEST,OTHER.REALM";
+    mapped("zookeeper.kerberos.allowedRealms=ZK.TEST").assert_finding("19", "NAME_REALM", remedy);
     // The suggested remedy must actually fix the problem.
-    mapped(&format!("zookeeper.{cure}")).assert_healthy();
+    mapped(&format!("zookeeper.{remedy}")).assert_healthy();
     let made_super = ["-D", "zookeeper.security.auth_to_local=RULE:[1:$1]s/.*/super/"];
     let bare = ["-D", "zookeeper.kerberos.removeRealmFromPrincipal=true"];
-    let told = doctor(&env, &[&["map", "hdfs@ZK.TEST"][..], &made_super, &bare].concat());
-    told.assert_finding("19", "NAME_NO_RULE", "correct the rule");
+    let diagnosis = doctor(&env, &[&["map", "hdfs@ZK.TEST"][..], &made_super, &bare].concat());
+    diagnosis.assert_finding("19", "NAME_NO_RULE", "correct the rule");
     doctor(&env, &["map", "a/b/c@ZK.TEST"]).assert_finding("19", "NAME_SHAPE", "one or two components");
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::doctor::realm::modified_krb5_conf;
-use crate::doctor::told::{DoctorReport, doctor};
+use crate::doctor::report::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
 
@@ -41,8 +41,8 @@ fn a_key_version_that_the_keytab_lacks() {
     let realm = need!("doctor: key number", Realm::start("ZK.TEST"));
     let keytab = healthy_keytab(&realm, SERVICE);
     realm.bump_key(SERVICE).unwrap();
-    let told = diagnose(&realm, &keytab);
-    told.assert_no_finding("KRB_WRONG_KEY").assert_finding("4", "KRB_NO_KEY", "ktadd -norandkey");
+    let diagnosis = diagnose(&realm, &keytab);
+    diagnosis.assert_no_finding("KRB_WRONG_KEY").assert_finding("4", "KRB_NO_KEY", "ktadd -norandkey");
     realm.export(SERVICE, &keytab).unwrap();
     diagnose(&realm, &keytab).assert_healthy();
 }
@@ -56,9 +56,13 @@ fn a_service_name_that_cannot_log_in_is_not_reported() {
     realm.share_keys("ZK1$", &[SERVICE]).unwrap();
     realm.export(SERVICE, &keytab).unwrap();
     realm.kadmin(&format!("delprinc -force {SERVICE}")).unwrap();
-    let told = diagnose(&realm, &keytab);
-    told.assert_healthy();
-    assert!(told.text().contains("a service principal name of the account ZK1$@ZK.TEST"), "{}", told.text());
+    let diagnosis = diagnose(&realm, &keytab);
+    diagnosis.assert_healthy();
+    assert!(
+        diagnosis.text().contains("a service principal name of the account ZK1$@ZK.TEST"),
+        "{}",
+        diagnosis.text()
+    );
 }
 
 /// Case 5: "KDC has no support for encryption type".
@@ -70,10 +74,10 @@ fn no_common_encryption_type() {
     let conf = modified_krb5_conf(&realm, "aes256.conf", |t| {
         t.replace("[libdefaults]\n", "[libdefaults]\n  permitted_enctypes = aes256-cts-hmac-sha1-96\n")
     });
-    let told =
+    let diagnosis =
         doctor(&realm.env(), &["keytab", keytab.to_str().unwrap(), "--krb5-conf", conf.to_str().unwrap()]);
-    told.assert_finding("5", "KRB_ENCTYPE", "permitted_enctypes = aes128-cts-hmac-sha1-96");
-    assert!(told.text().contains("common: none"), "{}", told.text());
+    diagnosis.assert_finding("5", "KRB_ENCTYPE", "permitted_enctypes = aes128-cts-hmac-sha1-96");
+    assert!(diagnosis.text().contains("common: none"), "{}", diagnosis.text());
 }
 
 /// Case 6: "Pre-authentication information was invalid".

@@ -12,7 +12,7 @@ mod files;
 mod keys;
 mod realm;
 mod replay;
+mod report;
 mod server;
 mod sessions;
 mod tls;
-mod told;

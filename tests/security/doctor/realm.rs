@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::doctor::told::doctor;
+use crate::doctor::report::doctor;
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::process::{self, Process};
@@ -45,9 +45,9 @@ fn a_kdc_that_cannot_be_found_or_reached() {
     let no_file = realm.path("nowhere.conf");
     doctor(&env, &kerberos_args(&no_file)).assert_finding("9", "DOC_KRB5_CONF", "java.security.krb5.conf");
     realm.kdc_stop();
-    let told = doctor(&env, &["kerberos"]);
-    told.assert_finding("9", "DOC_KDC_UNREACHABLE", "firewall");
-    let which = told.json["facts"].to_string();
+    let diagnosis = doctor(&env, &["kerberos"]);
+    diagnosis.assert_finding("9", "DOC_KDC_UNREACHABLE", "firewall");
+    let which = diagnosis.json["facts"].to_string();
     assert!(which.contains("set by the environment variable KRB5_CONFIG"), "{which}");
 }
 
@@ -134,10 +134,10 @@ fn clocks_that_differ() {
     let env = realm.env();
     doctor(&env, &["kerberos"]).assert_no_finding("KRB_SKEW").assert_healthy();
     let _kdc = need!("doctor: clock", shifted_kdc(&mut realm));
-    let told = doctor(&env, &["kerberos"]);
-    told.assert_finding("2", "KRB_SKEW", "chronyc");
-    let near = (405..=415).any(|s| told.text().contains(&format!("{s} s behind the KDC")));
-    assert!(near, "{}", told.text());
+    let diagnosis = doctor(&env, &["kerberos"]);
+    diagnosis.assert_finding("2", "KRB_SKEW", "chronyc");
+    let near = (405..=415).any(|s| diagnosis.text().contains(&format!("{s} s behind the KDC")));
+    assert!(near, "{}", diagnosis.text());
 }
 
 /// Cases 13 and 14: a ticket that cannot be renewed, and a missing ticket cache.
@@ -151,8 +151,8 @@ fn tickets_that_cannot_be_renewed() {
         .assert_healthy();
     realm.kadmin("modprinc -maxrenewlife 0 bob").unwrap();
     let fixed = realm.kinit_keytab("bob", &keytab, &[]).unwrap();
-    let told = doctor(&realm.env_with(&fixed), &["kerberos"]);
-    told.assert_finding("13", "DOC_NOT_RENEWABLE", "modprinc -maxrenewlife 7d krbtgt/ZK.TEST");
+    let diagnosis = doctor(&realm.env_with(&fixed), &["kerberos"]);
+    diagnosis.assert_finding("13", "DOC_NOT_RENEWABLE", "modprinc -maxrenewlife 7d krbtgt/ZK.TEST");
     let gone = format!("FILE:{}", realm.path("gone").display());
     doctor(&realm.env(), &["kerberos", "--ccache", &gone]).assert_finding("14", "DOC_NO_TICKET", "kinit");
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::doctor::told::doctor;
+use crate::doctor::report::doctor;
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::{Spec, ox, process, skip};
@@ -73,6 +73,6 @@ fn logins_that_are_presented_twice() {
     // Wait until the server has rejected the token and closed the connection. It does not matter here how the
     // connection ends.
     let _ = again.read_to_end(&mut Vec::new());
-    let told = doctor(&env, &["sessions", "--config", &config]);
-    told.assert_finding("20", "DOC_REPLAYS", "own principal");
+    let diagnosis = doctor(&env, &["sessions", "--config", &config]);
+    diagnosis.assert_finding("20", "DOC_REPLAYS", "own principal");
 }

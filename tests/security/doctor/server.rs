@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::doctor::told::doctor;
+use crate::doctor::report::doctor;
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::{Server, Spec, ox, process};
@@ -31,22 +31,22 @@ fn services_that_are_not_in_the_keytab() {
     let config = server.config().display().to_string();
     let address = format!("localhost:{}", server.port());
     let look = ["client", address.as_str(), "--config", &config];
-    let told = doctor(&realm.env(), &look);
-    told.assert_finding(
+    let diagnosis = doctor(&realm.env(), &look);
+    diagnosis.assert_finding(
         "1",
         "KRB_WRONG_SERVICE",
         "-Dzookeeper.server.principal=zookeeper/hadoop.zk.test@ZK.TEST",
     );
-    told.assert_finding("1", "KRB_WRONG_SERVICE", "hadoop.zk.test (add to /etc/hosts");
+    diagnosis.assert_finding("1", "KRB_WRONG_SERVICE", "hadoop.zk.test (add to /etc/hosts");
     // Without access to the keytab, doctor must derive the same remedy from the names that the KDC knows.
-    let told = doctor(&realm.env(), &["client", &address]);
-    told.assert_finding(
+    let diagnosis = doctor(&realm.env(), &["client", &address]);
+    diagnosis.assert_finding(
         "1",
         "KRB_WRONG_SERVICE",
         "-Dzookeeper.server.principal=zookeeper/hadoop.zk.test@ZK.TEST",
     );
     // Once the keytab has the names that clients on this host request, doctor must report nothing.
-    for fact in told.json["facts"].as_array().unwrap() {
+    for fact in diagnosis.json["facts"].as_array().unwrap() {
         let name = fact["name"].as_str().unwrap();
         let value = fact["value"].as_str().unwrap();
         if name.starts_with(&address) {
@@ -72,16 +72,16 @@ fn acls_with_another_form_of_the_name() {
     let at = server.address();
     shell(&server, &["create", "/hadoop-ha", "x", "sasl:hdfs@ZK.TEST:cdrwa,world:anyone:r"]);
     doctor(&env, &acl_args(&at, "/hadoop-ha", "hdfs@ZK.TEST")).assert_healthy();
-    let told = doctor(&env, &acl_args(&at, "/hadoop-ha", "hdfs/hadoop.zk.test@ZK.TEST"));
-    told.assert_finding("16", "DOC_ID_SHAPE", "kerberos.removeHostFromPrincipal=true");
-    told.assert_finding("16", "DOC_ID_SHAPE", "setAcl /hadoop-ha");
-    assert!(told.text().contains("id sasl:hdfs@ZK.TEST"), "every form is listed: {}", told.text());
+    let diagnosis = doctor(&env, &acl_args(&at, "/hadoop-ha", "hdfs/hadoop.zk.test@ZK.TEST"));
+    diagnosis.assert_finding("16", "DOC_ID_SHAPE", "kerberos.removeHostFromPrincipal=true");
+    diagnosis.assert_finding("16", "DOC_ID_SHAPE", "setAcl /hadoop-ha");
+    assert!(diagnosis.text().contains("id sasl:hdfs@ZK.TEST"), "every form is listed: {}", diagnosis.text());
     // With the suggested setting, both forms of the name map to the same id.
     let removed = ["-D", "zookeeper.kerberos.removeHostFromPrincipal=true"];
     let look = acl_args(&at, "/hadoop-ha", "hdfs/hadoop.zk.test@ZK.TEST");
     doctor(&env, &[&look[..], &removed].concat()).assert_healthy();
-    let told = doctor(&env, &acl_args(&at, "/hadoop-ha", "mallory@ZK.TEST"));
-    told.assert_finding("16", "ACL_DENIED", "sasl:mallory@ZK.TEST:cdrwa");
+    let diagnosis = doctor(&env, &acl_args(&at, "/hadoop-ha", "mallory@ZK.TEST"));
+    diagnosis.assert_finding("16", "ACL_DENIED", "sasl:mallory@ZK.TEST:cdrwa");
     doctor(&env, &acl_args(&at, "/nowhere", "hdfs@ZK.TEST")).assert_finding("16", "DOC_NO_NODE", "chroot");
 }
 
@@ -98,8 +98,8 @@ fn the_fencing_acl_of_a_resource_manager() {
     doctor(&env, &acl_args(&at, path, "rm@ZK.TEST")).assert_healthy();
     let fenced = "sasl:rm@ZK.TEST:rwa,world:anyone:r,digest:rm1:VGhpcyBpcyBub2JvZHkncyBrZXk=:cd";
     shell(&server, &["create", "/rmstore/fenced", "x", fenced]);
-    let told = doctor(&env, &acl_args(&at, "/rmstore/fenced", "rm@ZK.TEST"));
-    told.assert_finding("17", "DOC_FENCING", "never run deleteall without saving the data first");
+    let diagnosis = doctor(&env, &acl_args(&at, "/rmstore/fenced", "rm@ZK.TEST"));
+    diagnosis.assert_finding("17", "DOC_FENCING", "never run deleteall without saving the data first");
 }
 
 /// Case 22: znodes that anyone may change. The commands that doctor prints must restrict all of them.
@@ -111,9 +111,10 @@ fn trees_that_anybody_may_change() {
     let at = server.address();
     shell(&server, &["create", "/kafka", "x"]);
     shell(&server, &["create", "/kafka/brokers", "x"]);
-    let told = doctor(&env, &["acl-audit", "--server", &at, "--owner", "sasl:admin@ZK.TEST"]);
-    told.assert_finding("22", "DOC_WORLD_WRITABLE", "dry run");
-    let lines: Vec<&str> = told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
+    let diagnosis = doctor(&env, &["acl-audit", "--server", &at, "--owner", "sasl:admin@ZK.TEST"]);
+    diagnosis.assert_finding("22", "DOC_WORLD_WRITABLE", "dry run");
+    let lines: Vec<&str> =
+        diagnosis.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
     let batch: Vec<Vec<&str>> =
         lines.iter().filter(|l| l.contains(" setAcl ")).map(|l| l.split(' ').collect()).collect();
     assert!(batch.len() >= 3 && lines.iter().any(|l| l.contains(" getAcl /kafka")), "{lines:?}");
@@ -131,10 +132,10 @@ fn trees_that_nobody_can_change_any_more() {
     let env = realm.env();
     let at = server.address();
     shell(&server, &["create", "/locked", "x", "world:anyone:r"]);
-    let told = doctor(&env, &acl_args(&at, "/locked", "alice@ZK.TEST"));
-    told.assert_finding("23", "DOC_NO_ADMIN", "oxkeeper rescue").assert_no_finding("DOC_SUPER_SET");
+    let diagnosis = doctor(&env, &acl_args(&at, "/locked", "alice@ZK.TEST"));
+    diagnosis.assert_finding("23", "DOC_NO_ADMIN", "oxkeeper rescue").assert_no_finding("DOC_SUPER_SET");
     let config: &Path = server.config();
     let look = acl_args(&at, "/locked", "alice@ZK.TEST");
-    let told = doctor(&env, &[&look[..], &["--config", config.to_str().unwrap()]].concat());
-    told.assert_finding("23", "DOC_SUPER_SET", "remove the setting");
+    let diagnosis = doctor(&env, &[&look[..], &["--config", config.to_str().unwrap()]].concat());
+    diagnosis.assert_finding("23", "DOC_SUPER_SET", "remove the setting");
 }

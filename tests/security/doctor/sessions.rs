@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::doctor::told::{DoctorReport, doctor};
+use crate::doctor::report::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::{Spec, ox, skip};
@@ -37,11 +37,11 @@ impl Drop for Shell {
 fn doctor_until(env: &[(String, String)], args: &[&str], text: &str) -> DoctorReport {
     let deadline = Instant::now() + LIMIT;
     loop {
-        let told = doctor(env, args);
-        if told.text().contains(text) {
-            return told;
+        let diagnosis = doctor(env, args);
+        if diagnosis.text().contains(text) {
+            return diagnosis;
         }
-        assert!(Instant::now() < deadline, "doctor never printed {text:?}:\n{}", told.text());
+        assert!(Instant::now() < deadline, "doctor never printed {text:?}:\n{}", diagnosis.text());
         sleep(Duration::from_millis(200));
     }
 }
@@ -81,9 +81,9 @@ fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
     drop(lives);
     let short = realm.kinit_keytab("alice", &clients, &["-l", "10s", "-r", "10s"]).unwrap();
     let _outlives = log_in(&short);
-    let told = doctor_until(&env, &look, "DOC_TICKET_ENDED");
-    told.assert_no_finding("DOC_STRANGER").assert_finding("14", "DOC_TICKET_ENDED", "useKeyTab=true");
-    assert!(told.text().contains("alice@ZK.TEST"), "{}", told.text());
+    let diagnosis = doctor_until(&env, &look, "DOC_TICKET_ENDED");
+    diagnosis.assert_no_finding("DOC_STRANGER").assert_finding("14", "DOC_TICKET_ENDED", "useKeyTab=true");
+    assert!(diagnosis.text().contains("alice@ZK.TEST"), "{}", diagnosis.text());
 
     let _stranger = Shell::start(&env, &["-server", &at]);
     doctor_until(&env, &look, "DOC_STRANGER").assert_finding("11", "DOC_STRANGER", "doctor jaas");

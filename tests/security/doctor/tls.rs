@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use oxkeeper::os::clock;
 use rcgen::{CertificateParams, KeyPair};
 
-use crate::doctor::told::doctor;
+use crate::doctor::report::doctor;
 use crate::support::dirs::Dir;
 use crate::support::{Spec, ox, ports};
 
@@ -42,10 +42,10 @@ fn expiring_certificates_and_ports_without_tls_are_reported() {
     let port = ports::free();
     let server = ox::start(&spec(&good, port)).expect("a server");
     let config = server.config().display().to_string();
-    let told = doctor(&[], &["tls", "--config", &config]);
-    told.assert_healthy();
+    let diagnosis = doctor(&[], &["tls", "--config", &config]);
+    diagnosis.assert_healthy();
     for part in ["TLS 1.2", "TLS 1.3", "Pem", "for localhost, 127.0.0.1"] {
-        assert!(told.text().contains(part), "{part}: {}", told.text());
+        assert!(diagnosis.text().contains(part), "{part}: {}", diagnosis.text());
     }
     let plain = server.address();
     doctor(&[], &["tls", "--server", &plain]).assert_finding("tls", "TLS_HANDSHAKE", "this port uses TLS");
@@ -54,9 +54,9 @@ fn expiring_certificates_and_ports_without_tls_are_reported() {
     let port = ports::free();
     let server = ox::start(&spec(&soon, port)).expect("a server");
     let config = server.config().display().to_string();
-    let told = doctor(&[], &["tls", "--config", &config]);
-    told.assert_finding("tls", "DOC_TLS_ENDS", "renew");
-    told.assert_finding("tls", "TLS_HOST", "DNS:localhost");
+    let diagnosis = doctor(&[], &["tls", "--config", &config]);
+    diagnosis.assert_finding("tls", "DOC_TLS_ENDS", "renew");
+    diagnosis.assert_finding("tls", "TLS_HOST", "DNS:localhost");
     std::fs::remove_file(&soon).unwrap();
     doctor(&[], &["tls", "--config", &config]).assert_finding("tls", "DOC_TLS_STORE", "store");
 }
@@ -68,7 +68,7 @@ fn the_quorum_and_metrics_key_stores_are_checked() {
     for prefix in ["ssl.quorum.", "metricsProvider.ssl."] {
         let store = format!("{prefix}keyStore.location={soon}\n{prefix}keyStore.type=PEM\n");
         let config = dir.write("zoo.cfg", &format!("dataDir=data\nclientPort=2181\n{store}"));
-        let told = doctor(&[], &["tls", "--config", &config.display().to_string()]);
-        assert!(told.text().contains(&format!("({prefix}keyStore) expires in")), "{}", told.text());
+        let diagnosis = doctor(&[], &["tls", "--config", &config.display().to_string()]);
+        assert!(diagnosis.text().contains(&format!("({prefix}keyStore) expires in")), "{}", diagnosis.text());
     }
 }

@@ -36,7 +36,7 @@ fn transcript(site: &Site, client: &str, server: &Server) -> Vec<String> {
 /// Extracts the results of the commands from the client's output, leaving out log lines that vary between
 /// runs.
 fn result_lines(output: &str) -> Vec<String> {
-    let told = |line: &&str| {
+    let is_expected = |line: &&str| {
         [
             "sasl: ",
             "ip: ",
@@ -53,7 +53,8 @@ fn result_lines(output: &str) -> Vec<String> {
         .any(|start| line.starts_with(start))
             || line.contains("InvalidACL")
     };
-    let mut lines: Vec<String> = output.lines().map(str::trim_end).filter(told).map(str::to_owned).collect();
+    let mut lines: Vec<String> =
+        output.lines().map(str::trim_end).filter(is_expected).map(str::to_owned).collect();
     // ZooKeeper keeps a connection's identities in a set, so their order is arbitrary.
     let identities = lines.iter().take_while(|line| !line.starts_with("Created")).count();
     lines.get_mut(..identities).unwrap_or_default().sort();

@@ -33,16 +33,16 @@ const LIMIT: Duration = Duration::from_secs(20);
 async fn does_its_task() {
     let task = std::env::var(TASK).unwrap_or_default();
     let words: Vec<&str> = task.split('\t').collect();
-    let Some((place, rest)) = words.split_at_checked(4) else {
+    let Some((site_args, rest)) = words.split_at_checked(4) else {
         return assert_eq!(task, "", "an unknown task");
     };
-    let known = ChildSite::new(place);
+    let known = ChildSite::new(site_args);
     match rest {
         ["victim"] => run_server(&known).await,
         ["intruder", how, port, patience, certificate, principal] => {
             let patience = Duration::from_millis(patience.parse().expect("milliseconds"));
-            let told = intrude(&known, (how, port), patience, certificate, principal).await;
-            println!("\noutcome {}", told.unwrap_or_else(|why| format!("closed: {why}")));
+            let outcome = intrude(&known, (how, port), patience, certificate, principal).await;
+            println!("\noutcome {}", outcome.unwrap_or_else(|why| format!("closed: {why}")));
         }
         other => panic!("an unknown task: {other:?}"),
     }

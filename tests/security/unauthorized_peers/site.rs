@@ -75,10 +75,10 @@ impl Site {
     /// `realm`.
     pub fn child(&self, task: &[&str], realm: &Realm) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this binary"));
-        let place = [&self.dir.path().display().to_string(), &self.ports.to_string()].map(String::clone);
+        let site_args = [&self.dir.path().display().to_string(), &self.ports.to_string()].map(String::clone);
         let keytabs = self.keytabs.each_ref().map(|k| k.display().to_string());
         let words: Vec<String> =
-            place.into_iter().chain(keytabs).chain(task.iter().map(|w| (*w).to_owned())).collect();
+            site_args.into_iter().chain(keytabs).chain(task.iter().map(|w| (*w).to_owned())).collect();
         command.args(["--exact", "unauthorized_peers::child::does_its_task", "--nocapture"]);
         command.env(TASK, words.join("\t")).envs(realm.env());
         command

@@ -159,29 +159,29 @@ impl Target for InProcess {
 
     fn execute(&mut self, who: usize, ask: &Request) -> (Response, Vec<(usize, Event)>) {
         self.request(who, ask.op(), &ask.encode());
-        let mut told = Vec::new();
+        let mut notified = Vec::new();
         let mut answer = None;
         for slot in 0..self.conns.len() {
             for frame in self.frames(slot) {
                 match frame {
-                    Frame::Event(event) => told.push((slot, event)),
+                    Frame::Event(event) => notified.push((slot, event)),
                     Frame::Reply(err, body) if slot == who => answer = Some(decode_response(ask, err, &body)),
                     Frame::Reply(..) => panic!("a reply to nobody's request"),
                 }
             }
         }
-        (answer.expect("a reply"), told)
+        (answer.expect("a reply"), notified)
     }
 
     fn events(&mut self) -> Vec<(usize, Event)> {
-        let mut told = Vec::new();
+        let mut notified = Vec::new();
         for slot in 0..self.conns.len() {
-            told.extend(self.frames(slot).into_iter().filter_map(|frame| match frame {
+            notified.extend(self.frames(slot).into_iter().filter_map(|frame| match frame {
                 Frame::Event(event) => Some((slot, event)),
                 Frame::Reply(..) => None,
             }));
         }
-        told
+        notified
     }
 }
 

@@ -57,7 +57,7 @@ impl Live {
     fn reply(&mut self, who: usize) -> (i32, Vec<u8>) {
         loop {
             match decode_frame(&self.read(who)) {
-                Frame::Event(told) => self.pending_events.push((who, told)),
+                Frame::Event(watch_event) => self.pending_events.push((who, watch_event)),
                 Frame::Reply(err, body) => return (err, body),
             }
         }
@@ -188,7 +188,7 @@ fn compare_with_model(kind: Kind) {
         seed += 1;
     }
     println!(
-        "{kind:?}: {} decisions in {} requests ({} refused by an ACL, {} events told), every one equal",
+        "{kind:?}: {} decisions in {} requests ({} refused by an ACL, {} events delivered), every one equal",
         all.decisions, all.requests, all.denied, all.events
     );
 }

@@ -82,7 +82,7 @@ fn a_million_decisions_equal_the_models() {
         all.add(half.join().expect("no panic").unwrap_or_else(|why| panic!("{why}")));
     }
     println!(
-        "{} decisions in {} requests ({} refused by an ACL, {} events told), every one equal",
+        "{} decisions in {} requests ({} refused by an ACL, {} events delivered), every one equal",
         all.decisions, all.requests, all.denied, all.events
     );
     assert!(all.decisions >= decisions);

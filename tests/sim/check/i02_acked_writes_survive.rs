@@ -21,16 +21,16 @@ impl Check for AckedWritesSurvive {
                 // The leader's own epoch is included: it can already have transactions only if members that
                 // lost their disks have started that epoch a second time.
                 let earlier = |e: &&history::Entry| Zxid(e.zxid).epoch() <= change.epoch;
-                let Some(told) = view.history.log.iter().rfind(earlier) else { return Ok(()) };
+                let Some(last_earlier) = view.history.log.iter().rfind(earlier) else { return Ok(()) };
                 let own = &view.book.members[*who].log;
-                match history::entry(own, told.zxid) {
-                    Some(e) if e.chain == told.chain => Ok(()),
+                match history::entry(own, last_earlier.zxid) {
+                    Some(e) if e.chain == last_earlier.chain => Ok(()),
                     _ => Err(format!(
                         "{} leads epoch {} with a log that ends at {} and lacks the delivered transaction {}",
                         id(*who),
                         change.epoch,
                         z(history::last(own)),
-                        z(told.zxid)
+                        z(last_earlier.zxid)
                     )),
                 }
             }

@@ -33,8 +33,8 @@ impl Check for Watches {
                     ));
                 }
                 // An event without a zxid cannot be compared with a transaction, so any type is accepted.
-                let told = if *zxid > 0 { view.history.events_at(path, *zxid) } else { u8::MAX };
-                if told & WatchKind::event_flag(*kind) == 0 {
+                let event_bits = if *zxid > 0 { view.history.events_at(path, *zxid) } else { u8::MAX };
+                if event_bits & WatchKind::event_flag(*kind) == 0 {
                     return Err(format!(
                         "client {} receives an event for {path} (type {kind}), but transaction {} does \
                          not trigger it",

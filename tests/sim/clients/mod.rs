@@ -14,7 +14,7 @@ mod draw;
 pub use draw::Mix;
 
 use crate::heap::{MS, SECOND, Time};
-use crate::history::told;
+use crate::history::event_kind;
 use crate::net::MemberIndex;
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::error::Code;
@@ -59,19 +59,21 @@ pub enum WatchKind {
 }
 
 impl WatchKind {
-    /// Returns the events that trigger this type of watch on its own path, as flags from [`told`].
+    /// Returns the events that trigger this type of watch on its own path, as flags from [`event_bits`].
     pub fn event_mask(self) -> u8 {
         match self {
-            WatchKind::Data => told::CREATED | told::DELETED | told::CHANGED,
-            WatchKind::Child => told::CHILDREN | told::DELETED,
-            WatchKind::Persistent => told::CREATED | told::DELETED | told::CHANGED | told::CHILDREN,
-            WatchKind::Recursive => told::CREATED | told::DELETED | told::CHANGED,
+            WatchKind::Data => event_kind::CREATED | event_kind::DELETED | event_kind::CHANGED,
+            WatchKind::Child => event_kind::CHILDREN | event_kind::DELETED,
+            WatchKind::Persistent => {
+                event_kind::CREATED | event_kind::DELETED | event_kind::CHANGED | event_kind::CHILDREN
+            }
+            WatchKind::Recursive => event_kind::CREATED | event_kind::DELETED | event_kind::CHANGED,
         }
     }
 
-    /// Converts an event type, as encoded on the wire, to its flag from [`told`].
+    /// Converts an event type, as encoded on the wire, to its flag from [`event_bits`].
     pub fn event_flag(event: i32) -> u8 {
-        [0, told::CREATED, told::DELETED, told::CHANGED, told::CHILDREN]
+        [0, event_kind::CREATED, event_kind::DELETED, event_kind::CHANGED, event_kind::CHILDREN]
             .get(event as usize)
             .copied()
             .unwrap_or(0)

@@ -451,9 +451,9 @@ impl Member {
     /// Reports to the world that this leader has committed all transactions up to `upto`. From this point on,
     /// clients could have seen them.
     fn committed(&mut self, upto: Zxid) {
-        let told = self.reported_commit;
-        let new = self.appended.iter().filter(|p| p.zxid > told && p.zxid <= upto).cloned().collect();
-        self.reported_commit = told.max(upto);
+        let reported = self.reported_commit;
+        let new = self.appended.iter().filter(|p| p.zxid > reported && p.zxid <= upto).cloned().collect();
+        self.reported_commit = reported.max(upto);
         self.outputs.push_back(Output::Committed(new));
     }
 }

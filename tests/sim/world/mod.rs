@@ -41,7 +41,7 @@ use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::driver::{SplitMix64, start_member};
 use oxkeeper::replica::ReplicaConfig;
 use oxkeeper::replica::member::MemberInput;
-use oxkeeper::replica::{Event as Told, Observe, SessionEvent};
+use oxkeeper::replica::{Event as ReplicaEvent, Observe, SessionEvent};
 use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
 use oxkeeper::txn::Txn;
 use oxkeeper::types::{LinkId, Zxid};
@@ -128,12 +128,12 @@ pub struct Watcher {
 }
 
 impl Observe for Watcher {
-    fn note(&self, event: &Told<'_>) {
+    fn note(&self, event: &ReplicaEvent<'_>) {
         match event {
-            Told::DigestMismatch { .. } if self.digests => {
+            ReplicaEvent::DigestMismatch { .. } if self.digests => {
                 panic!("I9: a member reports a digest mismatch: {event:?}")
             }
-            Told::Session { event: SessionEvent::Expired, .. } => {
+            ReplicaEvent::Session { event: SessionEvent::Expired, .. } => {
                 self.expired.fetch_add(1, Ordering::Relaxed);
             }
             _ => {}
@@ -505,8 +505,8 @@ impl World {
         self.see(&Observation::Delivering { who, upto: last });
         let from = crate::history::count_up_to(&self.book.members[who].log, self.history.last());
         let to = crate::history::count_up_to(&self.book.members[who].log, last);
-        for place in from..to {
-            let next = self.book.members[who].log[place].clone();
+        for position in from..to {
+            let next = self.book.members[who].log[position].clone();
             if let Err(what) = self.history.deliver(&next) {
                 panic!("{what}");
             }

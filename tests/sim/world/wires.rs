@@ -167,11 +167,11 @@ impl World {
         let wire = self.clients[number].wire;
         self.clients[number].lose_connection();
         self.see(&Observation::Believes { client: number, belief: None });
-        let told = self.client_net_rng.below(4) != 0;
+        let notified = self.client_net_rng.below(4) != 0;
         let way = self.draw_client_delay();
         let Some(w) = self.wires.get_mut(&wire) else { return };
         w.dropped_by_client = true;
-        if told {
+        if notified {
             let at = (self.heap.now() + way).max(w.last_arrival[0]);
             self.heap.at(at, Event::Frame { wire, body: None });
         }

@@ -163,12 +163,15 @@ fn du_reports_the_same_sizes_for_server_directory_and_backup() {
     let du = |more: &[&str]| run(&[&["du", "--top", "3", "--json"], more].concat());
     let live = du(&["--server", &at]);
     assert_eq!(live.0, 1, "850,000 bytes are more than 80 % of jute.maxbuffer: {}", live.1);
-    let told: serde_json::Value = serde_json::from_str(&live.1).unwrap();
+    let reported: serde_json::Value = serde_json::from_str(&live.1).unwrap();
     let below: u64 = (0..50).map(|n| 100 + n).sum();
-    assert_eq!(told["below"][1], serde_json::json!({ "path": "/app/state", "znodes": 50, "bytes": below }));
-    assert_eq!(told["largestData"][0]["path"], "/app/state");
     assert_eq!(
-        (&told["longestLists"][0]["path"], told["longestLists"][0]["children"].as_u64()),
+        reported["below"][1],
+        serde_json::json!({ "path": "/app/state", "znodes": 50, "bytes": below })
+    );
+    assert_eq!(reported["largestData"][0]["path"], "/app/state");
+    assert_eq!(
+        (&reported["longestLists"][0]["path"], reported["longestLists"][0]["children"].as_u64()),
         (&"/app/state".into(), Some(50))
     );
     run_ok(&["backup", "--config", path_str(&config), "--to", path_str(&backup)]);

@@ -111,8 +111,9 @@ fn a_member_with_damaged_files_comes_back_by_itself_and_loses_nothing() {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let metrics = group.member(id).ask("mntr").expect("an answer");
-            let told = |name: &str| metrics.lines().any(|line| line.starts_with(name));
-            if !told("zk_oxkeeper_relearning") && told("zk_oxkeeper_damaged_sets_kept") != damaged.is_empty()
+            let has_metric = |name: &str| metrics.lines().any(|line| line.starts_with(name));
+            if !has_metric("zk_oxkeeper_relearning")
+                && has_metric("zk_oxkeeper_damaged_sets_kept") != damaged.is_empty()
             {
                 break;
             }

@@ -234,10 +234,10 @@ impl Electing {
     pub(crate) fn take_designated_role(&mut self, cx: &MemberContext) -> Option<RoleAssignment> {
         // A member whose history may be incomplete must not skip the election, because abstaining in the
         // election is what prevents it from becoming the leader.
-        let appointment = self.carry_over.designated.take().filter(|_| !cx.history.needs_repair())?;
+        let assignment = self.carry_over.designated.take().filter(|_| !cx.history.needs_repair())?;
         // `begin_role` accepts an assignment only in the `Looking` stage.
         self.stage = ElectingStage::Looking { read_only_at: None };
-        Some(appointment)
+        Some(assignment)
     }
 
     /// Delays the first election of a member of the standby site, until heartbeats have shown which member of

@@ -81,13 +81,13 @@ pub(super) struct Learning {
 impl Learning {
     /// Starts to connect to the elected leader, or to a relaying follower.
     pub(crate) fn begin(
-        appointment: RoleAssignment,
+        assignment: RoleAssignment,
         window: CommitWindow,
         masters: &mut MasterSelector,
         cx: &mut MemberContext,
         now: Now,
     ) -> Learning {
-        let RoleAssignment { state, vote } = appointment;
+        let RoleAssignment { state, vote } = assignment;
         let is_observer = state == PeerState::Observing;
         cx.node.start_learning(now);
         let choice = if is_observer {

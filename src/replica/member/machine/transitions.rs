@@ -20,18 +20,18 @@ impl Member {
         };
         if self.cx.transfer.is_stopping() {
             self.withdraw(RoleEnd::Stopping, now);
-        } else if let Some(appointment) = electing.take_designated_role(&self.cx) {
+        } else if let Some(assignment) = electing.take_designated_role(&self.cx) {
             // A reconfiguration has named the next leader, so the election is skipped. Discovery and
             // synchronization still run as usual.
-            self.begin_role(appointment, now);
+            self.begin_role(assignment, now);
         } else {
             electing.schedule_election(&mut self.cx, now);
         }
     }
 
     /// Starts the role that an election or a reconfiguration has assigned to this member.
-    pub(super) fn begin_role(&mut self, appointment: RoleAssignment, now: Now) {
-        let RoleAssignment { state, vote } = appointment;
+    pub(super) fn begin_role(&mut self, assignment: RoleAssignment, now: Now) {
+        let RoleAssignment { state, vote } = assignment;
         let MemberPhase::Electing(electing) = &mut self.phase else { return };
         // The result is outdated if the member has left the election in the meantime.
         if !electing.is_looking() {
@@ -57,7 +57,7 @@ impl Member {
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
                 early_learners.hang_up(&LinkEnd::NotLeader { leader: vote.leader }, &mut cx.outbox);
-                let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
+                let learning = Learning::begin(assignment, window, &mut self.masters, cx, now);
                 self.phase = MemberPhase::Learning(Box::new(learning));
             }
             PeerState::Looking => unreachable!("a role assignment is never LOOKING"),

@@ -243,9 +243,9 @@ fn each_write_of_a_long_group_is_acknowledged_separately() {
     disk.inbox.push_all(&mut ops.into_iter().map(|op| DiskWork::Op(op, clock::mono())).collect());
     disk.inbox.push(DiskWork::Finish);
     DiskThread { disk, core: rig.inbox.clone(), inbox: rig.inbox.clone() }.run();
-    let mut told = Vec::new();
-    rig.inbox.take(&mut told, Some(Duration::ZERO));
-    let durable = told.iter().filter_map(|message| {
+    let mut reported = Vec::new();
+    rig.inbox.take(&mut reported, Some(Duration::ZERO));
+    let durable = reported.iter().filter_map(|message| {
         let CoreMessage::Disk(answers) = message else { return None };
         let DiskDone::Logged { durable, .. } = answers.first()? else { return None };
         Some(durable.as_ref()?.get().0)

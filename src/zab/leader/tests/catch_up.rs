@@ -100,14 +100,14 @@ fn a_learner_without_a_backlog_goes_live_when_it_acknowledges_newleader() {
 fn observers_that_lag_are_informed_later() {
     let mut rig = writing();
     rig.join(B, PacketKind::ObserverInfo, 9, z(3, 2));
-    let told = rig.write(1..=4);
+    let reported = rig.write(1..=4);
     let expected = [
         "4< Inform 0x500000001",
         "4< Inform 0x500000002",
         "4< Inform 0x500000003",
         "4< log (0x500000003, 0x500000004]",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(reported, expected);
     assert_eq!(rig.sent(), [""; 0]);
     assert_eq!(rig.write(5..=5), ["4< Inform 0x500000005"]);
 }

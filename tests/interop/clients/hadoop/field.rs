@@ -225,21 +225,25 @@ impl<'a> Testbed<'a> {
 
     /// Asserts that a shell command is denied to the user `who`, and records the error message.
     pub fn assert_denied(&mut self, who: &str, words: &[&str]) {
-        let told = self.run_shell(who, words);
-        assert!(told.starts_with("Insufficient permission"), "{:?}: {who} {words:?}: {told}", self.kind);
-        self.note(&format!("{who} {}", words.join(" ")), &told);
+        let printed = self.run_shell(who, words);
+        assert!(
+            printed.starts_with("Insufficient permission"),
+            "{:?}: {who} {words:?}: {printed}",
+            self.kind
+        );
+        self.note(&format!("{who} {}", words.join(" ")), &printed);
     }
 
     /// Returns the id of the session that owns an ephemeral znode, or `None` if the znode does not exist.
     pub fn owner(&mut self, who: &str, path: &str) -> Option<String> {
         self.wait_until(&format!("{who} is told of {path}"), |field| {
-            let told = field.run_shell(who, &["stat", path]);
-            if told.starts_with("Node does not exist") {
+            let printed = field.run_shell(who, &["stat", path]);
+            if printed.starts_with("Node does not exist") {
                 return Some(None);
             }
             // Output without an owner is inconclusive, because the server may just have been stopped. Try
             // again in that case.
-            let owner = told.lines().find_map(|line| line.strip_prefix("ephemeralOwner = "));
+            let owner = printed.lines().find_map(|line| line.strip_prefix("ephemeralOwner = "));
             owner.map(|owner| Some(owner.to_owned()))
         })
     }

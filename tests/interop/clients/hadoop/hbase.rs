@@ -90,8 +90,8 @@ fn check_other_principal(field: &mut Testbed<'_>) {
         ("delete /hbase/meta-region-server", "deletes", Some("NOAUTH")),
         ("delete /hbase/rs/server1", "deletes", Some("NOAUTH")),
     ] {
-        let told = bob.ask(asked, wanted);
-        assert!(answer.is_none_or(|answer| answer == told), "{asked}: {told}");
-        field.note(&format!("hbase: bob asks to {asked}"), &told);
+        let reply = bob.ask(asked, wanted);
+        assert!(answer.is_none_or(|answer| answer == reply), "{asked}: {reply}");
+        field.note(&format!("hbase: bob asks to {asked}"), &reply);
     }
 }

@@ -33,12 +33,11 @@ fn open_sessions(runtime: &Runtime, group: &mut Group, id: u64, count: usize) ->
     let mut clients = Vec::new();
     // Connect in batches that fit into the listener's backlog.
     while clients.len() < count {
-        let portion: Vec<_> =
-            (clients.len()..count).take(40).map(|_| Client::start(config.clone())).collect();
-        for (client, _) in &portion {
+        let batch: Vec<_> = (clients.len()..count).take(40).map(|_| Client::start(config.clone())).collect();
+        for (client, _) in &batch {
             runtime.block_on(client.wait_connected(SETTLE)).expect("a session");
         }
-        clients.extend(portion);
+        clients.extend(batch);
     }
     clients
 }

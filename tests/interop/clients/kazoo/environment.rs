@@ -28,7 +28,7 @@ impl KazooEnvironment {
     /// # Errors
     /// Fails if the Kerberos tools are missing on this machine.
     pub fn new(servers: u16) -> Result<KazooEnvironment, String> {
-        let place = KazooEnvironment {
+        let environment = KazooEnvironment {
             realm: Realm::start(REALM)?,
             dir: Dir::new("kazoo-place"),
             pki: Pki::new(),
@@ -39,10 +39,10 @@ impl KazooEnvironment {
             ("client.keytab", "client"),
             ("quorum.keytab", "zkquorum/localhost"),
         ] {
-            let keytab = place.realm.keytab(&[principal])?;
-            std::fs::copy(keytab, place.path(file)).map_err(|e| format!("{file}: {e}"))?;
+            let keytab = environment.realm.keytab(&[principal])?;
+            std::fs::copy(keytab, environment.path(file)).map_err(|e| format!("{file}: {e}"))?;
         }
-        Ok(place)
+        Ok(environment)
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -46,15 +46,16 @@ impl DoctorReport {
     }
 
     /// Asserts that there is a finding with this `code`, that it states a cause, and that its remedy contains
-    /// `cure`. `pain` is the case number, which is only used to label the output.
+    /// `remedy`. `pain` is the case number, which is only used to label the output.
     #[track_caller]
-    pub fn assert_finding(&self, pain: &str, code: &str, cure: &str) -> &DoctorReport {
+    pub fn assert_finding(&self, pain: &str, code: &str, remedy: &str) -> &DoctorReport {
         let found = self.findings(code);
         assert!(!found.is_empty(), "case {pain}: no finding has the code {code}:\n{}", self.text);
-        let fits = |f: &&&serde_json::Value| f["cure"].as_str().is_some_and(|c| c.contains(cure));
+        let fits = |f: &&&serde_json::Value| f["cure"].as_str().is_some_and(|c| c.contains(remedy));
         let one = found.iter().find(fits);
-        let one = one
-            .unwrap_or_else(|| panic!("case {pain}: no remedy for {code} contains {cure:?}:\n{}", self.text));
+        let one = one.unwrap_or_else(|| {
+            panic!("case {pain}: no remedy for {code} contains {remedy:?}:\n{}", self.text)
+        });
         assert!(one["cause"].as_str().is_some_and(|c| c.len() > 10), "{}", self.text);
         assert_eq!(self.exit, Some(1), "{}", self.text);
         println!("case {pain}: {code}: {}", one["what"].as_str().unwrap_or_default());

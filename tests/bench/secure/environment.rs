@@ -43,9 +43,9 @@ impl SecureEnv {
         make_certificate(&key, &certificate)?;
         let store = [fs::read(&key)?, fs::read(&certificate)?].concat();
         fs::write(dir.path().join("store.pem"), store)?;
-        let place = Self { realm, dir, client_keytab, certificate };
-        fs::write(place.jaas(), place.jaas_text(&server_keytab))?;
-        Ok(place)
+        let secure_env = Self { realm, dir, client_keytab, certificate };
+        fs::write(secure_env.jaas(), secure_env.jaas_text(&server_keytab))?;
+        Ok(secure_env)
     }
 
     /// The client's principal.
