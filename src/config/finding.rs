@@ -40,7 +40,7 @@ pub struct Finding {
     /// What is wrong.
     pub message: String,
     /// The suggested remedy. May be empty.
-    #[serde(rename = "cure")] // The released name of the JSON field.
+    #[serde(rename = "cure")] // Earlier releases use this name in JSON, so it is kept for compatibility.
     pub remedy: String,
 }
 

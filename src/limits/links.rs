@@ -35,9 +35,10 @@ pub(crate) const LEARNER_QUEUE_BYTES: usize = 64 << 20;
 /// log.
 pub(crate) const LEARNER_GAP_BYTES: u64 = 32 << 20;
 
-/// Maximum bytes of large committed transactions that a follower may be missing before the leader delays
-/// further large commits for it. This equals four log batches of the maximum size (`LOG_BATCH_BYTES`), so a
-/// follower that keeps up stays below the limit.
+/// Maximum lag of a follower, in bytes of large committed transactions that it has not acknowledged. Beyond
+/// this, the leader delays the commit of further large transactions so that the follower can catch up. The
+/// value equals four log batches of the maximum size (`LOG_BATCH_BYTES`), so a follower that keeps up stays
+/// below the limit.
 pub(crate) const FLOW_CONTROL_BYTES: usize = 8 << 20;
 
 /// Maximum time for which flow control delays the commit of a large transaction, in milliseconds from its

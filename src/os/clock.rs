@@ -3,9 +3,9 @@
 //! # Invariants
 //!
 //! * [`mono`] is `CLOCK_MONOTONIC`, which never jumps. It counts from the boot of the machine and not from
-//!   the start of the process, so two runs of a server generate different session IDs.
-//! * The wall clock is used for dates and for timestamps that clients and logs show. It is never used for
-//!   timeouts.
+//!   the start of the process, so its readings can be sent to systemd, which uses the same clock.
+//! * The wall clock is used for dates, for timestamps that clients and logs show, and to choose the first
+//!   session ID of a run. It is never used for timeouts.
 
 use rustix::time::{ClockId, Timespec, clock_gettime};
 

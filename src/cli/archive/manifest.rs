@@ -100,11 +100,12 @@ pub struct LogMember {
     /// The Adler-32 checksum of the last transaction's record. An incremental backup uses it to check that
     /// the server's log continues the same history.
     pub last_checksum: u32,
-    /// If set, transactions may be missing between this zxid and `first`.
+    /// The last zxid before a possible gap in the log. Transactions between `gap_after` and `first` may be
+    /// missing.
     ///
-    /// This is only used when `first` is the first zxid of an epoch. Such a zxid can follow any earlier one,
-    /// so the zxids alone do not reveal a gap. Earlier releases do not know this field and refuse a manifest
-    /// that has it, so they cannot restore across the gap by mistake.
+    /// The field is set only when `first` starts an epoch. The first zxid of an epoch can follow any earlier
+    /// zxid, so the zxids alone do not reveal a gap. Earlier releases do not know this field and refuse a
+    /// manifest that has it, so they cannot restore across the gap by mistake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_after: Option<HexZxid>,
 }

@@ -27,8 +27,8 @@ use crate::tree::ExpiryScan;
 use crate::types::{Instant, SessionEnd, SessionId, Zxid, mutant};
 use std::collections::VecDeque;
 
-/// Finds expired sessions and znodes, and keeps them until their removal can be proposed. The node creates a
-/// new instance for each role.
+/// Finds expired sessions and znodes, and keeps them until their removal can be proposed. A new instance is
+/// created whenever the server's role changes.
 #[derive(Debug)]
 pub(crate) struct Expirer {
     /// Expired sessions whose close has not been proposed yet.
@@ -111,8 +111,9 @@ impl Expirer {
         // Take more expired sessions only when the previous batch has been proposed. The tracker is polled in
         // either case, for the reason given at `poll_tracker`.
         let expired = take_expired(cx, if self.sessions.is_empty() { SESSIONS_AT_ONCE } else { 0 });
-        // Once the tracker has processed all sessions inherited from the previous epoch, it no longer needs
-        // the record of their inactivity. That record can be large, so it is freed on another thread.
+        // The tracker may have a record of how long each session had been silent when the previous epoch
+        // ended. The record is no longer needed once the tracker has inserted all inherited sessions. It can
+        // be large, so it is freed on another thread.
         let unused = cx.shared.sessions.lock().take_unused_silence();
         if let Some(silence) = unused {
             cx.shared.discard(silence.session_count(), silence);
@@ -134,7 +135,9 @@ impl Expirer {
 
         let budget = if mutant::on("crowd-ends-at-once") { Budget::UNLIMITED } else { budget };
         // Many sessions can expire together, for example when a rack loses power. Stop when the budget is
-        // spent, when a large close has reserved the next zxid, or when too many closes are in flight.
+        // spent, when another request has reserved the next zxid, or when too many closes are in flight.
+        // Closing a session with many ephemerals takes several steps, and reserves the zxid until it is
+        // proposed.
         while !cx.meter.is_spent(budget)
             && !admitter.is_open()
             && cx.sessions.may_close()

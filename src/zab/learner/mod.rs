@@ -14,8 +14,8 @@
 //! # Invariants
 //!
 //! * ACKEPOCH is sent only after `acceptedEpoch` is on disk, and reports the last zxid that is on disk.
-//! * The ACK of NEWLEADER is sent only after all transactions received before NEWLEADER, and then
-//!   `currentEpoch`, are on disk. No other ACK precedes it.
+//! * The ACK of NEWLEADER is sent only after two things are on disk, in this order: all transactions that
+//!   preceded NEWLEADER, and `currentEpoch`. No other ACK is sent before it.
 //! * The ACK of a proposal is sent only after the proposal is on disk. Each proposal gets its own ACK, in
 //!   order, because a ZooKeeper leader counts them individually.
 //! * A proposal that leaves a gap ends the connection. A duplicate is ignored before UPTODATE, and ends the

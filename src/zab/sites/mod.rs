@@ -5,8 +5,10 @@
 //! heartbeats, and store its first epoch as their `acceptedEpoch`. From then on, ZAB's ordinary epoch rule
 //! prevents a leader of the old site from leading them.
 //!
-//! A generation is *confirmed* when a member knows that no later one exists. A confirmation comes with a
-//! *floor*: the last zxid of the most advanced copy of the data among the members that gave the confirmation.
+//! A generation is *confirmed* when a member knows that no later one exists. The member usually learns this
+//! from other members. Each confirmation comes with a *floor*, which is the zxid that the first leader of the
+//! generation must have. The floor is the last zxid of the confirming member that has the most recent
+//! history.
 //!
 //! # Invariants
 //!
@@ -17,9 +19,9 @@
 //!   sufficient because a later generation could not have started without one of its members.
 //! * A confirmation is valid only while the active site stays alive. It is not persisted, and a voter drops
 //!   it as soon as the voter can reach neither a majority of the active site nor a majority of the standby
-//!   site. From then on the active site looks lost to an operator, who may promote the standby site. If a
-//!   lone survivor kept its confirmation, members that restart would get the confirmation from that survivor,
-//!   and both sites would serve.
+//!   site. From then on the active site looks lost to an operator, who may promote the standby site. Suppose
+//!   that the last running voter of the old site kept its confirmation after such a promotion. It would pass
+//!   the confirmation to the other old voters when they restart, and both sites would serve.
 //! * The first leader of a generation has every transaction up to the floor. In a planned switch, the old
 //!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
 //!   lost.
@@ -214,9 +216,10 @@ impl Sites {
     /// the heartbeat if it should be sent now.
     pub(crate) fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
         self.expire(now);
-        // Serving clients confirms the generation. However, a voter keeps serving for `syncLimit` after the
-        // rest of its site has failed. A voter therefore treats its own serving as a confirmation only at the
-        // moment when it starts to serve, or while a majority of its site serves too.
+        // A member that serves clients has an established leader, which confirms the generation. However, a
+        // voter keeps serving for `syncLimit` after the rest of its site has failed. For a voter, this
+        // confirmation therefore applies only when it starts to serve, or while a majority of its site serves
+        // too.
         let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
         let site_serves = self.majority(self.active(), |member| member.serves);
         if own.serves && (!served || site_serves || !self.active().is_voter(self.me)) {
@@ -266,8 +269,8 @@ impl Sites {
             && self.majority(self.active(), |_| true)
     }
 
-    /// Returns the generation that makes the other site active again, if no member of the active site may
-    /// lead and the standby site has a more recent history.
+    /// Returns the next generation if the standby site should become active again. That is the case when no
+    /// member of the active site may lead and the standby site has a more recent history.
     ///
     /// This happens when the old voters missed a planned switch and elected another leader.
     pub(crate) fn fallback_generation(&self) -> Option<Generation> {
@@ -287,8 +290,8 @@ impl Sites {
     /// if this member should connect to the leader itself.
     ///
     /// A member that is connected directly to the leader is preferred, and then the one with the lowest id.
-    /// `failed` is the relay that failed last. It is chosen again only if it is connected to the leader and
-    /// still catching up.
+    /// `failed` is the relay that failed last. It is skipped, unless it is connected to the leader and still
+    /// catching up. In that case the failure is temporary, because it can relay once it has caught up.
     pub(crate) fn relay(&self, failed: Option<ServerId>) -> Option<ServerId> {
         let usable =
             self.members_of(self.standby()).filter(|(id, h)| Some(*id) != failed || (h.direct && !h.serves));

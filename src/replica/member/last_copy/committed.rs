@@ -177,8 +177,8 @@ impl CommittedBound {
         if epoch >= self.upto.epoch().max(own.epoch) || own.last <= Zxid::ZERO {
             return None;
         }
-        // If no bound was recorded, the end of the log is reported instead, because adopting an epoch commits
-        // the history that came with it.
+        // The refusal names the last committed zxid. If no bound was recorded, it names the end of the log,
+        // because the history that this member had when it adopted its current epoch counts as committed.
         let committed = if self.upto > Zxid::ZERO { self.upto } else { own.last };
         self.poll_grace_period(epoch, patience, now).then_some(LeaderRefusal { leader, epoch, committed })
     }
@@ -203,23 +203,24 @@ impl CommittedBound {
         // A notification with a different epoch is left over from an earlier election of the same server, and
         // is ignored.
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
-        // The leader's zxid at its election is no evidence if this member has followed that leader since
-        // then. In that case the bound was either raised under this leader, or is stale. It can be stale if
-        // another implementation, such as ZooKeeper, restored a backup and did not remove the file that
-        // records the bound.
+        // Ignore the zxid that the leader was elected with if this member has followed that leader since the
+        // election. The bound may then be above that zxid although the leader lacks nothing: either the bound
+        // was raised under this leader, or it is stale. It can be stale if another implementation, such as
+        // ZooKeeper, restored a backup and did not remove the file that records the bound.
         let is_source = self.source == Some((offer.leader, offer.epoch));
         let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
-        // Both zxids are upper limits on how much of this member's history the leader can have, so the lower
-        // one applies. If neither is known, there is no evidence against the leader. That is the case for a
-        // DIFF, which removes nothing from the log, and for an offer from a relaying follower.
+        // `elected_with` and `offer.ends_at` each limit how much of this member's history the leader can
+        // have, so the lower one applies. If neither is known, there is no evidence against the leader. That
+        // is the case for a DIFF, which removes nothing from the log, and for an offer from a relaying
+        // follower.
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
             return LeaderVerdict::Follow;
         };
         // A history that was refused once stays refused, even if it later grows past the bound or gets a new
-        // leader. The exception is a refusal of a leader in the bound's own epoch. A ZooKeeper leader that is
-        // slow to apply its commits can cause such a refusal after this member has restarted, and that leader
-        // must be accepted once it has caught up.
+        // leader. This does not apply if the refused leader has the same epoch as the bound. After a restart,
+        // this member may refuse a ZooKeeper leader that is only slow to apply its commits, and it must
+        // accept that leader once the leader has caught up.
         if self
             .refusal
             .is_some_and(|refused| refused.epoch > self.upto.epoch() && reach.epoch() >= refused.epoch)

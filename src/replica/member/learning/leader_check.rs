@@ -30,12 +30,13 @@ pub(super) fn check_offer(
     match cx.committed.check_offer(offer, position(cx)) {
         LeaderVerdict::Follow => Ok(()),
         LeaderVerdict::Restored => {
-            // The restore was the operator's decision, so the member follows the leader. It keeps a copy
-            // because a restore can only be inferred from the epochs.
+            // The restore was the operator's decision, so the member follows the leader. However, the member
+            // has only inferred the restore from the epochs and may be wrong, so it first copies its data.
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
             Ok(())
         }
-        // During the grace period the role ends, but no error is logged and no copy is made.
+        // The leader may still catch up, so it gets a grace period. Until that expires, the member
+        // disconnects and tries again, without logging an error or making a copy.
         LeaderVerdict::Retry(refusal)
             if !cx.committed.poll_grace_period(offer.epoch, grace_period(cx), now) =>
         {
