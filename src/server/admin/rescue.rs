@@ -66,7 +66,7 @@ pub(crate) fn open(
             format!("config: rescue.socket: {}: {e}: {remedy}", path.display()),
         )
     })?;
-    info!(path = %path.display(), "the rescue socket is open to root on this machine");
+    info!(path = %path.display(), "the rescue socket is open; only root may use it");
     let server = Arc::new(RescueServer { state, metrics, audit });
     Ok(tokio::spawn(async move {
         loop {

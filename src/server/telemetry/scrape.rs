@@ -223,7 +223,7 @@ mod tests {
         let mut settings = Settings::default();
         settings.quorum.standalone_enabled = false;
         let text = scraper(&settings).text();
-        assert!(text.lines().any(|line| line == "oxkeeper_mode{mode=\"standalone\"} 0"), "{text}");
+        assert!(text.lines().any(|line| line == "oxkeeper_mode{mode=\"read-only\"} 1"), "{text}");
     }
 
     #[test]
