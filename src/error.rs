@@ -111,8 +111,8 @@ impl Code {
                  otherwise use a client of release 3.9 or earlier",
             ),
             Code::OperationTimeout => (
-                "the client timed out waiting for the reply, or the server throttled a request of a client \
-                 that does not know ThrottledOp",
+                "the client timed out waiting for the reply, or the server throttled the request and sent \
+                 this code because the client does not support ThrottledOp",
                 "check the server's load with mntr",
             ),
             Code::BadArguments => (

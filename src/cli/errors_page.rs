@@ -53,9 +53,10 @@ fn page() -> String {
          errors_page -->\n\nLook up an exit code, an error code or a message here to find out what it means \
          and what to do. Many messages begin with a prefix that names the source of the problem: client, \
          peer, disk, config, refused or bug. `oxkeeper doctor` can diagnose most authentication failures \
-         automatically.\n\nIn the message tables, a name in angle brackets, such as `<path>`, or `…` stands \
-         for a value that the actual message fills in. These tables are not exhaustive and show one remedy \
-         per message; the actual message gives the remedy that applies.\n",
+         automatically.\n\nIn the message tables, `…` and names in angle brackets, such as `<path>`, stand \
+         for values that the actual message fills in. Alternative remedies are separated by a slash. These \
+         tables are not exhaustive and may not show every remedy; the actual message gives the remedy that \
+         applies.\n",
     );
     let row = |out: &mut String, cells: &[&str]| {
         let cells: Vec<String> = cells.iter().map(|text| cell(text)).collect();

@@ -140,8 +140,9 @@ zoo.cfg key in ZooKeeper, such as `-Djute.maxbuffer`, can also be set in zoo.cfg
 The command line overrides the environment, the environment overrides `java.env`, and `java.env` overrides zoo.cfg.
 However, `zkServer.sh` runs `java.env` as a shell script, so if you start the server with `zkServer.sh`, a variable that
 `java.env` assigns replaces the environment variable of the same name. `zookeeper-env.sh` and Debian's `environment`
-file are read in the same way as `java.env`, and before it. `JAVA_OPTS` is also honored in `environment`, and in
-`/etc/default/zookeeper` if zoo.cfg is in `/etc/zookeeper/conf`.
+file are read in the same way as `java.env`, and before it.
+Oxkeeper also reads the variable `JAVA_OPTS` from that Debian file. If zoo.cfg is in `/etc/zookeeper/conf`, it
+reads `JAVA_OPTS` from `/etc/default/zookeeper` as well.
 
 ZooKeeper starts despite many invalid values, such as `skipACL=true`, `preAllocSize=64M` or an empty
 `admin.serverPort=`. In those cases Oxkeeper starts with the value that ZooKeeper would use, and names that value in a
@@ -149,8 +150,9 @@ warning. The last table on this page lists the exceptions. For example, `yes` en
 but leaves it disabled in ZooKeeper.
 
 Most values that ZooKeeper rejects also prevent Oxkeeper from starting, and so do settings that would lose data or
-open up access. The error gives the line and a remedy. An unknown key causes only a warning. So does an `ssl.` key that
-has an invalid value or is marked *refused* below, as long as TLS is not enabled for the connections that it applies to.
+open up access. The error gives the line and a remedy. An unknown key causes only a warning. If TLS is
+disabled for clients or between servers, the corresponding `ssl.` keys also cause only a warning when they
+have an invalid value or are marked *refused* below.
 `oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
 ";
 

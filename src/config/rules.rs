@@ -247,7 +247,7 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         ),
     ] {
         if on && !there {
-            let what = format!("this key is true, but {needs} is not");
+            let what = format!("this key is true, but {needs} is false");
             findings.error(&location_of(given, key), key.id(), what, format!("set {needs}=true as well"));
         }
     }
@@ -367,7 +367,10 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
             findings.warn(&location, "server", what, "use at least three voting servers");
         }
         n if n % 2 == 0 => {
-            let what = format!("{n} voting servers tolerate no more failures than {} would", n - 1);
+            let what = format!(
+                "the ensemble has {n} voting servers, but tolerates no more failures than with {}",
+                n - 1
+            );
             findings.warn(&location, "server", what, "use an odd number of voting servers");
         }
         _ => {}
@@ -384,7 +387,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
                 &location,
                 key.id(),
                 "this key is required in an ensemble, but it is not set to a positive number",
-                format!("set {key}={usual}, or another number of ticks"),
+                format!("set it to a positive number of ticks, for example {key}={usual}"),
             );
         }
     }

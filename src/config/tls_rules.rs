@@ -173,8 +173,10 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
         } else {
             "clientAuth=none"
         };
-        let remedy =
-            format!("set this key to the file that holds the trusted CA certificates, or set {prefix}{off}");
+        let remedy = format!(
+            "set this key to the file that holds the trusted CA certificates, or set {prefix}{off} to \
+             stop requesting client certificates"
+        );
         findings.error(
             &location_of(given, key),
             key.id(),

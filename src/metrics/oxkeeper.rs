@@ -94,8 +94,8 @@ own! {
          role as leader, follower or observer.";
     held_connections_closed Counter "Number of client connections that were kept open during an election (see `electionHoldMs`), but \
          had to be closed before this member resumed serving.";
-    output_held Counter "Number of times that output to a client was delayed because this member may have lost contact \
-         with the ensemble.";
+    output_held Counter "Number of times that this member held back replies and watch events for a client \
+         because it could not confirm that it was still in contact with the ensemble.";
     site_generation Gauge "Number of site promotions so far. While the number is odd, the voters are the members listed in \
          `secondSite.servers`. While it is even, the voters are the members of the first site.";
     site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted, otherwise 0.";

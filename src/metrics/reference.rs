@@ -79,6 +79,7 @@ Many names refer to ZooKeeper's request processors, which Oxkeeper does not have
 instead, and use these terms:
 
 - The *core loop* is the thread that orders writes and applies committed transactions.
+- The core loop *admits* a write when it turns the request into a transaction or refuses it.
 - A *learner* is a follower or an observer.
 - An *apply round* is one pass of the core loop over the committed transactions that are waiting to be applied. Only members of
   an ensemble record these rounds.

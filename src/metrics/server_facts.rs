@@ -129,9 +129,10 @@ macro_rules! own_rows {
 own_rows! {
     "oxkeeper_stage_seconds" "histogram" "stage" "Time that requests spend in each processing stage, in seconds. The stages are `queue`, \
          `admit`, `fsync`, `quorum`, `apply` and `reply`.";
-    "oxkeeper_longest_step_seconds" "gauge" "step" "Longest uninterrupted piece of work since startup on a thread that others wait for (the core \
-         loop, the disk thread or a link between members), in seconds. Investigate values above 0.01, \
-         except for `disk_sync`, which measures the disk itself.";
+    "oxkeeper_longest_step_seconds" "gauge" "step" "Duration of the longest step since startup, in seconds. \
+         A step is an uninterrupted piece of work on the core loop, the disk thread or a link between \
+         members, and other work has to wait for it. Investigate values above 0.01, except for `disk_sync`, \
+         which measures the disk itself.";
     "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step (an uninterrupted piece of work) has used, in seconds. If it \
          is far below `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or \
          the file system.";
@@ -146,8 +147,9 @@ own_rows! {
          expired.";
     "oxkeeper_keytab_kvno" "gauge" "principal" "Key version number of each principal's newest key in the keytab.";
     "oxkeeper_keytab_key_age_seconds" "gauge" "principal" "Age of each principal's newest key in the keytab, in seconds.";
-    "oxkeeper_keytab_expiry_seconds" "gauge" "principal" "Time until each principal's newest key is older than `kerberos.keytab.maxAgeDays`, in seconds. \
-         The value is negative if it is already older.";
+    "oxkeeper_keytab_expiry_seconds" "gauge" "principal" "Time until each principal's newest key reaches the \
+         age set by `kerberos.keytab.maxAgeDays`, in seconds. The value is negative if the key is already \
+         older.";
     "oxkeeper_disk_free_bytes" "gauge" "dir" "Space available to this server on the file system of `dataDir` (label `data`) or `dataLogDir` \
          (label `log`), in bytes. It is omitted for a file system that reports no size.";
     "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of the file system of `dataDir` (label `data`) or `dataLogDir` (label `log`), in bytes. \

@@ -271,8 +271,8 @@ metrics! {
         read_commit_proc_req_queued: "Number of reads and syncs that were waiting at the start of each apply round.",
         node_deleted_watch_count: "Number of watchers notified by each NodeDeleted event.",
         startup_txns_load_time: "Time to replay the transaction log at startup, in milliseconds.",
-        sync_processor_queue_size: "Number of transactions in each log batch that waited in the disk thread's queue. It is 0 \
-             for a batch that the core loop wrote itself.",
+        sync_processor_queue_size: "Number of transactions that waited in the disk thread's queue, recorded \
+             for each batch written to the log. It is 0 for a batch that the core loop wrote itself.",
         follower_sync_time: "Time from the end of an election until this follower had synchronized with the leader and \
              was serving, in milliseconds.",
         prep_processor_queue_size: "Number of messages in each batch that the core loop processed, on a leader or standalone \
@@ -319,8 +319,8 @@ metrics! {
     advanced {
         prep_processor_queue_time_ms: "Time from receiving a write from a client until the core loop admitted it, in \
              milliseconds. Followers do not record it.",
-        jvm_pause_time_ms: "Time by which the idle core loop woke up late, in milliseconds. A high value means that \
-             the process or the machine was paused.",
+        jvm_pause_time_ms: "Delay between the scheduled and the actual wake-up of the idle core loop, in \
+             milliseconds. A high value means that the process or the machine was paused.",
         close_session_prep_time: "Time to build the transaction that closes a session, in milliseconds.",
         read_commitproc_time_ms: "Latency of reads that had to wait for an earlier write of the same session, in milliseconds.",
         updatelatency: "Time from receiving a write request to replying, in milliseconds.",
@@ -350,8 +350,9 @@ metrics! {
         sync_processor_queue_time_ms: "Time that a transaction waited before it was written to the log, in milliseconds.",
         sync_processor_queue_flush_time_ms: "Time to write and sync one batch of the transaction log, in milliseconds. It equals \
              `fsynctime`.",
-        write_commitproc_time_ms: "Time until a write from one of this server's clients was applied, in milliseconds. It is \
-             measured from admission on a leader and from receipt on a learner.",
+        write_commitproc_time_ms: "Time until a write from one of this server's clients was applied, in \
+             milliseconds. A leader measures from when it admitted the write, and a learner from when it \
+             received the write.",
     }
     basic_sets {
         write_per_namespace: "Size of the path and data of each write, in bytes, by top-level znode.",

@@ -287,8 +287,9 @@ impl Report {
         m.push_str(&self.floor_faults());
         m.push_str("\n## Throughput and latency\n\n");
         m.push_str(
-            "Throughput is in operations per second, and latency is p50 / p99 / p99.9 in µs. A latency covers one request\n\
-             at depth 1, one block of requests in the pipelined rows, one whole fan-out, or one connect and close.\n\n\
+            "Throughput is in operations per second, and latency is p50 / p99 / p99.9 in µs. Depending\n\
+             on the row, a latency is the time for one request (depth 1), one block of requests (pipelined),\n\
+             one whole fan-out, or opening and closing one connection.\n\n\
              | row | Java ops/s | Oxkeeper ops/s | floor ops/s | verdict | Java µs | Oxkeeper µs | floor µs |\n\
              |---|---:|---:|---:|---|---|---|---|\n",
         );
@@ -318,8 +319,8 @@ impl Report {
             return String::new();
         }
         format!(
-            "\nThe echo floor exceeded Oxkeeper by more than the A/A spread, and so is not a lower bound, in these \
-             rows: {}.\n",
+            "\nIn the following rows the echo floor is not a lower bound, because it exceeded Oxkeeper's \
+             result by more than the A/A spread: {}.\n",
             titles.join("; ")
         )
     }
@@ -356,20 +357,26 @@ const NOTES: &str = "
   thread, so it is a lower bound for CPU time and latency but not an upper bound for throughput.
 * **The A/A spread** estimates the noise. It is (max - min) / median over the runs of Java alone.
 * **Depth 1** means one request in flight on each of 32 connections, all served by one client thread.
-* **Pipelined** rows keep 800 requests in flight over 4 connections, in blocks of 100. For getChildren it is 200 in blocks of 25, and for
-  multi 160 in blocks of 20.
+* **Pipelined** rows keep 800 requests in flight over 4 connections, in blocks of 100. The
+  getChildren row keeps 200 in flight in blocks of 25, and the multi row keeps 160 in blocks of 20.
 * **Rows with a fixed rate** send requests on schedule over 16 connections, whether or not earlier ones have been answered. Gets run for 30 seconds
-  and sets for 60. For a single server this time is divided into six turns, which alternate between the servers. A latency runs from the send call
+  and sets for 60. In the standalone rows this time is divided into six periods, and the servers being
+  compared take turns receiving the load. A latency runs from the send call
   until the kernel has received the reply, so it excludes the generator's own wake-up. Requests that were in flight while the hypervisor paused
   the machine are left out; a thread at the highest real-time priority detects those pauses.
 * **The flood** comes from one address. It keeps 10,000 connections open without authenticating, and makes 500 failed authentications per second.
-  Meanwhile 16 Kerberos sessions read and 100 are idle; losing any of them fails the row. The figure is the p99 during the flood, divided by the
+  Meanwhile 16 Kerberos sessions send reads, and another 100 stay idle. The row fails if any of these
+  sessions is lost. The figure is the p99 during the flood, divided by the
   median of the per-second p99 values just before it.
-* **The rate-limited writer** offers ten times the load that its [limit](fair-share.md) allows, while other clients read.
-* **Fan-out** uses persistent watches of 1,000 sessions on one znode. The cost of the triggering set is included.
+* **The rate-limited writer** offers ten times the load that its [limit](fair-share.md) allows, while other
+  clients read. The size in the row's name is the size of each write.
+* **Fan-out** rows use 1,000 sessions, each with a persistent watch on the same znode. The cost of the
+  triggering set is included.
 * **Three servers** form an ensemble on this one machine, over loopback and with all data on one disk. CPU is the sum of the three processes.
   Sessions are spread over all members, except that the single writer and the fixed-rate row use a follower.
-* **Loss of the leader** is measured by a client that retries at once, on the other members in turn. A silent leader is one that has been
+* **Loss of the leader** is measured by a client that retries immediately, trying the other members one after
+  another. The write gap is the longest time between two acknowledged writes.
+  A silent leader is one that has been
   stopped with SIGSTOP, with `tickTime=2000` and `syncLimit=10`. The disconnects row counts how many of 100 idle connections to the followers
   are closed when the leader is killed.
 * **Rejoin** is the time from starting a follower that has missed 2,000 sets until it follows the leader.

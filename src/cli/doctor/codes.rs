@@ -89,7 +89,7 @@ codes! {
         "other users can read a file that contains keys",
         "chmod 600 <file>";
     HostName "DOC_HOST_NAME"
-        "the host part of the principal differs from the one that clients request",
+        "the host name in the principal differs from the host name that clients request a ticket for",
         "use the fully qualified host name in lower case";
     NoTicket "DOC_NO_TICKET"
         "the ticket cache has no valid ticket",

@@ -42,7 +42,9 @@ table! {
             "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "Amount by which a transaction may exceed jute.maxbuffer. Larger writes are rejected, \
                  because ZooKeeper could not read them.";
         PREFER_IPV4_STACK: bool =
-            "" "java.net.preferIPv4Stack" BOOL, "false" "" WORKS, "Listen on IPv4 addresses only, except where a host has no local IPv4 address. Connections to other members try IPv4 first in either case.";
+            "" "java.net.preferIPv4Stack" BOOL, "false" "" WORKS, "Listen on IPv4 addresses only. If a \
+                 configured listen address resolves to no IPv4 address of this machine, the server listens \
+                 on IPv6 instead. Connections to other members try IPv4 first regardless of this setting.";
         JUTE_MAXBUFFER: i64 =
             "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Maximum size of a client request. ZooKeeper reads this only as a -D flag, but Oxkeeper \
                  also accepts it in zoo.cfg.";

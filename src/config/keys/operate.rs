@@ -61,10 +61,12 @@ table! {
             "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
                  connections, close sessions and transfer leadership.";
         ADMIN_AUTH_RESTORE: Family =
-            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an identity the rights of admin.auth.operate and also lets it take and restore \
-                 snapshots. Super users always have these rights. If no read, operate or restore role is \
-                 assigned to anyone, a user who has all permissions in the ACL of / can also take and \
-                 restore snapshots, unless every client can change that ACL.";
+            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an \
+                 identity the rights of admin.auth.operate and also lets it take and restore snapshots. \
+                 Super users always have these rights. If none of the admin.auth.read, admin.auth.operate \
+                 and admin.auth.restore keys is set, the ACL of / applies: a user who has all permissions \
+                 there can also take and restore snapshots. That ACL is ignored if every client can change \
+                 it.";
     }
     Area::Metrics => {
         METRICS_PROVIDER_CLASS_NAME: String =
@@ -145,8 +147,10 @@ table! {
                  record is on disk. The server serves no requests while the audit file cannot be written, \
                  and must be restarted after a failed sync. Requires audit.enable and audit.file.";
         SECRETS_STRICT_PERMISSIONS: bool =
-            "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a \
-                 key store) is world-readable, or if it is group-readable and owned by the server's user.";
+            "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "\
+                 Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a key \
+                 store) is world-readable. A group-readable file also prevents startup, but only if the user \
+                 that runs the server owns it.";
         PROCESS_CORE_DUMPS: bool =
             "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, "Allow core dumps and debuggers, which can expose secrets. Also print panic messages, which \
                  may contain data.";
@@ -192,9 +196,10 @@ table! {
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end-entity certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";
-        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration files. The default shown applies to the start scripts; in the \
-             tarball, they use the conf directory next to bin. If the variable is unset, oxkeeper init \
-             uses ./conf, and oxkeeper status tries ./conf before the default directories.";
+        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the \
+             configuration files. The start scripts use the default shown, except that the tarball's scripts \
+             use the conf directory next to bin. If the variable is unset, oxkeeper init uses ./conf, and \
+             oxkeeper status tries ./conf before the default directories.";
         "" "env:ZOOCFG" ENV, "zoo.cfg" "" WORKS, "Name of the configuration file.";
         "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" WORKS, "Directory of the log files. In the tarball, the default is the logs directory next to bin.";
         "" "env:ZOO_LOG_FILE" ENV, "= derived from the user and host names" "" WORKS, "Name of the log file.";

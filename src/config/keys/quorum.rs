@@ -54,10 +54,11 @@ table! {
                  to a quarter of each connection's session timeout. With 0 they are closed immediately, as \
                  in ZooKeeper.";
         PEER_SILENCE_MS: i64 =
-            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "A new election starts if the followers hear nothing from an Oxkeeper leader for this \
-                 long, or if the leader does not hear from a quorum for this long. The effective minimum \
-                 is 400. This also limits how long an elected leader's disk may stall. With 0, only \
-                 syncLimit and initLimit apply, as is always the case for members that run ZooKeeper.";
+            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "A new election starts if \
+                 the followers hear nothing from an Oxkeeper leader for this long, or if the leader does not \
+                 hear from a quorum for this long. The effective minimum is 400. This also limits how long \
+                 an elected leader's disk may stall. With 0, only syncLimit and initLimit apply. Members \
+                 that run ZooKeeper are always subject to those two limits only.";
         EMPTY_MEMBER_WAIT: i64 =
             "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, "How long a member without data waits for unresponsive voters before it votes to form a \
                  new, empty ensemble. -1 means initLimit ticks. The member does not wait if all voters \

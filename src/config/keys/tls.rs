@@ -241,9 +241,10 @@ macro_rules! side {
                 "",
                 $status,
                 "Additional DNS names and IP addresses to accept in the certificate of a connecting peer \
-                 when clientHostnameVerification is enabled. A client's certificate may always name the \
-                 client's own address, and a server's certificate may always name a host from the server \
-                 lines. Between servers, the list applies to the certificates of both ends."
+                 when clientHostnameVerification is enabled. You do not need to list a client's own address, \
+                 or the hosts in the server lines for connections between servers. Between servers, the \
+                 listed names are accepted for both the connecting server and the server that it connects \
+                 to."
             ),
             allow_reverse_dns_lookup: row!(
                 $area,

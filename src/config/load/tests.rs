@@ -272,7 +272,7 @@ fn zookeepers_rules_are_errors() {
     stops("dataDir=/d\nclientPortAddress=::1", "clientPortAddress: this key is set, but clientPort is not");
     stops(&with("secureClientPortAddress=h"), "set, but secureClientPort is not");
     stops(&with("electionAlg=0"), "electionAlg: \"0\" is out of range");
-    stops(&with("quorum.auth.serverRequireSasl=true"), "true, but quorum.auth.enableSasl is not");
+    stops(&with("quorum.auth.serverRequireSasl=true"), "true, but quorum.auth.enableSasl is false");
     stops(&with("standaloneEnabled=false"), "no voting server is configured");
     stops(&with("server.1=a:1:2:observer"), "observers are configured without an ensemble of voting servers");
     stops(

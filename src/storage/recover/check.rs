@@ -124,7 +124,7 @@ fn reject_files_with_prefix<D: Disk>(
     match names::file_names(disk, dir)?.into_iter().find(|n| n.starts_with(prefix)) {
         None => Ok(()),
         Some(name) => Err(StorageError::directory(
-            format!("{} contains {what} ({name}), which do not belong there", dir.display()),
+            format!("{} contains {what} that do not belong there, such as {name}", dir.display()),
             format!(
                 "check {key}: dataDir and dataLogDir may have been swapped or changed; nothing was \
                  changed on disk"

@@ -87,7 +87,8 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2025-58457",
-        "Separate functions check for any one of several permissions and for all of them, and the check for all fails if one is missing.",
+        "An operation that requires several permissions is refused if one of them is missing. This check is \
+         a separate function from the check that accepts any one of several permissions.",
         &[
             "tests/security/cves/behaviour.rs:a_demand_for_all_rights_fails_when_one_is_missing",
             "src/auth/acl.rs:any_of_and_all_of_differ",
@@ -139,7 +140,9 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Unauthenticated admin commands",
-        "The admin server shows settings, environment and connections only to users with the required role, unless it is bound to loopback and no admin.auth key is set; four-letter words are restricted by the whitelist.",
+        "The admin server shows settings, environment and connections only to users with the required role. \
+         The exception is an admin server that is bound to loopback and has no admin.auth key set. \
+         Four-letter words are restricted by the whitelist.",
         &[
             "src/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
             "tests/process/admin/identity.rs:on_other_addresses_nothing_is_told_without_identity",
@@ -148,7 +151,8 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2026-33413",
-        "An op code without a permission rule is a compile error, and every rule is tested against a separate model.",
+        "Every request type must have a permission rule, or Oxkeeper does not compile. Tests compare every \
+         rule with a separate model of the permission checks.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "tests/sim/acl/mod.rs:ops_of_the_server_itself_are_refused_to_everybody",
@@ -182,7 +186,8 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2021-28235",
-        "There is no debug endpoint: only the configured listeners and the admin server open ports.",
+        "There is no debug endpoint. The only open ports are those of the configured listeners and the admin \
+         server.",
         &["tests/security/cves/behaviour.rs:ports_are_opened_in_one_place"],
     ),
     row(
@@ -195,7 +200,8 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Consul CVE-2021-37219",
-        "Another server's certificate must name a host of the ensemble or an allowed name, or have this server's own key; being issued by the same authority is not enough.",
+        "Another server's certificate must name a host of the ensemble or an allowed name, unless it has the \
+         same key as this server's certificate. Being issued by the same authority is not enough.",
         &[
             "src/tls/tests.rs:servers_are_bound_to_the_hosts_of_the_ensemble",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
