@@ -8,6 +8,7 @@
 //!
 //! The macros below shadow those of the standard library in all modules of [`crate::cli`].
 
+use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write};
 
 use crate::types::text;
@@ -61,6 +62,13 @@ pub(crate) fn report_write_error(command: &str, written: io::Result<()>) -> bool
         }
         _ => false,
     }
+}
+
+/// Formats a count with its noun, such as "1 znode" or "2 znodes". The plural of `noun` must end in an added "s".
+pub(crate) fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    let ending = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{ending}")
 }
 
 /// What standard output is connected to. This determines whether znode data is escaped when it is printed.
@@ -124,6 +132,11 @@ mod tests {
         let mut out = Escaping(Vec::new());
         out.write_all(b"a\tb\n\x1b[2J\x9b").unwrap();
         assert_eq!(String::from_utf8(out.0).unwrap(), "a\tb\n\\u001b[2J\u{fffd}");
+    }
+
+    #[test]
+    fn only_a_count_of_one_is_singular() {
+        assert_eq!([0, 1, 11].map(|count| counted(count, "znode")), ["0 znodes", "1 znode", "11 znodes"]);
     }
 
     #[test]
