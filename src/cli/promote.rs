@@ -39,9 +39,10 @@ const MIN_ANSWER_TIMEOUT: Duration = Duration::from_millis(RESCUE_TIMEOUT_MS + 1
 const REQUEST_EXPIRED: &str = "either a majority of this site did not answer in time, or the active site became reachable again; \
      nothing was changed";
 
-const ACTIVE_SITE_NOT_TIMED_OUT: &str = "Nothing was changed. If syncLimit times tickTime is longer than --timeout, raise --timeout. \
-     Otherwise the members named above can still reach the active site: run oxkeeper promote --dry-run \
-     on one of them.";
+const ACTIVE_SITE_NOT_TIMED_OUT: &str = "Nothing was changed. The active site has not timed out yet: run \
+     the command again with a --timeout that is longer than syncLimit times tickTime. If that fails too, a \
+     member of this site can still reach the active site: run oxkeeper promote --dry-run on each member to \
+     find it.";
 
 const NOT_HANDED_OVER: &str =
     "the other site did not hand over and is still the active site: check the log of its leader";

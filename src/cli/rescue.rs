@@ -110,11 +110,7 @@ pub(super) fn print(answer: Result<String, i32>) -> i32 {
 /// The reason why a request to the rescue socket failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RescueSocketError {
-    #[error(
-        "{}: {source}: run this command as root on the server's machine, and pass the server's zoo.cfg \
-         with --config or its rescue.socket with --socket",
-        socket.display()
-    )]
+    #[error("{}: {source}: {}", socket.display(), remedy_for(source))]
     NotSent { socket: PathBuf, source: io::Error },
     #[error("{0}")]
     NoSocket(String),
@@ -123,6 +119,20 @@ pub(super) enum RescueSocketError {
     /// The request was sent, so the server may have acted on it.
     #[error("{0}")]
     OutcomeUnknown(String),
+}
+
+/// Returns the advice for a request that could not be sent.
+fn remedy_for(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => {
+            "no server is listening on this socket: start the server. If it is already running, pass its \
+             zoo.cfg with --config or its rescue.socket with --socket"
+        }
+        _ => {
+            "run this command as root on the server's machine, and pass the server's zoo.cfg with --config \
+             or its rescue.socket with --socket"
+        }
+    }
 }
 
 impl RescueSocketError {
@@ -192,6 +202,16 @@ mod tests {
                 "{unsettled:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_stopped_server_is_not_reported_as_a_lack_of_permission() {
+        let message = |kind: io::ErrorKind| {
+            RescueSocketError::NotSent { socket: "rescue.sock".into(), source: kind.into() }.to_string()
+        };
+        assert!(message(io::ErrorKind::ConnectionRefused).contains("start the server"));
+        assert!(message(io::ErrorKind::NotFound).contains("start the server"));
+        assert!(message(io::ErrorKind::PermissionDenied).contains("as root"));
     }
 
     #[test]

@@ -609,7 +609,7 @@ where
         match why {
             CloseReason::PeerClosed | CloseReason::Io(_) => self.service.count(NetEvent::Dropped),
             CloseReason::Idle => self.service.count(NetEvent::Expired),
-            CloseReason::Throttled => self.service.count(NetEvent::Rejected),
+            CloseReason::Throttled | CloseReason::SessionLimit => self.service.count(NetEvent::Rejected),
             _ => {}
         }
         self.registration.release();

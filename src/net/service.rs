@@ -116,8 +116,10 @@ pub(crate) enum CloseReason {
     Malformed(&'static str),
     /// The large requests of all clients together would exceed `largeRequestMaxBytes`.
     LargeRequests,
-    /// The connection throttle or a fair-share limit refused the connect request.
+    /// The connection throttle refused the connect request.
     Throttled,
+    /// A `limit.<name>.sessions` rule refused the connect request.
+    SessionLimit,
     /// The server is not serving requests, either not yet or no longer.
     NotServing,
     /// The connection was idle for longer than its session timeout or, if it has no session, the sessionless
@@ -142,7 +144,8 @@ pub(crate) enum CloseReason {
 
 impl CloseReason {
     /// Returns whether the reason points to a misbehaving client or an exceeded limit. Such closes are logged
-    /// as warnings.
+    /// as warnings. [`CloseReason::SessionLimit`] is not included, because the rule logs its own rate-limited
+    /// warning.
     pub(crate) fn is_suspicious(&self) -> bool {
         matches!(
             self,
@@ -182,6 +185,9 @@ impl fmt::Display for CloseReason {
             CloseReason::LargeRequests => f.write_str("large requests exceed largeRequestMaxBytes"),
             CloseReason::Throttled => {
                 f.write_str("refused by the connection throttle (connection_throttle_*)")
+            }
+            CloseReason::SessionLimit => {
+                f.write_str("the client has reached its limit on sessions (limit.<name>.sessions)")
             }
             CloseReason::NotServing => f.write_str("the server is not serving requests"),
             CloseReason::Idle => f.write_str("idle for too long"),

@@ -208,7 +208,9 @@ fn connections_watches_and_znodes_are_limited() {
         .map(|p| wire.create(p, b"", 0).unwrap())
         .into();
     assert_eq!(codes, [0, 0, 0, Code::QuotaExceeded.number(), 0]);
-    assert!(server.logged("Quota exceeded").contains("/jobs"));
+    let log = server.logged("Quota exceeded");
+    assert!(log.contains("/jobs"));
+    assert!(!log.contains("connection throttle"), "the sessions limit refused the connection:\n{log}");
     let watch =
         |path: &'static str| Request::AddWatch { path: path.into(), mode: AddWatchMode::PersistentRecursive };
     let codes = ["/a", "/b", "/c"].map(|path| wire.request(OpCode::AddWatch, &watch(path)).unwrap().err);

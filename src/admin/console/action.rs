@@ -28,7 +28,7 @@ impl Action {
     pub(crate) fn title(self) -> String {
         match self {
             Action::EndSession(id) => format!("End session {id}"),
-            Action::Transfer(to) => format!("Transfer leadership to member {to}"),
+            Action::Transfer(to) => format!("Transfer leadership to member {}", to.0),
         }
     }
 

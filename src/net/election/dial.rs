@@ -20,6 +20,16 @@ use crate::types::ServerId;
 use crate::types::text::escape;
 use crate::zab::dialling::DialStep;
 
+/// Why a dial has failed.
+#[derive(Debug, thiserror::Error)]
+enum DialError {
+    #[error("cannot reach this member: {0}")]
+    Unreachable(String),
+    /// The member was reached, but TLS or SASL failed. The cause may be on either side, or at the KDC.
+    #[error("cannot authenticate to this member: {0}")]
+    Authentication(String),
+}
+
 /// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
 pub(crate) fn begin_if_needed(shared: &Arc<ElectionContext>, to: ServerId) {
     if shared.peers.claim_dialling(to) {
@@ -84,15 +94,15 @@ async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dia
     let outcome = match attempt {
         Ok(dialled) if shared.peers.reached(to) => handshake(shared, to, dialled).await,
         Ok(_) => return,
-        Err(why) => Err(why),
+        Err(why) => Err(DialError::Unreachable(why)),
     };
     let Err(why) = outcome else { return shared.peers.greeted(to) };
     let Some(failures) = shared.peers.failed(to) else { return };
     // Warn at exponentially growing intervals, so that a member that is down for hours does not fill the log.
     if failures.is_power_of_two() {
-        warn!(%to, failures, "election: cannot reach this member: {why}");
+        warn!(%to, failures, "election: {why}");
     } else {
-        debug!(%to, failures, "election: cannot reach this member: {why}");
+        debug!(%to, failures, "election: {why}");
     }
     shared.emit(ElectionEvent::PeerLost(to));
 }
@@ -101,20 +111,21 @@ async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dia
 ///
 /// If this member has the larger id, the connection is kept. Otherwise it is closed, and the peer is expected
 /// to connect back.
-async fn handshake(shared: &Arc<ElectionContext>, to: ServerId, dialled: Dialled) -> Result<(), String> {
+async fn handshake(shared: &Arc<ElectionContext>, to: ServerId, dialled: Dialled) -> Result<(), DialError> {
     let config = &shared.config;
     shared.peers.history(to).connected(&dialled);
     notifications::set_socket_options(&dialled.stream, config);
     let refused = |refusal: crate::auth::sasl::AuthRefusal| {
         let detail = escape(&refusal.detail);
-        format!("{}: {}: {detail}; {}", dialled.to, refusal.reason, refusal.reason.remedy())
+        let remedy = refusal.reason.remedy();
+        DialError::Authentication(format!("{}: {}: {detail}; {remedy}", dialled.to, refusal.reason))
     };
     let mut conn = shared.auth.encrypt_dialled(dialled.stream, &dialled.host).await.map_err(refused)?;
     let protocol = if config.multi_address { InitialProtocol::Several } else { InitialProtocol::One };
     let initial = InitialMessage { protocol, server: config.me, addresses: shared.book.own() };
     let mut hello = Vec::new();
     initial.encode(&mut hello);
-    conn.write(&hello).await.map_err(|e| format!("{}: {e}", dialled.to))?;
+    conn.write(&hello).await.map_err(|e| DialError::Unreachable(format!("{}: {e}", dialled.to)))?;
     shared.auth.log_in(&mut conn, &dialled.host).await.map_err(refused)?;
     if shared.peers.keeps_dialled(to) {
         // Giving up on a silent connection helps only if there is another address to try.

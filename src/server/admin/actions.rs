@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits::ACTION_TIMEOUT_MS;
 use crate::replica::Input;
-use crate::replica::member::MemberInput;
+use crate::replica::member::{MemberInput, TransferError};
 use crate::server::runtime::CoreMessage;
 use crate::server::state::ServerState;
 use crate::types::{ServerId, SessionId};
@@ -36,14 +36,15 @@ pub(crate) fn end_session(state: &ServerState, id: SessionId) -> Result<(), Stri
 }
 
 /// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
-/// Waits until another member is the leader.
-pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<(), String> {
+/// Waits until another member is the leader, and returns its id.
+pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<ServerId, String> {
     let status = state.ensemble_status().ok_or("this server is not a member of an ensemble")?;
     let core = state.core().ok_or("the server has not finished starting")?;
     let deadline = Instant::now() + ACTION_TIMEOUT;
     let epoch = status.role().epoch;
     let outcome = status.request_transfer(|| core.push(CoreMessage::Member(MemberInput::Transfer { to })));
-    outcome.recv_timeout(ACTION_TIMEOUT).map_err(|_| TIMEOUT_MESSAGE)?.map_err(|e| e.to_string())?;
+    let outcome = outcome.recv_timeout(ACTION_TIMEOUT).map_err(|_| TIMEOUT_MESSAGE)?;
+    outcome.map_err(|e| explain_refusal(&e, status.role().leader.filter(|leader| *leader != status.me)))?;
 
     // The outcome only says that this member is stepping down. Wait for the election that follows, because
     // the operator may stop this member as soon as the command returns.
@@ -57,7 +58,18 @@ pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<(), 
     if leader == status.me {
         return Err("this member stepped down, but was elected again: repeat the command".to_owned());
     }
-    Ok(())
+    Ok(leader)
+}
+
+/// Describes a failed transfer. `leader` is the member that this member follows, if any.
+fn explain_refusal(error: &TransferError, leader: Option<ServerId>) -> String {
+    match (error, leader) {
+        (TransferError::NotLeader, Some(leader)) => {
+            format!("{error}: run the command on the leader, which is member {}", leader.0)
+        }
+        (TransferError::NotLeader, None) => format!("{error}: run the command on the leader"),
+        _ => error.to_string(),
+    }
 }
 
 fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, String> {

@@ -158,7 +158,7 @@ impl ConsoleRequest<'_> {
     pub(crate) fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
         let outcome = (self.request.method == Method::POST).then(|| match action {
             Action::EndSession(id) => actions::end_session(self.context.state(), id),
-            Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)),
+            Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)).map(drop),
         });
         let content =
             outcome.as_ref().map_or_else(|| action.confirmation(), |outcome| action.outcome(outcome));

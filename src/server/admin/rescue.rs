@@ -232,7 +232,7 @@ impl RescueServer {
             Some((Verb::Sessions, _)) => serde_json::to_string(&Sessions::of(&self.state, &self.metrics))
                 .map_err(|e| e.to_string().into()),
             Some((Verb::Transfer, to)) => match self.transfer(to, &stream).await {
-                Ok(()) => Ok("the leadership has been transferred".to_owned()),
+                Ok(leader) => Ok(format!("the leadership has been transferred to member {}", leader.0)),
                 Err(why) => Err(why.into()),
             },
             Some((Verb::Promote, options)) => self.promote(options, &stream).await,
@@ -260,8 +260,8 @@ impl RescueServer {
     }
 
     /// Makes this member transfer its leadership to the member with the id `to`, or to the most up-to-date
-    /// voter if `to` is empty.
-    async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<(), String> {
+    /// voter if `to` is empty. Returns the id of the new leader.
+    async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<ServerId, String> {
         let to = match to {
             "" => None,
             number => {
@@ -279,10 +279,11 @@ impl RescueServer {
             Err(why) => Err(why),
         };
         let (result, detail) = match &outcome {
-            Ok(()) => (Outcome::Ok, ""),
+            Ok(_) => (Outcome::Ok, ""),
             Err(why) => (Outcome::Failed, why.as_str()),
         };
-        warn!(to = to.map_or(-1, |to| to.0), detail, "rescue: a leadership transfer was requested");
+        let to = to.map_or_else(|| "any".to_owned(), |to| to.0.to_string());
+        warn!(%to, detail, "rescue: a leadership transfer was requested");
         self.audit_result(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
         outcome
     }

@@ -306,7 +306,8 @@ impl AdminSite {
         let (reply, outcome) = visit.action(action);
         if let Some(outcome) = outcome {
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
-            warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), ?outcome, "console: {}", action.title());
+            let outcome = outcome.map_or_else(|why| format!("failed: {why}"), |()| "done".to_owned());
+            warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), outcome, "console: {}", action.title());
             self.audit_result(user, asked.peer.ip(), route, code, &action.title());
         }
         reply

@@ -130,12 +130,12 @@ impl BoundPort {
         let BoundPort { config: asked, listener, port } = self;
         let listener = listener.register().map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
         let address = asked.at.host.as_deref().unwrap_or("*");
-        let speaks = match asked.wire {
-            PortSecurity::Plain | PortSecurity::PlainBesideTls => "plain",
+        let protocol = match asked.wire {
+            PortSecurity::Plain | PortSecurity::PlainBesideTls => "plaintext",
             PortSecurity::Tls { .. } => "tls",
-            PortSecurity::Unified(_) => "plain and tls",
+            PortSecurity::Unified(_) => "plaintext,tls",
         };
-        info!(version = FULL_VERSION, address, port, speaks, "listening");
+        info!(version = FULL_VERSION, address, port, %protocol, "listening");
         let max_frame = settings.limits.jute_maxbuffer;
         let shared = Arc::new(net::ListenerContext {
             service: Arc::clone(service),

@@ -352,7 +352,7 @@ impl Service for ClientService {
             ConnectDecision::Throttled => return FrameOutcome::Close(CloseReason::Throttled),
         }
         if self.fair_share().is_on() && !self.admit_connection(conn, now) {
-            return FrameOutcome::Close(CloseReason::Throttled);
+            return FrameOutcome::Close(CloseReason::SessionLimit);
         }
         self.dispatch(conn, body, now, batch)
     }

@@ -182,10 +182,8 @@ impl MemberMetrics {
         self.needs_repair = relearns;
         self.metrics.own.relearning.set(u64::from(relearns));
         if !relearns {
-            info!(
-                "repair complete: this member has resynchronized from the leader, and votes and counts \
-                 towards the quorum again"
-            );
+            // A new member with an empty data directory also gets here, so the message mentions no damage.
+            info!("this member has copied the data from the leader, and now votes");
         }
         !relearns
     }

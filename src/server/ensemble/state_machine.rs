@@ -42,6 +42,9 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
     const SUPPORTS_RESTORE: bool = false;
 
     const ON_FAILURE: &'static str = "this member is leaving the ensemble";
+    const ON_LOW_SPACE: &'static str = "if this member is the leader, it tries to hand over leadership, and \
+         refuses writes that add data while it still leads; in any role, it stops serving while it cannot \
+         write its log";
 
     #[inline]
     fn handle_client(&mut self, input: Input, now: Now) {

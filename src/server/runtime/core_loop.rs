@@ -214,7 +214,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             self.core.machine.handle_disk(answer, now);
             if let Some(state) = state {
-                update_storage_state(&mut self.storage, state);
+                update_storage_state(&mut self.storage, state, M::ON_LOW_SPACE);
             }
             if let Some(why) = failure {
                 self.fail(&why);

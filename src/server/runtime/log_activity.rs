@@ -107,16 +107,17 @@ impl LogActivity {
 }
 
 /// Sets `before` to `now` and logs what the change means for clients. Returns whether the state changed.
-pub(crate) fn update_storage_state(before: &mut StorageState, now: StorageState) -> bool {
+///
+/// `on_low_space` describes the consequence of a full disk for this kind of server.
+pub(crate) fn update_storage_state(before: &mut StorageState, now: StorageState, on_low_space: &str) -> bool {
     if std::mem::replace(before, now) == now {
         return false;
     }
     match now {
         StorageState::Good => info!("disk: space is available again; all requests are accepted"),
-        StorageState::Full => warn!(
-            "disk: no space left for the transaction log; creates and writes that add data are refused, \
-             while reads, deletes and closing sessions still work: free some space"
-        ),
+        StorageState::Full => {
+            warn!("disk: little or no space is left for the transaction log; {on_low_space}: free some space")
+        }
         // The core loop logs a failure together with its cause.
         StorageState::Failed => {}
     }

@@ -44,6 +44,8 @@ impl StateMachine for Standalone {
     const SUPPORTS_RESTORE: bool = true;
 
     const ON_FAILURE: &'static str = "the server has stopped serving";
+    const ON_LOW_SPACE: &'static str =
+        "creates and writes that add data are refused, while reads, deletes and closing sessions still work";
 
     #[inline]
     fn handle_client(&mut self, input: Input, now: Now) {

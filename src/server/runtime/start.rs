@@ -544,7 +544,7 @@ fn log_progress(progress: LoadProgress) {
 
 /// Logs that the member's files are damaged, and what it will do about that. The member still starts.
 fn report_damage(damage: &StorageError) {
-    error!("{damage}");
+    error!("{damage}. Before you apply this remedy, let this member try to repair itself from the leader");
     error!(
         "this member will not vote. If a majority of the voters is intact, it waits for them to elect a \
          leader, moves its files to version-2.damaged-* and synchronizes from scratch. If a majority of \

@@ -29,6 +29,9 @@ pub(crate) trait StateMachine: Send {
     /// The consequence of a storage failure, as stated in the log message.
     const ON_FAILURE: &'static str;
 
+    /// The consequence of a full or nearly full disk, as stated in the log message.
+    const ON_LOW_SPACE: &'static str;
+
     /// Handles input from a client.
     fn handle_client(&mut self, input: Input, now: Now);
 

@@ -29,6 +29,7 @@ fn ensemble_leadership_is_transferred_without_losing_sessions() {
         let follower = loaded.follower();
         let (code, said) = transfer(&mut loaded.group, follower, None);
         assert_eq!((code, said.contains("is not the leader")), (Some(1), true), "{said}");
+        assert!(said.contains("run the command on the leader"), "{said}");
         let (code, said) = transfer(&mut loaded.group, leader, Some(9));
         assert_eq!(
             (code, said.contains("not a connected follower that can become leader")),

@@ -41,6 +41,7 @@ impl StateMachine for Recorder {
     const APPENDS_INLINE: bool = false;
     const SUPPORTS_RESTORE: bool = false;
     const ON_FAILURE: &'static str = "";
+    const ON_LOW_SPACE: &'static str = "";
 
     fn handle_client(&mut self, input: Input, _: Now) {
         if let Input::CloseSession(SessionId(number)) = input {
