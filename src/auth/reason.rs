@@ -235,7 +235,7 @@ impl Reason {
             Reason::KrbOther => (
                 "KRB_OTHER",
                 "Kerberos authentication failed",
-                "see the Kerberos library's error message, which is reported with this code",
+                "fix the cause in the logged message, or run oxkeeper doctor kerberos",
             ),
             Reason::SaslNotConfigured => (
                 "SASL_NOT_CONFIGURED",

@@ -16,6 +16,7 @@ use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
 use crate::audit::verify::{VerificationReport, verify};
+use crate::cli::output::counted;
 use crate::config::EXIT_BAD_CONFIG;
 pub(crate) use znode::ZnodeArgs;
 
@@ -93,16 +94,16 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", printable(coverage))?;
     }
     for (file, link) in &report.ends {
-        writeln!(out, "{} ends with link {link}", printable(&file.display()))?;
+        writeln!(out, "{} ends with the chain value {link}", printable(&file.display()))?;
     }
-    let files = report.files;
-    let records = report.records;
+    let files = counted(report.files, "file");
+    let records = counted(report.records, "record");
     match report.findings.len() {
-        0 => writeln!(out, "{records} records in {files} files: the chain is intact"),
+        0 => writeln!(out, "{records} in {files}: the chain is intact"),
         n => writeln!(
             out,
-            "{records} records in {files} files match the chain, but {n} problems were found: the chain \
-             is NOT intact"
+            "verified {records} in {files}, but found {}: the chain is NOT intact",
+            counted(n, "problem")
         ),
     }
 }

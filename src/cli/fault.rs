@@ -53,6 +53,24 @@ impl CommandError {
         CommandError::Storage(StorageError::io(doing, path, e))
     }
 
+    /// Creates the error for a file named on the command line that could not be opened or created.
+    ///
+    /// A wrong name is the usual cause, and the remedies of [`CommandError::io`] do not fit it, because they
+    /// are about the server's data directories.
+    pub(crate) fn named_file(doing: &str, path: &Path, e: &io::Error) -> CommandError {
+        use io::ErrorKind::{AlreadyExists, IsADirectory, NotADirectory, NotFound, PermissionDenied};
+        let file = path.display();
+        match e.kind() {
+            AlreadyExists => CommandError::Refused(format!(
+                "{doing} {file}: it already exists and was not overwritten; choose another name"
+            )),
+            NotFound | PermissionDenied | IsADirectory | NotADirectory => {
+                CommandError::Refused(format!("{doing} {file}: {e}; check the path and its permissions"))
+            }
+            _ => CommandError::io(doing, path, e),
+        }
+    }
+
     /// Returns the exit status for this error: 2 for a usage error, and `failed` for any other.
     pub(crate) fn exit_code(&self, failed: i32) -> i32 {
         match self {

@@ -23,6 +23,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 /// distinguish this case from a rejected `addauth`.
 pub(crate) const LOGIN_ERROR_PREFIX: &str = "login: ";
 
+/// The first bytes of a TLS alert record, which is how a TLS port answers a plaintext client. As the start of
+/// a frame they would announce more than 300 MB, so they cannot begin a reply during the handshake.
+const TLS_ALERT: [u8; 2] = [0x15, 0x03];
+
 /// The result of a successful handshake: an open connection with a session.
 pub(crate) struct Established {
     pub stream: Box<dyn ByteStream>,
@@ -97,6 +101,11 @@ async fn read_frame(
     server: &HostPort,
 ) -> Result<Bytes, ClientError> {
     loop {
+        if input.starts_with(&TLS_ALERT) {
+            return Err(ClientError::ConnectionLost(format!(
+                "{server} requires TLS; pass --tls-ca FILE or --config"
+            )));
+        }
         if let Some(frame) = wire::take_frame(input, max)? {
             return Ok(frame);
         }

@@ -40,7 +40,7 @@ impl SessionTask {
                     ending
                 }
                 Err(ending) => {
-                    *self.last_error.lock() = Some(request_error(&ending).to_string());
+                    *self.last_error.lock() = Some(connect_failure(&ending));
                     ending
                 }
             };
@@ -175,6 +175,15 @@ impl SessionTask {
         if let Some(done) = self.closing.take() {
             let _ = done.send(());
         }
+    }
+}
+
+/// Describes why a connection attempt failed. No request was sent, so this omits the warning that a request
+/// may have taken effect.
+fn connect_failure(ending: &ConnectionEnd) -> String {
+    match ending {
+        ConnectionEnd::Lost(ClientError::ConnectionLost(cause)) => cause.clone(),
+        ConnectionEnd::Lost(e) | ConnectionEnd::SessionEnded(e) => e.to_string(),
     }
 }
 

@@ -287,6 +287,20 @@ impl Connector for BufferingConnector {
 }
 
 #[tokio::test]
+async fn a_tls_alert_is_reported_as_a_port_that_requires_tls() {
+    let (listener, config) = listen().await;
+    let (zk, _events) = Client::start(config);
+    let (mut served, _) = ServerConnection::accept(&listener).await;
+    served.send(&[0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x32]).await;
+    // The client records the failure before it connects again.
+    let _second = ServerConnection::accept(&listener).await;
+    let message = zk.wait_connected(Duration::ZERO).await.unwrap_err().to_string();
+    let address = listener.local_addr().unwrap();
+    let expected = format!("(last error: {address} requires TLS; pass --tls-ca FILE or --config)");
+    assert!(message.contains(&expected), "{message}");
+}
+
+#[tokio::test]
 async fn the_handshake_and_requests_are_flushed() {
     let (listener, mut config) = listen().await;
     config.connector = std::sync::Arc::new(BufferingConnector);

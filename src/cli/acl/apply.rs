@@ -78,7 +78,11 @@ pub(crate) fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Command
     let ApplyCounts { set, unchanged: same, skipped: left } = done;
     println!("ACLs on {server}: {would}set {set}, already correct {same}, skipped {left}");
     if let Some(undo) = args.undo.as_ref().filter(|_| set > 0 && !args.dry_run) {
-        println!("to undo these changes, run: oxkeeper acl apply {} --undo <another file>", undo.display());
+        println!(
+            "to undo these changes, run with the same connection options: oxkeeper acl apply {} --undo \
+             <another file>",
+            undo.display()
+        );
     }
     result.map(|()| left == 0)
 }
@@ -112,9 +116,11 @@ fn apply_batch(
             Err(ClientError::Refused { code: Code::NoNode, .. }) => {
                 skip(change, "the znode does not exist", done)
             }
-            Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
-                skip(change, "this user is not allowed to read its ACL", done)
-            }
+            Err(ClientError::Refused { code: Code::NoAuth, .. }) => skip(
+                change,
+                "this user is not allowed to read its ACL: authenticate as a user with ADMIN permission",
+                done,
+            ),
             Err(e) => return Err(e.into()),
         }
     }
@@ -131,9 +137,7 @@ fn apply_batch(
         // since then. That client's ACL would otherwise be lost, because it is not in the undo file.
         match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
             Ok(_) => done.set += 1,
-            Err(ClientError::Refused { code, .. }) => {
-                skip(change, &format!("the server returned {code:?}"), done)
-            }
+            Err(ClientError::Refused { code, .. }) => skip(change, &refusal_reason(code), done),
             Err(e) => return Err(e.into()),
         }
     }
@@ -154,6 +158,19 @@ fn skip_reason(change: &AclChange, now: &[Acl]) -> Option<&'static str> {
     if expected { None } else { Some("its current ACL differs from the one that the plan expects") }
 }
 
+/// Returns the reason for skipping a change that the server refused with `code`, and the remedy if one is
+/// known.
+fn refusal_reason(code: Code) -> String {
+    let remedy = match code {
+        Code::NoAuth => ": authenticate as a user with ADMIN permission on this znode",
+        Code::InvalidAcl => {
+            ": check the schemes and ids in the new ACL; sasl: identities need a SASL provider on the server"
+        }
+        _ => "",
+    };
+    format!("the server returned {code:?}{remedy}")
+}
+
 fn skip(change: &AclChange, why: &str, done: &mut ApplyCounts) {
     done.skipped += 1;
     println!("{}: skipped: {why}", change.path.escape_debug());
@@ -168,7 +185,7 @@ struct AclUndoFile {
 impl AclUndoFile {
     fn create(path: &Path) -> Result<AclUndoFile, CommandError> {
         let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(path);
-        let file = file.map_err(|e| CommandError::io("cannot create the undo file", path, &e))?;
+        let file = file.map_err(|e| CommandError::named_file("cannot create the undo file", path, &e))?;
         Ok(AclUndoFile { file, path: path.to_owned() })
     }
 
@@ -220,6 +237,16 @@ mod tests {
         ]);
         assert!(matches!(run(&line.args, &[]), Err(CommandError::Client(_))));
         assert!(!dir.path().join("undo").exists());
+    }
+
+    #[test]
+    fn an_existing_undo_file_is_not_overwritten() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let message = AclUndoFile::create(file.path()).err().unwrap().to_string();
+        assert!(
+            message.ends_with("already exists and was not overwritten; choose another name"),
+            "{message}"
+        );
     }
 
     #[test]

@@ -4,7 +4,11 @@
 
 use super::plan::AclChange;
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
+use crate::auth::names::NamePolicy;
+use crate::cli::doctor::context::DoctorContext;
+use crate::cli::doctor::keytab::qualified;
 use crate::cli::fault::CommandError;
+use crate::cli::output::counted;
 use crate::cli::tree_args::TreeArgs;
 use clap::Args;
 use serde_json::json;
@@ -30,8 +34,8 @@ pub(crate) struct AuditAclsArgs {
     /// The root of the subtree to audit
     #[arg(default_value = "/")]
     pub path: String,
-    /// A file that lists the existing principals, one per line; ACL entries for any other principal are
-    /// reported
+    /// Report ACL entries for users that are not in this file; each line is a Kerberos principal (mapped by
+    /// the rules of --config), a user name, or an identity such as sasl:alice
     #[arg(long, value_name = "FILE")]
     principals: Option<PathBuf>,
     /// Write a plan for "oxkeeper acl apply" that restricts the znodes that any client can change; requires
@@ -57,7 +61,10 @@ pub(crate) struct AuditAclsArgs {
 pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandError> {
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
-    let mut survey = AclSurvey::new(args.principals.as_deref().map(read_principals).transpose()?);
+    let known = args.principals.as_deref().map(|path| {
+        read_principals(path, &DoctorContext::new(args.tree.data.config.clone(), property, None))
+    });
+    let mut survey = AclSurvey::new(known.transpose()?);
     let mut plan = args.plan.as_deref().map(PlanFile::create).transpose()?;
     let mut planned = 0;
     let visited = args.tree.visit(property, &args.path, &mut |seen| {
@@ -97,7 +104,7 @@ struct PlanFile<'a> {
 impl<'a> PlanFile<'a> {
     fn create(path: &'a Path) -> Result<PlanFile<'a>, CommandError> {
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-        let file = file.map_err(|e| CommandError::io("cannot create the plan file", path, &e))?;
+        let file = file.map_err(|e| CommandError::named_file("cannot create the plan file", path, &e))?;
         Ok(PlanFile { out: BufWriter::new(file), path })
     }
 
@@ -124,11 +131,24 @@ impl<'a> PlanFile<'a> {
     }
 }
 
-/// Reads the file given to `--principals`, skipping empty lines and comments.
-fn read_principals(path: &Path) -> Result<BTreeSet<String>, CommandError> {
-    let text = std::fs::read_to_string(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
+/// Reads the file given to `--principals`, skipping empty lines and comments. Returns each line, and the
+/// identity that the name rules of `context` map it to.
+fn read_principals(path: &Path, context: &DoctorContext) -> Result<BTreeSet<String>, CommandError> {
+    let text =
+        std::fs::read_to_string(path).map_err(|e| CommandError::named_file("cannot read", path, &e))?;
     let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
-    Ok(lines.map(str::to_owned).collect())
+    let policy = NamePolicy::new(&context.settings.auth, context.krb5.default_realm())
+        .map_err(|e| CommandError::Usage(e.to_string()))?;
+    let mut known = BTreeSet::new();
+    for line in lines {
+        known.insert(line.to_owned());
+        // The scheme makes the mapped id match exactly. As a bare user name, it would also match the same
+        // name in any other realm. A line that the rules reject is still compared as it is written.
+        if let Ok(id) = policy.id_of(&qualified(line, context)) {
+            known.insert(format!("sasl:{id}"));
+        }
+    }
+    Ok(known)
 }
 
 fn print_json(totals: &SurveyTotals, forbidden: u64, planned: u64) -> std::io::Result<()> {
@@ -148,17 +168,17 @@ fn print_text(
     planned: u64,
 ) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{} znodes below {}", totals.znodes, args.path.escape_debug())?;
+    writeln!(out, "{} below {}", counted(totals.znodes, "znode"), args.path.escape_debug())?;
     if forbidden > 0 {
         writeln!(
             out,
-            "{forbidden} znodes could not be read because of their ACLs: authenticate as the super user \
-             to include them"
+            "ACLs prevented reading {}: authenticate as the super user to audit the whole tree",
+            counted(forbidden, "znode")
         )?;
     }
     for (problem, found) in &totals.problems {
         let (name, meaning, remedy) = problem.text();
-        writeln!(out, "{name}: {} znodes; {meaning}. Remedy: {remedy}", found.count)?;
+        writeln!(out, "{name}: {}; {meaning}. Remedy: {remedy}", counted(found.count, "znode"))?;
         found.examples.iter().try_for_each(|example| writeln!(out, "    {example}"))?;
     }
     writeln!(out, "number of ACL entries per identity:")?;
@@ -174,8 +194,9 @@ fn print_text(
         let plan = plan.display();
         writeln!(
             out,
-            "{plan}: {planned} changes planned; review the file, then run oxkeeper acl apply {plan} \
-             --dry-run"
+            "{plan}: {} planned; review the file, then run with the same connection options: oxkeeper acl \
+             apply {plan} --dry-run",
+            counted(planned, "change")
         )?;
     }
     Ok(())
@@ -184,7 +205,31 @@ fn print_text(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Acl;
+    use crate::cli::acl::survey::AclProblem;
+    use crate::types::{Acl, Id, perms};
+
+    #[test]
+    fn a_principal_is_known_by_its_mapped_id_or_by_its_identity() {
+        let dir = tempfile::tempdir().unwrap();
+        let krb5_conf = dir.path().join("krb5.conf");
+        std::fs::write(&krb5_conf, "[libdefaults]\ndefault_realm = EXAMPLE.COM\n").unwrap();
+        let mut context = DoctorContext::new(None, &[], Some(krb5_conf));
+        context.settings.auth.kerberos_remove_realm_from_principal = true;
+        let path = dir.path().join("principals");
+        std::fs::write(&path, "alice@EXAMPLE.COM\nsasl:bob\ndigest:carol\n").unwrap();
+        let known = read_principals(&path, &context).unwrap();
+        let is_orphan = |scheme: &str, id: &str| {
+            let mut survey = AclSurvey::new(Some(known.clone()));
+            survey.add("/a", &[Acl { perms: perms::ALL, id: Id::new(scheme, id) }]);
+            survey.finish().problems.contains_key(&AclProblem::Orphan)
+        };
+        assert!(!is_orphan("sasl", "alice"));
+        assert!(!is_orphan("sasl", "alice@EXAMPLE.COM"));
+        assert!(!is_orphan("sasl", "bob"));
+        assert!(!is_orphan("digest", "carol:c2VjcmV0"));
+        assert!(is_orphan("sasl", "alice@OTHER.COM"));
+        assert!(is_orphan("sasl", "carol"));
+    }
 
     #[test]
     fn a_plan_that_cannot_be_written_is_named_and_removed() {

@@ -131,7 +131,7 @@ pub(crate) fn grants_admin(list: &[Acl]) -> bool {
 
 /// Opens a plan, checks its size, and skips its byte order mark if it has one.
 fn open(file: &Path) -> Result<impl BufRead, CommandError> {
-    let open = File::open(file).map_err(|e| CommandError::io("cannot read", file, &e))?;
+    let open = File::open(file).map_err(|e| CommandError::named_file("cannot read", file, &e))?;
     let len = open.metadata().map_err(|e| CommandError::io("cannot read", file, &e))?.len();
     if len > ACL_PLAN_BYTES as u64 {
         let what = format!(
@@ -142,7 +142,7 @@ fn open(file: &Path) -> Result<impl BufRead, CommandError> {
         return Err(CommandError::Usage(what));
     }
     let mut lines = BufReader::new(open.take(ACL_PLAN_BYTES as u64));
-    let start = lines.fill_buf().map_err(|e| CommandError::io("cannot read", file, &e))?;
+    let start = lines.fill_buf().map_err(|e| CommandError::named_file("cannot read", file, &e))?;
     let mark = byte_order_mark(start).map_err(|bad| {
         let (what, remedy) = bad.explain();
         CommandError::Usage(format!("{}: {what}: {remedy}", file.display()))

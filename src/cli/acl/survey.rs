@@ -183,8 +183,8 @@ impl AclSurvey {
         }
     }
 
-    /// Returns whether the id is missing from the known principals. A principal may be listed by its whole id
-    /// or by its first component, the user name.
+    /// Returns whether the id is missing from the known principals. A principal may be listed by its whole id,
+    /// by its first component (the user name), or as `scheme:id` (without the hash, for a digest).
     fn is_orphan(&self, scheme: &str, id: &str) -> bool {
         let Some(known) = &self.known else { return false };
         let first = match scheme {
@@ -192,7 +192,8 @@ impl AclSurvey {
             "digest" => id.split(':').next(),
             _ => None,
         };
-        !known.contains(id) && !first.is_some_and(|name| known.contains(name))
+        let with_scheme = Id::new(scheme, id).to_string();
+        ![Some(id), first, Some(with_scheme.as_str())].into_iter().flatten().any(|name| known.contains(name))
     }
 }
 

@@ -18,6 +18,7 @@ use crate::cli::acl::access::{Access, AclSubject, SubjectError};
 use crate::cli::acl::plan::grants_admin;
 use crate::cli::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument, shell_quote};
 use crate::cli::connection::ConnectionArgs;
+use crate::cli::output::counted;
 use crate::types::{Acl, Id, perms};
 
 /// Maximum number of distinct ACL ids to list.
@@ -228,8 +229,10 @@ fn list_ids(access: &Access, link: &DoctorSession, report: &mut DoctorReport) {
     ids.sort_by_key(|(_, znodes)| Reverse(*znodes));
     for (id, znodes) in ids.into_iter().take(MAX_LISTED_IDS) {
         let matches = if access.matches(&id) { "matches" } else { "does not match" };
-        report
-            .add_fact(format!("id {}", id.to_string().escape_debug()), format!("{znodes} znodes, {matches}"));
+        report.add_fact(
+            format!("id {}", id.to_string().escape_debug()),
+            format!("{}, {matches}", counted(znodes, "znode")),
+        );
     }
     if !whole {
         report.add_fact(

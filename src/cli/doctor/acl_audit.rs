@@ -16,6 +16,7 @@ use super::report::{DoctorReport, Finding};
 use crate::cli::acl::survey::{AclSurvey, is_open, parse_owner, restricted_acl};
 use crate::cli::acl::text::{set_acl_argument, shell_quote};
 use crate::cli::connection::ConnectionArgs;
+use crate::cli::output::counted;
 use crate::cli::tree_args::visit_live_tree;
 use crate::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
@@ -71,7 +72,10 @@ pub(crate) fn run(
         Ok(0) => {}
         Ok(forbidden) => report.add_fact(
             "could not be read",
-            format!("{forbidden} znodes; authenticate as the superuser to audit all of them"),
+            format!(
+                "{}; authenticate as the super user to audit the whole tree",
+                counted(forbidden, "znode")
+            ),
         ),
         Err(fault) => {
             report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{}: {fault}", link.server)))
@@ -85,7 +89,7 @@ pub(crate) fn run(
     );
     for (problem, found) in &totals.problems {
         let (name, meaning, _) = problem.text();
-        report.add_fact(name, format!("{} znodes; {meaning}", found.count));
+        report.add_fact(name, format!("{}; {meaning}", counted(found.count, "znode")));
     }
     if open.count > 0 {
         let owner = owner.unwrap_or_else(|| open.usual_owner());
@@ -136,10 +140,12 @@ impl OpenZnodes {
         let mut worst: Vec<(&String, &u64)> = self.by_prefix.iter().collect();
         worst.sort_by_key(|(_, count)| Reverse(**count));
         for (prefix, count) in worst.iter().take(MAX_LISTED_PREFIXES) {
-            report.add_fact(format!("below {prefix}"), count.to_string());
+            // Every other znode is counted under its top-level znode, so `/` stands for the root alone.
+            let name = if *prefix == "/" { "/ itself".to_owned() } else { format!("below {prefix}") };
+            report.add_fact(name, format!("{} that anybody may change", counted(count, "znode")));
         }
         let examples: Vec<&str> = self.first.iter().take(3).map(|(path, _)| path.as_str()).collect();
-        let what = format!("{} of {znodes} znodes, such as {}", self.count, examples.join(" "));
+        let what = format!("{} of {}, such as {}", self.count, counted(znodes, "znode"), examples.join(" "));
         let remedy = format!(
             "review the current ACLs with the dry run below, check that {owner} is the right owner \
              (change it with --owner), then run the setAcl commands"
@@ -160,6 +166,9 @@ impl OpenZnodes {
                 Some((shell_quote(path), shell_quote(&set_acl_argument(&restricted_acl(acl, owner))?)))
             })
             .collect();
+        report.add_snippet(
+            "# run these commands with the same connection options (TLS, authentication) as this one",
+        );
         report.add_snippet("# dry run: show the current ACLs");
         for (path, _) in &batch {
             report.add_snippet(format!("oxkeeper shell -server {server} getAcl {path}"));
@@ -174,8 +183,8 @@ impl OpenZnodes {
             let owner = shell_quote(&format!("{owner}{hash}"));
             let prefix = shell_quote(prefix);
             report.add_snippet(format!(
-                "# {left} more znodes need a plan, because they exceed the limit of {MAX_BATCH_ZNODES} or involve \
-                 a digest id, an id with a comma, or a control character"
+                "# a plan is needed for {}, because of the limit of {MAX_BATCH_ZNODES}, a digest id, an id with \
+                 a comma, or a control character", counted(left, "more znode")
             ));
             report.add_snippet(format!(
                 "oxkeeper acl audit {prefix} --server {server} --owner {owner} --plan close.jsonl"

@@ -24,6 +24,7 @@ use super::kdc::{Kdc, now};
 use super::kdcs;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
+use crate::cli::output::counted;
 use crate::config::suggest::nearest;
 use crate::kerberos::kdc::{AsReply, AsRequest, KdcError, KdcResponse, TicketTimes, error_text};
 use crate::kerberos::keytab::{self, Keytab, KeytabEntry, enctype_name};
@@ -417,8 +418,8 @@ impl PrincipalCheck<'_> {
         let Some(ends) = times.key_ends else { return };
         let left = ends - now();
         let what = match left {
-            i64::MIN..=0 => format!("{}: expired {} days ago", self.name, -left / DAY_S),
-            left => format!("{}: expires in {} days", self.name, left / DAY_S),
+            i64::MIN..=0 => format!("{}: expired {} ago", self.name, counted(-left / DAY_S, "day")),
+            left => format!("{}: expires in {}", self.name, counted(left / DAY_S, "day")),
         };
         if left <= 0 {
             report.add_finding(Finding::error(Doc::KeyExpired, what));

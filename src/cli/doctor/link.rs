@@ -104,9 +104,12 @@ pub(crate) fn report_unreadable_acl(path: &str, error: &ClientError, report: &mu
     let what = format!("{path}: {error}");
     report.add_finding(match error.code() {
         Code::NoNode => Finding::error(Doc::NoNode, what),
-        Code::NoAuth | Code::AuthFailed | Code::SessionClosedRequireSaslAuth => {
-            Finding::error(Doc::ServerRefused, what)
-        }
+        Code::NoAuth => Finding::error(Doc::ServerRefused, what).with_remedy(
+            "the caller must be allowed to read the znode's ACL: authenticate as the super user, or run \
+             oxkeeper acl can PRINCIPAL PERMISSION PATH --config zoo.cfg on a member, which reads the data \
+             directory",
+        ),
+        Code::AuthFailed | Code::SessionClosedRequireSaslAuth => Finding::error(Doc::ServerRefused, what),
         _ => Finding::error(Doc::ServerUnreachable, what),
     });
 }

@@ -33,6 +33,10 @@ pub(crate) fn run(
     let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| DoctorUsageError(e.to_string()))?;
     let explained = policy.explain(&args.principal);
     report.add_fact("principal", &explained.principal);
+    if here.config.is_none() {
+        report
+            .add_fact("rules", "the default rules and any -D properties; pass --config to use the server's");
+    }
     report.add_fact("default realm", realm.unwrap_or("none"));
     report.add_fact("realms that rules map", explained.mapped_realms.join(", "));
     let others = if policy.allows_other_realms() {

@@ -16,6 +16,7 @@ use super::codes::Doc;
 use super::context::DoctorContext;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
+use crate::cli::output::counted;
 use crate::limits::{RESCUE_TIMEOUT_MS, SESSION_ROW_BYTES, SESSIONS_LISTED};
 use crate::server::telemetry::sessions::{SessionRow, Sessions};
 
@@ -118,7 +119,7 @@ fn report_refusals(listing: &Sessions, report: &mut DoctorReport) {
         if code == Reason::KrbReplay.code() {
             report.add_finding(Finding::warning(
                 Doc::Replays,
-                format!("{count} attempts refused since the server started"),
+                format!("{} refused since the server started", counted(count, "attempt")),
             ));
         }
     }

@@ -20,6 +20,7 @@ use super::context::DoctorContext;
 use super::kdc::now;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
+use crate::cli::output::counted;
 use crate::client::HostPort;
 use crate::config::Settings;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
@@ -149,11 +150,12 @@ fn check_expiry(what: &str, ends: i64, report: &mut DoctorReport) {
     let left = ends - now();
     match left / DAY_S {
         _ if left <= 0 => {
-            let what = format!("{what} expired {} days ago", -left / DAY_S);
+            let what = format!("{what} expired {} ago", counted(-left / DAY_S, "day"));
             report.add_finding(Finding::error(Reason::TlsExpired, what));
         }
         days if days < WARN_DAYS => {
-            report.add_finding(Finding::warning(Doc::TlsEnds, format!("{what} expires in {days} days")));
+            let what = format!("{what} expires in {}", counted(days, "day"));
+            report.add_finding(Finding::warning(Doc::TlsEnds, what));
         }
         days => report.add_fact(what, format!("valid for {days} more days")),
     }
@@ -260,12 +262,26 @@ fn try_handshake(stream: TcpStream, version: SslVersion) -> Result<HandshakeOutc
         // already sent its own certificate, which can still be examined.
         Err(HandshakeError::Failure(half)) => match peer_certificate(half.ssl()) {
             Some(seen) => Ok(HandshakeOutcome {
-                summary: format!("yes, but a client certificate is required ({})", half.error()),
+                summary: describe_aborted_handshake(half.error()),
                 presented: Some(seen),
             }),
             None => Err(format!("no: {}", half.error())),
         },
         Err(why) => Err(format!("no: {why}")),
+    }
+}
+
+/// Describes a handshake that failed after the server had presented its certificate.
+fn describe_aborted_handshake(error: &openssl::ssl::Error) -> String {
+    // OpenSSL reports an alert as 1000 plus its number. Servers refuse a client without a certificate with
+    // handshake_failure (40), bad_certificate (42) or certificate_required (116). OpenSSL calls the last one
+    // a "tlsv13 alert", even if it arrives in a TLS 1.2 handshake.
+    const MISSING_CERTIFICATE: [i32; 3] = [1040, 1042, 1116];
+    let causes = error.ssl_error().map_or(&[][..], |stack| stack.errors());
+    if causes.iter().any(|cause| MISSING_CERTIFICATE.contains(&cause.reason_code())) {
+        "yes, but a client certificate is required".to_owned()
+    } else {
+        format!("yes, but the handshake failed; a client certificate may be required ({error})")
     }
 }
 
