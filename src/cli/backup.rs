@@ -16,7 +16,7 @@ use super::archive::{CopyThrottle, folder, open, tar, verify};
 use super::directories::DataArgs;
 use super::fault::CommandError;
 use super::progress::Progress;
-use crate::cli::output::{self, Destination};
+use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
 use crate::limits::{BACKUP_ATTEMPTS, BACKUP_BYTES_PER_SECOND, BACKUP_NICENESS, SMALL_FILE_BYTES};
 use crate::os::clock;
@@ -101,15 +101,15 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), CommandE
     let bytes: u64 = m.files().map(|f| f.size).sum();
     writeln!(out, "created {} by {}, {bytes} bytes", m.made, m.by)?;
     for s in &m.snapshots {
-        writeln!(out, "snapshot {}: {} znodes", s.zxid.0, s.znodes)?;
+        writeln!(out, "snapshot {}: {}", s.zxid.0, counted(s.znodes, "znode"))?;
     }
     for l in &m.logs {
         let from = rfc3339(l.first_time);
         let to = rfc3339(l.latest_time);
         let first = l.first.0;
         let last = l.last.0;
-        let count = l.transactions;
-        writeln!(out, "log {first} to {last}: {count} transactions, {from} to {to}")?;
+        let count = counted(l.transactions, "transaction");
+        writeln!(out, "log {first} to {last}: {count}, {from} to {to}")?;
     }
     if let Some(RecordedDigest { zxid, digest, .. }) = &m.digest {
         writeln!(out, "digest {digest} at {}", zxid.0)?;

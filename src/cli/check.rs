@@ -17,9 +17,13 @@ mod kerberos;
 mod limits;
 mod ports;
 
+use std::fs;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use clap::Args;
+use rustix::process::getuid;
 use serde::Serialize;
 
 use crate::cli::output;
@@ -28,7 +32,7 @@ use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
 use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
 use crate::kerberos::{keytab_of, use_krb5_conf};
-use crate::os::secrecy::exposed;
+use crate::os::secrecy::{exposed, exposed_for_server};
 use crate::server::lifecycle::preflight;
 use ensemble::{AgainstArgs, EnsembleComparison};
 
@@ -133,7 +137,8 @@ struct JaasReport {
 
 impl CheckReport {
     fn new(mut loaded: LoadedConfig) -> Self {
-        check_secret_permissions(&mut loaded);
+        let account = loaded.directories.as_ref().and_then(|(data, _)| ServerAccount::infer(data));
+        check_secret_permissions(&mut loaded, account);
         CheckReport {
             starts: loaded.settings.is_some(),
             findings: loaded.findings,
@@ -202,7 +207,7 @@ impl CheckReport {
             _ => "a server cannot start with this configuration",
         };
         writeln!(out, "{verdict} (errors: {errors}, warnings: {warnings})")?;
-        self.against.as_ref().map_or(Ok(()), |against| against.print(out))
+        self.against.as_ref().map_or(Ok(()), |against| against.print(out, errors == 0 && self.starts))
     }
 }
 
@@ -220,6 +225,8 @@ fn check_startup(loaded: &mut LoadedConfig) {
     };
     for text in failures {
         let (location, key) = mark_key_for_error(&mut loaded.keys, &text);
+        // The server's log names the source of a problem in a prefix. A finding has its location instead.
+        let text = text.strip_prefix("config: ").unwrap_or(&text);
         loaded.findings.error(&location, &key, text, "");
         loaded.settings = None;
     }
@@ -257,16 +264,54 @@ fn mark_key_for_error(keys: &mut [KeyReport], text: &str) -> (ConfigLocation, St
     (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone())
 }
 
+/// The user and group that the server runs as, if that is not the user who runs the check.
+#[derive(Debug, Clone, Copy)]
+struct ServerAccount {
+    uid: u32,
+    gid: u32,
+}
+
+impl ServerAccount {
+    /// Returns the owner of `data_dir` if root runs the check and another user owns that directory.
+    fn infer(data_dir: &Path) -> Option<ServerAccount> {
+        let owner = fs::metadata(data_dir).ok()?;
+        (getuid().is_root() && owner.uid() != 0).then(|| ServerAccount { uid: owner.uid(), gid: owner.gid() })
+    }
+
+    /// Returns whether a group other than the server's can read the file at `path`.
+    fn is_readable_by_other_group(self, path: &Path) -> bool {
+        fs::metadata(path).is_ok_and(|file| file.mode() & 0o040 != 0 && file.gid() != self.gid)
+    }
+}
+
 /// Adds a finding for each file that contains secrets and is readable by other users.
-fn check_secret_permissions(loaded: &mut LoadedConfig) {
+///
+/// The server's rule depends on who owns the file, so it is applied for `account` if there is one. Otherwise
+/// root would be told to remove the group access through which the server reads a file that root owns.
+fn check_secret_permissions(loaded: &mut LoadedConfig, account: Option<ServerAccount>) {
     let Some(settings) = &loaded.settings else { return };
     let strict = settings.safety.strict_permissions;
+    let mut is_refused = false;
     for file in &settings.secret_files {
-        let Some(open) = exposed(&file.path) else { continue };
         let location = ConfigLocation::whole(&file.path.display().to_string());
-        let what = format!("{} is readable by other users (mode {:04o})", file.description, open.mode);
-        let severity = if strict { Severity::Error } else { Severity::Warning };
-        loaded.findings.add(severity, &location, "", what, format!("run {}", open.remedy));
+        let open = match account {
+            Some(account) => exposed_for_server(&file.path, account.uid),
+            None => exposed(&file.path),
+        };
+        if let Some(open) = open {
+            let what = format!("{} is readable by other users (mode {:04o})", file.description, open.mode);
+            let severity = if strict { Severity::Error } else { Severity::Warning };
+            loaded.findings.add(severity, &location, "", what, format!("run {}", open.remedy));
+            is_refused |= strict;
+        } else if account.is_some_and(|account| account.is_readable_by_other_group(&file.path)) {
+            // This is only a warning, because the server accepts the file and may be a member of that group.
+            let what = format!("{} is readable by a group other than that of dataDir", file.description);
+            let remedy = "check who is in that group, or change the file's group to the server's (chgrp)";
+            loaded.findings.add(Severity::Warning, &location, "", what, remedy);
+        }
+    }
+    if is_refused {
+        loaded.settings = None;
     }
 }
 
@@ -312,9 +357,8 @@ fn describe_module(section: &str, module: &LoginModule) -> JaasReport {
 #[cfg(test)]
 mod tests {
     use std::ffi::OsString;
-    use std::fs::{self, Permissions};
+    use std::fs::Permissions;
     use std::os::unix::fs::PermissionsExt as _;
-    use std::path::Path;
 
     use super::*;
 
@@ -396,6 +440,29 @@ mod tests {
         assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is not a directory"), "{said}");
         assert!(said.contains("a server cannot start with this configuration (errors: 2"), "{said}");
         assert_eq!(report.exit_code(), 2);
+    }
+
+    #[test]
+    fn secret_files_are_judged_for_the_account_of_the_server() {
+        let folder = tempfile::tempdir().unwrap();
+        let zoo = folder.path().join("zoo.cfg");
+        let keys = "dataDir=/d\nclientPort=2181\nsecrets.strictPermissions=true\n\
+                    DigestAuthenticationProvider.superDigest=super:hunter2\n";
+        fs::write(&zoo, keys).unwrap();
+        let severity = |mode, uid, gid| {
+            fs::set_permissions(&zoo, Permissions::from_mode(mode)).unwrap();
+            let mut loaded = ConfigArgs { config: vec![zoo.clone().into()], property: Vec::new() }.load();
+            check_secret_permissions(&mut loaded, Some(ServerAccount { uid, gid }));
+            assert_eq!(loaded.settings.is_none(), loaded.findings.has_errors());
+            let finding = loaded.findings.iter().find(|f| f.to_string().contains("is readable by"));
+            finding.map(|f| f.severity)
+        };
+        let owner = fs::metadata(&zoo).unwrap();
+        let other_user = owner.uid() + 1;
+        assert_eq!(severity(0o640, other_user, owner.gid()), None);
+        assert_eq!(severity(0o640, other_user, owner.gid() + 1), Some(Severity::Warning));
+        assert_eq!(severity(0o644, other_user, owner.gid()), Some(Severity::Error));
+        assert_eq!(severity(0o640, owner.uid(), owner.gid()), Some(Severity::Error));
     }
 
     #[test]

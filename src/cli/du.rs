@@ -4,7 +4,7 @@
 
 use super::fault::{CommandError, sanitize};
 use super::tree_args::{TreeArgs, VisitedZnode};
-use crate::cli::output;
+use crate::cli::output::{self, counted};
 use crate::types::usage::{is_near_max_buffer, list_reply_bytes};
 use crate::types::{Usage, path};
 use clap::Args;
@@ -183,8 +183,8 @@ impl Sizes {
         if forbidden > 0 {
             writeln!(
                 out,
-                "{forbidden} znodes could not be read because of their ACLs: authenticate as the super \
-                 user to include them"
+                "{} could not be read because of ACLs: authenticate as the super user to include all znodes",
+                counted(forbidden, "znode")
             )?;
         }
         let mark = |size: u64| match size > args.max_buffer {

@@ -21,14 +21,13 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Reports progress on standard error, even if that is not a terminal.
-    pub(crate) fn to_stderr() -> Progress {
-        Progress::new(Some(Box::new(io::stderr())))
-    }
-
     /// Reports progress only if standard error is a terminal, so that scheduled jobs stay quiet.
     pub(crate) fn on_terminal() -> Progress {
-        if io::stderr().is_terminal() { Progress::to_stderr() } else { Progress::silent() }
+        if io::stderr().is_terminal() {
+            Progress::new(Some(Box::new(io::stderr())))
+        } else {
+            Progress::silent()
+        }
     }
 
     /// Reports nothing.

@@ -68,8 +68,8 @@ impl<'s> Walk<'s> {
             return match found.pop_front() {
                 Some(znode) => Ok(Some(self.enter(znode))),
                 None => Err(CommandError::Refused(format!(
-                    "{top} does not exist, or its ACL denies access; check the path, or authenticate as \
-                     a user who can read it"
+                    "the znode {top} does not exist, or its ACL denies access; check the path, or \
+                     authenticate as a user who can read it"
                 ))),
             };
         }

@@ -64,9 +64,14 @@ pub(crate) struct ExposedFile {
 ///
 /// Returns `None` for a missing file, which is reported by the code that tries to open it.
 pub(crate) fn exposed(path: &Path) -> Option<ExposedFile> {
+    exposed_for_server(path, getuid().as_raw())
+}
+
+/// Like [`exposed`], for a server that runs as the user `server_uid` instead of the current user.
+pub(crate) fn exposed_for_server(path: &Path, server_uid: u32) -> Option<ExposedFile> {
     let meta = std::fs::metadata(path).ok()?;
     let mode = meta.mode() & 0o7777;
-    let own = meta.uid() == getuid().as_raw();
+    let own = meta.uid() == server_uid;
     let everybody = mode & 0o004 != 0;
     let group = own && mode & 0o040 != 0;
     let bits = if own { "go-rwx" } else { "o-rwx" };

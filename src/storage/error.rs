@@ -182,17 +182,26 @@ impl StorageError {
 const DAMAGE_REMEDY: &str = "restore the data directory from another member or a backup, or run `oxkeeper fsck` to see which \
      data is still intact; nothing was changed";
 
-impl fmt::Display for StorageError {
+/// Displays a [`StorageError`] without its remedy.
+pub(crate) struct WithoutRemedy<'a>(pub &'a StorageError);
+
+impl fmt::Display for WithoutRemedy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.culprit(), self.message)?;
-        if let Some(p) = &self.location {
+        write!(f, "{}: {}", self.0.culprit(), self.0.message)?;
+        if let Some(p) = &self.0.location {
             write!(f, " ({}, offset {}", p.file.display(), p.offset)?;
             if let Some(z) = p.zxid {
                 write!(f, ", zxid {z}")?;
             }
             f.write_str(")")?;
         }
-        write!(f, ". Remedy: {}", self.remedy)
+        Ok(())
+    }
+}
+
+impl fmt::Display for StorageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. Remedy: {}", WithoutRemedy(self), self.remedy)
     }
 }
 

@@ -61,7 +61,14 @@ fn rejection_reason(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<Strin
         .map(|purpose| trust.verify(own, issuers, now, purpose));
     verdicts.find_map(Result::err).map(|error| {
         let refusal = refusal::from_tls_error(&error);
-        format!("{} ({})", refusal.detail, refusal.reason)
+        let detail = match error {
+            rustls::Error::InvalidCertificate(rustls::CertificateError::InvalidPurpose) => {
+                "the certificate must be valid for both server and client authentication, so its extended \
+                 key usage must include serverAuth and clientAuth"
+            }
+            _ => &refusal.detail,
+        };
+        format!("{detail} ({})", refusal.reason)
     })
 }
 

@@ -178,18 +178,18 @@ pub(crate) fn incremental<D: Disk>(
         first.gap_after = hidden_gap.then_some(HexZxid(known.last));
         let from = known.last;
         let to = first.first.0;
-        let bridged =
-            plan.snapshots.last().is_some_and(|(s, _)| s.zxid >= first.first || follows(s.zxid.0, to));
-        if !bridged {
+        let snapshot = plan.snapshots.last().map(|(s, _)| s.zxid.0);
+        let Some(snapshot) = snapshot.filter(|zxid| *zxid >= to || follows(*zxid, to)) else {
             return Err(CommandError::Refused(format!(
                 "the server's logs start at {to}, but this backup ends at {from}, and no newer snapshot \
                  covers the gap; start a new backup directory, and run backups more often than \
                  autopurge deletes logs"
             )));
-        }
+        };
         plan.notices.push(format!(
-            "the logs between {from} and {to} were purged before they were backed up, so no point in \
-             time in that range can be restored; run backups more often than autopurge deletes logs"
+            "the logs between {from} and {to} were purged before they were backed up, so nothing after \
+             {from} can be restored until the next snapshot, {snapshot}; run backups more often than \
+             autopurge deletes logs"
         ));
     }
     Ok(plan)
@@ -430,8 +430,8 @@ impl LogPlanner {
         if self.expects_previous_end && !self.found_previous_end {
             return Err(CommandError::Refused(format!(
                 "the server's history differs from this backup: transaction {} of the backup is missing \
-                 or different on the server (either uncommitted transactions were rolled back, or this \
-                 is a different server); {remedy}",
+                 or different on the server (the server was restored to an earlier point, uncommitted \
+                 transactions were rolled back, or this is a different server); {remedy}",
                 known.last
             )));
         }

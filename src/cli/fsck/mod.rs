@@ -14,10 +14,11 @@ mod loader;
 mod repair;
 
 use super::progress::Progress;
-use crate::cli::output;
+use crate::cli::output::{self, counted};
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
+use crate::storage::error::WithoutRemedy;
 use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::recover::{StorageRules, examine, lock_dirs};
 use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
@@ -57,7 +58,7 @@ pub(crate) fn run(args: &FsckArgs) -> i32 {
         eprintln!("warning: --backup has no effect without --repair; no copy is made");
     }
     let backup = args.backup.as_deref().filter(|_| args.repair);
-    match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::to_stderr()) {
+    match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::on_terminal()) {
         Ok(true) => 0,
         Ok(false) => 1,
         Err(FsckError::Storage(e)) => {
@@ -115,20 +116,21 @@ fn check<D: Disk>(
     if backup.is_some() {
         lock_dirs(disk, dirs)?;
     }
+    let repairing = backup.is_some();
     // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
-    let (damaged_snapshots, bases) = check_snapshots(disk, dirs, out, progress)?;
-    let logs_intact = check_logs(disk, dirs, &bases, out, progress)?;
-    let starts = check_startup(disk, dirs, out)?;
+    let (damaged_snapshots, bases) = check_snapshots(disk, dirs, repairing, out, progress)?;
+    let logs_intact = check_logs(disk, dirs, &bases, repairing, out, progress)?;
+    let starts = check_startup(disk, dirs, repairing, out)?;
     let whole = damaged_snapshots.is_empty() && logs_intact && starts;
     match backup {
         Some(backup) if !whole => {
             if !repair::repair(disk, dirs, backup, &damaged_snapshots, out)? {
                 return Ok(false);
             }
-            if !logs_intact && !check_logs(disk, dirs, &bases, out, progress)? {
+            if !logs_intact && !check_logs(disk, dirs, &bases, repairing, out, progress)? {
                 writeln!(out, "note: the logs that are still damaged were kept, because a server can start")?;
             }
-            check_startup(disk, dirs, out)
+            check_startup(disk, dirs, false, out)
         }
         Some(_) => {
             writeln!(out, "Nothing to repair.")?;
@@ -136,6 +138,11 @@ fn check<D: Disk>(
         }
         None => Ok(whole),
     }
+}
+
+/// Formats `error`. A repair omits the remedy, which advises running fsck and says that nothing was changed.
+fn describe_error(error: &StorageError, repairing: bool) -> String {
+    if repairing { WithoutRemedy(error).to_string() } else { error.to_string() }
 }
 
 fn file_name_of(path: &Path) -> String {
@@ -147,6 +154,7 @@ fn file_name_of(path: &Path) -> String {
 fn check_snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
+    repairing: bool,
     out: &mut dyn Write,
     progress: &mut Progress,
 ) -> std::result::Result<(Vec<SnapshotFile>, Vec<Zxid>), FsckError> {
@@ -160,14 +168,15 @@ fn check_snapshots<D: Disk>(
         match (&report.info, &report.finding) {
             (Some(i), _) => {
                 bases.push(snapshot.zxid);
-                let sessions = load.sessions;
-                writeln!(out, "{label}: intact, {} znodes, {sessions} sessions, {} bytes", i.nodes, i.bytes)?;
+                let znodes = counted(i.nodes, "znode");
+                let sessions = counted(load.sessions, "session");
+                writeln!(out, "{label}: intact, {znodes}, {sessions}, {} bytes", i.bytes)?;
             }
             (None, FileCondition::Interrupted(what)) => {
                 writeln!(out, "{label}: {what}; the server skips this file at startup")?
             }
             (None, FileCondition::Damaged(e)) => {
-                writeln!(out, "{label}: DAMAGED: {e}")?;
+                writeln!(out, "{label}: DAMAGED: {}", describe_error(e, repairing))?;
                 damaged.push(snapshot.clone());
             }
             (None, FileCondition::Intact) => {}
@@ -182,6 +191,7 @@ fn check_logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     bases: &[Zxid],
+    repairing: bool,
     out: &mut dyn Write,
     progress: &mut Progress,
 ) -> std::result::Result<bool, FsckError> {
@@ -195,7 +205,11 @@ fn check_logs<D: Disk>(
             FileCondition::Intact => writeln!(out, "{label}: intact, {content}")?,
             FileCondition::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
             FileCondition::Damaged(e) => {
-                writeln!(out, "{label}: DAMAGED: {e}. Intact before the damage: {content}")?;
+                writeln!(
+                    out,
+                    "{label}: DAMAGED: {}. Intact before the damage: {content}",
+                    describe_error(e, repairing)
+                )?;
                 whole = false;
             }
         }
@@ -212,7 +226,7 @@ fn describe_log(r: &LogReport) -> String {
     let bridged = r.bridged.map_or(String::new(), |(last, next)| {
         format!(" (a snapshot covers the gap between {last} and {next})")
     });
-    format!("{} transactions{range}{bridged}, {} of {} bytes used", r.transactions, r.used, r.len)
+    format!("{}{range}{bridged}, {} of {} bytes used", counted(r.transactions, "transaction"), r.used, r.len)
 }
 
 /// Runs the server's recovery without changing any file, and prints the outcome. Returns whether a server
@@ -220,6 +234,7 @@ fn describe_log(r: &LogReport) -> String {
 fn check_startup<D: Disk>(
     disk: &D,
     dirs: &Dirs,
+    repairing: bool,
     out: &mut dyn Write,
 ) -> std::result::Result<bool, FsckError> {
     let mut load = FsckLoader::new();
@@ -234,13 +249,14 @@ fn check_startup<D: Disk>(
             let from = x.snapshot.map_or("an empty database".into(), |s| format!("snapshot {}", s.zxid));
             writeln!(
                 out,
-                "A server would start from {from} and replay {} transactions: last zxid {}.",
-                x.replayed, x.last
+                "A server would start from {from} and replay {}: last zxid {}.",
+                counted(x.replayed, "transaction"),
+                x.last
             )?;
             Ok(true)
         }
         Err(e) => {
-            writeln!(out, "A server would refuse to start: {e}")?;
+            writeln!(out, "A server would refuse to start: {}", describe_error(&e, repairing))?;
             Ok(false)
         }
     }

@@ -10,7 +10,7 @@
 use super::loader::FsckLoader;
 use super::{FsckError, file_name_of};
 use crate::disk::{Disk, DiskFile};
-use crate::storage::error::DamageLocation;
+use crate::storage::error::{DamageLocation, WithoutRemedy};
 use crate::storage::log::format::HEADER;
 use crate::storage::names::{self, Dirs, SnapshotFile, log_zxid, snapshot_zxid};
 use crate::storage::recover::{StorageRules, examine};
@@ -52,7 +52,7 @@ pub(super) fn repair<D: Disk>(
             writeln!(out, "fsck cannot repair this problem: {e}")?;
             return Ok(false);
         };
-        writeln!(out, "repairing: {e}")?;
+        writeln!(out, "repairing: {}", WithoutRemedy(&e))?;
         discard_damage(disk, dirs, &location, out)?;
         last_location = Some(location);
     }

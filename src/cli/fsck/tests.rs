@@ -71,7 +71,7 @@ fn damage_is_reported_and_repair_keeps_a_copy() {
         text.contains("removing /z/version-2/log.4") && text.contains("truncating /z/version-2/log.1"),
         "{text}"
     );
-    assert!(text.contains("last zxid 0x1"), "{text}");
+    assert!(text.contains("replay 1 transaction: last zxid 0x1") && !text.contains("Remedy"), "{text}");
     let copy = disk.open_read(Path::new("/backup/version-2/log.4")).unwrap();
     assert!(copy.len().unwrap() > 100);
     assert!(run_fsck(&disk, None).0);

@@ -6,6 +6,8 @@ use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::names::Dirs;
 use crate::storage::recover::history_metadata_files;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
@@ -13,6 +15,19 @@ use std::path::{Path, PathBuf};
 /// The epoch files, in the order in which they are written. The current epoch must never exceed the accepted
 /// epoch, even if the command is interrupted between the two writes.
 const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
+
+/// Fails if a running server holds the lock on the directories. Unlike taking the lock, this creates no file.
+pub(crate) fn refuse_if_in_use(dirs: &Dirs) -> Result<(), CommandError> {
+    let is_locked = fs::File::open(dirs.oxkeeper().join("lock"))
+        .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK));
+    if is_locked {
+        return Err(CommandError::Refused(format!(
+            "another oxkeeper process is using {}; stop the server before you restore; nothing was changed",
+            dirs.data_log().display()
+        )));
+    }
+    Ok(())
+}
 
 /// Returns an epoch that is one higher than the highest in `known` and in the directory's epoch files, or
 /// `None` if there is no epoch at all, as on a standalone server.

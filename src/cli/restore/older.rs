@@ -14,7 +14,7 @@
 
 use super::RestoreArgs;
 use super::directory::{
-    chown_to_directory_owner, move_records_aside, next_epoch, unused_suffix, write_epochs,
+    chown_to_directory_owner, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs,
 };
 use crate::cli::fault::CommandError;
 use crate::os::disk::RealDisk;
@@ -29,6 +29,7 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
     // If the `oxkeeper` directory is missing, Oxkeeper has never run here. Taking the lock would create the
     // directory, possibly owned by root.
     if !args.dry_run && dirs.oxkeeper().exists() {
+        refuse_if_in_use(&dirs)?;
         lock_dirs(&disk, &dirs)?;
     }
     let Some(OlderState { last, previous_last: had }) = find_older_state(&disk, &dirs)? else {

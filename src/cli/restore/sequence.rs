@@ -10,6 +10,7 @@
 //! run does not leave it behind.
 
 use crate::cli::fault::CommandError;
+use crate::cli::output::counted;
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_SEQUENCE_BATCH};
@@ -55,8 +56,9 @@ impl<'t> SequenceCounter<'t> {
 #[derive(Debug, thiserror::Error)]
 enum AdvanceError {
     #[error(
-        "this needs {0} steps, more than remain of the --sequence-steps limit; run the command again \
-         with a higher limit"
+        "this needs {}, which exceeds what remains of the --sequence-steps limit; run the command again \
+         with a higher limit",
+        counted(.0, "step")
     )]
     TooManySteps(u64),
     #[error("cannot create and delete a temporary child of that znode: {0}")]

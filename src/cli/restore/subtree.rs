@@ -16,6 +16,7 @@ use super::sequence::{CounterAdvancer, SequenceCounter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
 use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::output::counted;
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
@@ -126,8 +127,9 @@ impl RestoreCounts {
         );
         if *conflicts > 0 {
             println!(
-                "{conflicts} znodes exist with different data or a different ACL and were left \
-                 unchanged; use --overwrite to replace their data and ACLs"
+                "left {} with different data or a different ACL unchanged; use --overwrite to replace the \
+                 data and ACLs",
+                counted(conflicts, "existing znode")
             );
         }
     }

@@ -13,14 +13,16 @@
 
 use super::RestoreArgs;
 use super::directory::{
-    chown_to_directory_owner, move_records_aside, next_epoch, unused_suffix, write_epochs,
+    chown_to_directory_owner, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs,
 };
 use super::point::RestorePoint;
 use crate::cli::archive::Archive;
 use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::cli::archive::manifest::FileSums;
+use crate::cli::configuration::OnDisk;
 use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
+use crate::config::{Invocation, LoadRequest, load};
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::names::Dirs;
@@ -42,6 +44,10 @@ pub(crate) fn restore(
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
+    // A dry run with --force may preview a restore while the server is still running.
+    if !(args.dry_run && args.force) {
+        refuse_if_in_use(&dirs)?;
+    }
     let held = find_existing_data(&dirs)?;
     if let Some(what) = held.as_ref().filter(|_| !args.force) {
         return Err(CommandError::Refused(format!(
@@ -52,6 +58,13 @@ pub(crate) fn restore(
     }
     let myid = myid_to_write(args, &dirs)?;
     let epochs = restored_epoch(args, archive, point, &dirs)?;
+    if args.myid.is_none() && args.data.config.as_deref().is_some_and(|config| lacks_myid(config, &dirs)) {
+        eprintln!(
+            "warning: {} is missing, and a member of an ensemble cannot start without it; write this \
+             server's id to that file, or pass --myid",
+            dirs.data().join("myid").display()
+        );
+    }
     if args.dry_run {
         print_summary("would restore", &dirs, point, epochs, args.myid);
         if held.is_some() {
@@ -78,6 +91,16 @@ pub(crate) fn restore(
     Ok(())
 }
 
+/// Returns whether `config` describes a member of an ensemble that has no `myid` file.
+fn lacks_myid(config: &Path, dirs: &Dirs) -> bool {
+    let request = LoadRequest { invocation: Invocation::File(config.to_owned()), ..LoadRequest::file("") };
+    let loaded = load(&request, &OnDisk);
+    let lists_members =
+        loaded.keys.iter().any(|k| k.key.starts_with("server.") || k.key == "dynamicConfigFile");
+    // A standalone server may have a server line too, but its configuration is valid without `myid`.
+    lists_members && loaded.settings.is_none() && !dirs.data().join("myid").exists()
+}
+
 fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Option<u32>, myid: Option<u64>) {
     let folder = dirs.data().display();
     let snapshot = point.snapshot.zxid.0;
@@ -89,7 +112,7 @@ fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Opti
         // A restore uses the highest known epoch plus one, and `--epoch` counts as a known epoch. Passing
         // `epoch - 1` therefore makes the other members use `epoch` too.
         println!(
-            "epoch {epoch}: pass --epoch {} when you restore the other members",
+            "the new epoch is {epoch}; to give the other members the same epoch, restore them with --epoch {}",
             epoch.saturating_sub(1)
         );
     }

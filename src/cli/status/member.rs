@@ -6,7 +6,7 @@
 //!   the script, because monitoring tools parse them.
 //! * The command does not create or change anything.
 
-use crate::cli::connection::probe::Prober;
+use crate::cli::connection::probe::{ProbeFailure, Prober};
 use crate::cli::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use crate::client::{ConnectString, HostPort};
 use crate::config::flags::{JvmFlag, parse_flags};
@@ -227,6 +227,10 @@ fn query_mode(
     let connector = connection.connector(transport).map_err(|error| error.to_string())?;
     let probe = Prober::new(connector, timeout).roles(std::slice::from_ref(server)).remove(0);
     match &probe.trouble {
+        // This follows ZooKeeper's "It is probably not running", which is wrong in this case.
+        Some(trouble @ ProbeFailure::NotServing) => {
+            Err(format!("However, {server} {trouble}; it may have no leader; see its log"))
+        }
         Some(trouble) => Err(format!("{server} {trouble}")),
         None => Ok(probe.mode().to_owned()),
     }

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use super::survey::{CATCH_UP, EnsembleSurvey, MemberSource, SiteMembers, lag};
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
+use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
 use crate::zab::Quorum;
@@ -32,7 +33,10 @@ const DISABLING: [(&str, &str); 5] = [
 /// quorum.
 const WARNING: [(&str, &str); 2] = [
     ("oxkeeper_audit_unwritable", "its audit log cannot be written"),
-    ("oxkeeper_damaged_sets_kept", "it has moved damaged files aside"),
+    (
+        "oxkeeper_damaged_sets_kept",
+        "it has moved damaged files aside to version-2.damaged-*; check its disk, then delete them",
+    ),
 ];
 
 /// The current role of a member, or the reason why it has none.
@@ -248,7 +252,8 @@ impl<'a> Assessment<'a> {
         }
         if let Some(lag @ 1..) = lag {
             problems.push(format!(
-                "is still {lag} transactions behind the leader after {} s",
+                "is still {} behind the leader after {} s",
+                counted(lag, "transaction"),
                 CATCH_UP.as_secs()
             ));
         }

@@ -186,7 +186,7 @@ mod tests {
         std::fs::create_dir_all(path("data/version-2")).unwrap();
         assert_eq!(reported(&settings), "");
         std::fs::write(path("data/version-2/log.1"), "").unwrap();
-        assert!(reported(&settings).contains("has no valid snapshot"));
+        assert!(reported(&settings).contains("no valid snapshot"));
         settings.storage.snapshot_trust_empty = true;
         assert_eq!(reported(&settings), "");
         settings.storage.data_log_dir = path("logs");

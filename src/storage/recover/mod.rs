@@ -335,13 +335,15 @@ fn interrupted_install<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) 
 }
 
 fn no_snapshot(dirs: &Dirs) -> StorageError {
+    let log = dirs.log();
+    let message = if dirs.are_separate() {
+        format!("{} has transaction logs, but {} has no valid snapshot", log.display(), dirs.snap().display())
+    } else {
+        format!("{} has transaction logs but no valid snapshot", log.display())
+    };
     StorageError {
         kind: StorageErrorKind::Damage,
-        message: format!(
-            "{} has transaction logs, but {} has no valid snapshot",
-            dirs.log().display(),
-            dirs.snap().display()
-        ),
+        message,
         remedy: "check dataDir and dataLogDir, or restore a snapshot; if you are upgrading from ZooKeeper \
              3.4 (and only then), set snapshot.trust.empty=true for one start; nothing was changed"
             .into(),

@@ -156,11 +156,11 @@ fn restore(group: &mut Group, backup: &Path, lost: &LostEnsemble) {
         assert!(!group.member(id).data_dir().join("version-2").exists(), "a dry run writes nothing");
         let said = run_ok(&args);
         assert_eq!(
-            epoch.unwrap_or(number_after(&said, "pass --epoch ")),
-            number_after(&said, "pass --epoch "),
+            epoch.unwrap_or(number_after(&said, "with --epoch ")),
+            number_after(&said, "with --epoch "),
             "{said}"
         );
-        epoch = Some(number_after(&said, "pass --epoch "));
+        epoch = Some(number_after(&said, "with --epoch "));
         let data = group.member(id).data_dir().to_path_buf();
         assert_eq!(std::fs::read_to_string(data.join("myid")).expect("myid").trim(), number_of);
         run_ok(&["fsck", path_str(&data)]);

@@ -44,6 +44,8 @@ fn a_restore_exchanges_data_and_log_directory_together() {
         code == 1 && said.contains("another oxkeeper process is using"),
         "restore must refuse while the server runs: {said}"
     );
+    let (code, said) = restore(&[]);
+    assert!(code == 1 && said.contains("stop the server") && !said.contains("--force"), "{said}");
     server.kill();
     let (code, said) = restore(&[]);
     assert!(code == 1 && said.contains("the data directory already contains"), "{said}");

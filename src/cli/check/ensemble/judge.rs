@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::plan::{MemberChange, MembershipPlan, quorums_overlap};
 use crate::cli::connection::identify;
 use crate::cli::connection::probe::ProbeResult;
+use crate::cli::output::counted;
 use crate::client::ConnectString;
 use crate::config::quorum::{ConfiguredMember, Ensemble, MemberKind};
 use crate::config::settings::Settings;
@@ -167,13 +168,13 @@ fn check_epochs(servers: &[ProbeResult], lines: &mut Vec<EnsembleFinding>) {
         // This is only a note, because it is normal after an election: the leader reports the new epoch
         // immediately, but the other servers report the old one until they apply the next write.
         lines.push(EnsembleFinding::note(format!(
-            "the servers report different epochs (zxids {low:#x} to {high:#x}); check again after the \
-             next write"
+            "the servers report different epochs (zxids {low:#x} to {high:#x}); this is normal after an \
+             election, so check again after the next write"
         )));
     } else {
         lines.push(EnsembleFinding::agrees(format!(
-            "the servers are within {} transactions of each other",
-            high - low
+            "the servers are within {} of each other",
+            counted(high - low, "transaction")
         )));
     }
 }
@@ -282,9 +283,9 @@ fn compare_member(
         (None, Some(b), Some(MemberChange::Remove)) => {
             EnsembleFinding::agrees(format!("server.{id}={b} will be removed, as planned"))
         }
-        (None, None, Some(MemberChange::Remove)) => {
-            EnsembleFinding::note(format!("server.{id} is no longer a member"))
-        }
+        (None, None, Some(MemberChange::Remove)) => EnsembleFinding::note(format!(
+            "server.{id} is not a member of the running ensemble; if that is unexpected, check the id"
+        )),
         (Some(_), _, Some(MemberChange::Remove)) => EnsembleFinding::differs(format!(
             "server.{id} is listed in --removing, but this configuration still lists it"
         )),
@@ -319,11 +320,13 @@ fn check_transition(
     reconfig_enabled: bool,
     lines: &mut Vec<EnsembleFinding>,
 ) {
-    lines.push(EnsembleFinding::note(format!(
-        "the ensemble will go from {} to {} voters",
-        theirs.voters(),
-        ours.voters()
-    )));
+    if theirs.voters() != ours.voters() {
+        lines.push(EnsembleFinding::note(format!(
+            "the ensemble will go from {} to {}",
+            theirs.voters(),
+            counted(ours.voters(), "voter")
+        )));
+    }
     if reconfig_enabled {
         return lines.push(EnsembleFinding::note(
             "reconfig is enabled: make the change with the reconfig command".to_owned(),
@@ -414,8 +417,10 @@ fn check_timeouts(settings: &Settings, servers: &[ProbeResult], lines: &mut Vec<
                  4lw.commands.whitelist"
                 .to_owned(),
         )),
-        (n, false) => lines
-            .push(EnsembleFinding::agrees(format!("tickTime and the timeouts match those of {n} server(s)"))),
+        (n, false) => lines.push(EnsembleFinding::agrees(format!(
+            "tickTime and the timeouts match those of {}",
+            counted(n, "server")
+        ))),
         _ => {}
     }
 }

@@ -71,8 +71,9 @@ impl EnsembleComparison {
         self.lines.iter().all(|line| line.weight != ComparisonOutcome::Differs)
     }
 
-    /// Prints one line per server, then the findings, then the overall verdict.
-    pub(crate) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+    /// Prints one line per server, then the findings, then the overall verdict. `starts` is whether a
+    /// server can start with the configuration.
+    pub(crate) fn print(&self, out: &mut dyn Write, starts: bool) -> io::Result<()> {
         writeln!(out, "running ensemble:")?;
         for seen in &self.servers {
             let of = |key: &str| seen.srvr.get(key).map_or("-", String::as_str);
@@ -91,9 +92,12 @@ impl EnsembleComparison {
         for line in &self.lines {
             writeln!(out, "{:<7} {}", line.weight.label(), line.text)?;
         }
-        let verdict =
-            if self.agrees() { "this configuration fits" } else { "this configuration does NOT fit" };
-        writeln!(out, "{verdict} the running ensemble")
+        let verdict = match (self.agrees(), starts) {
+            (true, true) => "this configuration fits the running ensemble",
+            (true, false) => "a server CANNOT start with this configuration; fix the errors above",
+            (false, _) => "this configuration does NOT fit the running ensemble",
+        };
+        writeln!(out, "{verdict}")
     }
 }
 

@@ -70,7 +70,7 @@ fn run_check_with_plan(
         lines: evaluate(Some(settings), servers, members, plan),
     };
     let mut out = Vec::new();
-    against.print(&mut out).unwrap();
+    against.print(&mut out, true).unwrap();
     (against.agrees(), String::from_utf8(out).unwrap())
 }
 
@@ -86,11 +86,20 @@ fn a_matching_configuration_fits_a_healthy_ensemble() {
         "ok      2 of 2 voting followers are in sync with the leader\n",
         "ok      all 3 members have the same addresses and roles as in the running ensemble\n",
         "ok      this is server 3, a voter\n",
-        "ok      tickTime and the timeouts match those of 3 server(s)\n",
+        "ok      tickTime and the timeouts match those of 3 servers\n",
         "this configuration fits the running ensemble\n",
     ] {
         assert!(text.contains(line), "{line:?} is not in\n{text}");
     }
+}
+
+#[test]
+fn the_verdict_is_not_a_success_if_a_server_cannot_start() {
+    let against = EnsembleComparison { servers: three_healthy_servers(), lines: Vec::new() };
+    let mut out = Vec::new();
+    against.print(&mut out, false).unwrap();
+    let text = String::from_utf8(out).unwrap();
+    assert!(text.ends_with("fix the errors above\n") && !text.contains("fits"), "{text}");
 }
 
 #[test]
