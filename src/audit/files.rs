@@ -323,7 +323,7 @@ impl AuditFiles {
         self.sync()?;
         self.file = None;
         self.start_new_file()?;
-        info!(file = %self.config.path.display(), "rotated the audit log; the new file continues the hash chain at link {}", self.last);
+        info!(file = %self.config.path.display(), "rotated the audit log; the new file continues from the chain value {}", self.last);
         Ok(())
     }
 

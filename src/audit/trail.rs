@@ -172,7 +172,7 @@ impl WriterHandle {
         let layout = config.layout;
         let files =
             AuditFiles::open(config).map_err(|e| format!("config: cannot open audit.file: {e}; {remedy}"))?;
-        info!(file = %path.display(), "opened the audit log; the hash chain continues after link {}", files.last_link());
+        info!(file = %path.display(), "opened the audit log; it continues from the chain value {}", files.last_link());
         let queue = Arc::new(AuditQueue::new(when_full));
         let (alive, over) = channel::<()>();
         let mut writer = AuditWriter {
@@ -227,7 +227,7 @@ impl AuditWriter {
                          on disk: {e}"
                     );
                 }
-                info!("closed the audit log; the hash chain ends with link {}", self.files.last_link());
+                info!("closed the audit log; it ends with the chain value {}", self.files.last_link());
                 return;
             }
         }

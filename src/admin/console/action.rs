@@ -23,12 +23,19 @@ pub enum Action {
 }
 
 impl Action {
-    /// Returns the text for the title and the button of the confirmation page. The same text is written to
-    /// the audit log.
+    /// Returns the text for the title and the button of the confirmation page.
     pub(crate) fn title(self) -> String {
         match self {
             Action::EndSession(id) => format!("End session {id}"),
             Action::Transfer(to) => format!("Transfer leadership to member {}", to.0),
+        }
+    }
+
+    /// Returns the text for the audit log. Scripts may search for it, so it stays as it was released.
+    pub(crate) fn audit_detail(self) -> String {
+        match self {
+            Action::EndSession(id) => format!("End session {id}"),
+            Action::Transfer(to) => format!("Hand the leadership over to {to}"),
         }
     }
 

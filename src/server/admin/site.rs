@@ -299,7 +299,7 @@ impl AdminSite {
             return refuse(StatusCode::BAD_REQUEST, route, &why);
         };
         if asked.method == Method::POST
-            && let Some(refusal) = self.audit_begin(user, asked.peer.ip(), route, &action.title())
+            && let Some(refusal) = self.audit_begin(user, asked.peer.ip(), route, &action.audit_detail())
         {
             return refusal;
         }
@@ -308,7 +308,7 @@ impl AdminSite {
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
             let outcome = outcome.map_or_else(|why| format!("failed: {why}"), |()| "done".to_owned());
             warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), outcome, "console: {}", action.title());
-            self.audit_result(user, asked.peer.ip(), route, code, &action.title());
+            self.audit_result(user, asked.peer.ip(), route, code, &action.audit_detail());
         }
         reply
     }
