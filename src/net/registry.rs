@@ -241,8 +241,8 @@ impl<C: Send + Sync + 'static> Registry<C> {
         for (deadline, id) in stay {
             inner.deadlines.entry(deadline).or_default().push(id);
         }
-        // Sweep at least once per interval, because a connection admitted in the meantime can have an earlier
-        // deadline than any that is known now.
+        // Sweep at least once every `sessionless_ms`, because a connection admitted in the meantime can have
+        // an earlier deadline than any that is known now.
         let next =
             inner.deadlines.keys().next().copied().unwrap_or(u64::MAX).min(self.round_up_deadline(now_ms));
         drop(inner);

@@ -29,7 +29,8 @@ struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
-    /// Reads a count or length. A null length (-1) counts as 0, as it does in ZooKeeper's loops.
+    /// Reads a count or length. The value -1, which encodes null, is treated as 0. ZooKeeper likewise reads
+    /// no elements for a count of -1.
     fn length(&mut self) -> Result<usize, Measure> {
         let field = self.bytes.get(self.at..).and_then(|rest| rest.first_chunk::<4>());
         let Some(field) = field else { return Err(Measure::NeedMore(self.at + 4)) };

@@ -1,6 +1,7 @@
 //! Presents an archive as a read-only [`Disk`], so that the storage code can read it like a data directory.
 //!
-//! The bytes of a member can be in a file of its own, or inside a tar file.
+//! In this module, a *member* is a file in the archive. It is stored either as a separate file or as a range
+//! of bytes inside a tar file.
 //!
 //! # Invariants
 //!

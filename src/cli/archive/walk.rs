@@ -92,8 +92,8 @@ pub(crate) fn walk<D: Disk>(
                     return Ok(Some(torn_write_notice(&log.path, end.offset)));
                 }
                 None => break,
-                // The server was probably writing at this offset while it was read, and has finished by now.
-                // Scan the segment again.
+                // The walk probably read this record while the server was still writing it. The write should
+                // be complete by now, so scan the segment again.
                 Some(_) if next.is_none() && grew && attempt < BACKUP_RESCANS => {}
                 // The valid records that follow the invalid one are close enough to belong to the same group
                 // commit. A crash can leave any part of a group commit unwritten, so this is a torn write

@@ -66,7 +66,8 @@ impl ClientSettings {
 pub enum IpStack {
     /// IPv4 and IPv6.
     Dual,
-    /// IPv4 only, except for a host without a local IPv4 address.
+    /// IPv4 only. IPv6 is used only if the configured host name or address does not resolve to any IPv4
+    /// address of this machine.
     PreferIpv4,
 }
 
@@ -153,7 +154,8 @@ pub struct StorageSettings {
     pub snapshot_trust_empty: bool,
     /// `datadir.autocreate`: create missing `version-2` directories.
     pub datadir_autocreate: bool,
-    /// `db.autocreate`: an empty database counts as valid without the `initialize` file.
+    /// `db.autocreate`: whether a server without any data creates an empty database. If this is false, it
+    /// does so only if the `initialize` file exists.
     pub db_autocreate: bool,
     /// `selfRepair`: a member whose files are damaged or lost fetches the data from the leader again.
     pub self_repair: bool,

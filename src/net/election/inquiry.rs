@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! → MAGIC, id of the caller (8)
-//! ← MAGIC                           ZooKeeper and earlier releases close the connection instead
+//! ← MAGIC                           ZooKeeper and older Oxkeeper releases close the connection instead
 //! ⇄ SASL, if it is configured
 //! → length (4), question
 //! ← length (4), answer

@@ -21,7 +21,8 @@ pub enum MemberInput {
     /// A vote that arrived on an election connection. `from` is the server id given when the connection was
     /// established.
     Notification { from: ServerId, note: Notification },
-    /// The state of a member of either site, which arrived on an election connection.
+    /// A heartbeat that arrived on an election connection. In an ensemble that spans two sites, it reports
+    /// the state of the sender, which can be in either site.
     Heartbeat { from: ServerId, heartbeat: Heartbeat },
     /// The election connection to the given member was lost, or could not be established.
     PeerLost(ServerId),
@@ -94,7 +95,8 @@ pub enum MemberOutput {
         active: bool,
     },
     /// The result of [`MemberInput::Transfer`] or [`MemberInput::Stop`]. Each request gets exactly one
-    /// result, in the order of the requests, except for [`TransferError::EarlierRequestPending`].
+    /// result. Results are reported in the order of the requests, except that
+    /// [`TransferError::EarlierRequestPending`] is reported before the result of the pending request.
     Transferred(Result<(), TransferError>),
     /// The result of [`MemberInput::Promote`].
     Promoted(PromotionReport),

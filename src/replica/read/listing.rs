@@ -1,9 +1,9 @@
 //! Answers `getChildren` for parents with many children.
 //!
 //! The names are encoded in pieces, and only a few pieces are encoded each time the store is locked, so that
-//! a large listing does not delay writes. All clients that list the same parent share these pieces. Each
-//! connection has its own copy of only the start and the end of its reply, and of the bytes that it is about
-//! to write to its socket.
+//! a large listing does not delay writes. All clients that list the same parent share these pieces. The only
+//! data held per connection is the parts of the reply before and after the names, and a copy of the bytes
+//! that are about to be written to the socket.
 //!
 //! # Invariants
 //!

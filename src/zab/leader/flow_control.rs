@@ -1,4 +1,5 @@
-//! Flow control: delays the commit of large transactions while a working follower falls behind.
+//! Flow control: delays the commit of large transactions while a follower is falling behind but is still
+//! acknowledging proposals.
 //!
 //! A majority can absorb bulk writes faster than the remaining follower. The clients of that follower would
 //! wait longer and longer, until the leader disconnects it. Delaying the commit slows the writer down,
