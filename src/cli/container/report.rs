@@ -166,9 +166,9 @@ impl fmt::Display for ContainerWarning {
                  ACLs of /, /zookeeper and /zookeeper/quota; set them with zkCli.sh setAcl PATH sasl:USER:cdrwa",
             ),
             Self::DefaultServerId => f.write_str(
-                "HOSTNAME does not match exactly one server line, so this member uses the default id 1; \
-                 on every other member, set ZOO_MY_ID or ZOO_SERVER_ID and remove the myid file if it \
-                 has the wrong id",
+                "HOSTNAME matches no server line or more than one, so this member uses the default id 1; \
+                 on each member that should have a different id, set ZOO_MY_ID or ZOO_SERVER_ID, and remove \
+                 its myid file if that contains the wrong id",
             ),
             Self::OtherServerId { path, expected } => write!(
                 f,
