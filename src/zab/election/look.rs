@@ -38,6 +38,8 @@ pub(super) struct ElectionRound {
     pub finalize_at: Option<Instant>,
     /// The voters without data that have been sent a reply, each with the round in which it asked.
     pub answered_empty: BTreeMap<ServerId, i64>,
+    /// Whether this member has moved to a later round to discard a vote for a history that it has lost.
+    has_skipped_stale_vote: bool,
 }
 
 impl ElectionRound {
@@ -51,11 +53,17 @@ impl ElectionRound {
             repeat_at: now + interval,
             finalize_at: None,
             answered_empty: BTreeMap::new(),
+            has_skipped_stale_vote: false,
         }
     }
 
     fn abstains(&self) -> bool {
         self.initial.zxid == ABSTAINS
+    }
+
+    /// Whether `candidate` names member `me` with a more recent history than the one that `me` has.
+    fn overstates_own_history(&self, me: ServerId, candidate: &Candidate) -> bool {
+        candidate.leader == me && self.initial.leader == me && candidate.beats(&self.initial)
     }
 }
 
@@ -105,6 +113,22 @@ impl Election {
             // count, but it is not allowed to break up a quorum that already agrees unless its candidate is
             // better.
             return;
+        }
+        let is_stale = (newer || better) && round.overstates_own_history(self.config.me, &candidate);
+        if is_stale && !round.has_skipped_stale_vote {
+            // The sender still holds a vote that this member cast before it lost the end of its log. Adopting
+            // the vote could elect this member over members that are ahead of it, and they would then fail to
+            // synchronize. Ignoring the vote would leave it in circulation. A later round makes every member
+            // start again from its own initial vote.
+            //
+            // This is done only once, because an empty member can enter every round with that same vote.
+            // Adopting it is still safe: a leader does not count learners that are ahead of it.
+            round.has_skipped_stale_vote = true;
+            self.logical_clock = note.election_epoch.saturating_add(1);
+            round.votes.clear();
+            round.proposed = round.initial;
+            round.finalize_at = None;
+            return self.notify_voters();
         }
         if newer {
             // Join the later round. The votes of the old round no longer count, so the sender's candidate is

@@ -49,6 +49,20 @@ fn nothing_is_sent_before_the_first_round() {
 }
 
 #[test]
+fn a_vote_for_a_history_that_this_member_has_lost_starts_a_later_round() {
+    let mut election = election();
+    election.start_round(promises(), Instant(0));
+    drain(&mut election);
+    election.handle(ServerId(2), &Notification { zxid: Zxid::new(1, 9), ..note(1, 7) }, Instant(0));
+    let outputs = drain(&mut election);
+    assert_eq!(outputs.len(), 2, "{outputs:?}");
+    for output in outputs {
+        let ElectionOutput::Send { note, .. } = output else { panic!("{output:?}") };
+        assert_eq!((note.leader, note.zxid, note.election_epoch), (ServerId(1), Zxid::new(1, 5), 8));
+    }
+}
+
+#[test]
 fn a_resigned_member_reports_no_role_and_later_counts_the_votes_it_received() {
     let mut election = election();
     let vote = Vote { leader: ServerId(1), zxid: Zxid::new(1, 5), peer_epoch: 1, election_epoch: 1 };
