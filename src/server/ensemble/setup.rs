@@ -221,11 +221,11 @@ fn connect(
     let settings = &starting.settings;
     let bound = |why: PortError| ServerFailure::new(ExitCode::QuorumPort, why.to_string());
     let core = Arc::clone(&handles.executor.inbox);
-    let notice = Arc::new(move |event| {
+    let on_event = Arc::new(move |event| {
         core.push(election_message(event));
     });
-    let election =
-        ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), notice).map_err(bound)?;
+    let election = ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), on_event)
+        .map_err(bound)?;
     election.enable_inquiries(&starting.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
@@ -237,7 +237,7 @@ fn connect(
     let metrics = Arc::clone(&starting.metrics);
     let executor = Arc::clone(&handles.executor);
     let counted = Arc::clone(&metrics);
-    let notice = Arc::new(move |event| match event {
+    let on_event = Arc::new(move |event| match event {
         // A few packets are handled on the thread that read them if the core loop is idle, which saves waking
         // the core thread. Larger batches are queued, so that this thread can go on reading meanwhile.
         LinkEvent::Packets { link, packets, permit: charge } if packets.len() <= SUBMITTED_PACKETS => {
@@ -250,7 +250,7 @@ fn connect(
         }
     });
     let links =
-        Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), notice, metrics);
+        Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), on_event, metrics);
     Ok((election, links.map_err(bound)?))
 }
 
