@@ -240,6 +240,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.dir }} disk of {{ $labels.instance }} is free"
+      - alert: OxkeeperMemoryFillsUp
+        expr: oxkeeper_memory_data_bytes / (oxkeeper_memory_data_max_bytes > 0) > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Znodes take {{ $value | humanizePercentage }} of the memory that {{ $labels.instance }} has for them"
+      - alert: OxkeeperMemoryFull
+        expr: increase(oxkeeper_memory_refused_writes[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes that add data: delete znodes or add memory"
       - alert: OxkeeperAuditFails
         expr: oxkeeper_audit_unwritable > 0 or increase(oxkeeper_audit_lost[10m]) > 0
         labels: {severity: critical}

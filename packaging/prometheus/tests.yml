@@ -117,6 +117,21 @@ tests:
       - eval_time: 10m
         alertname: JvmMemoryFillingUp
         exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, area: heap}, exp_annotations: {summary: a uses 90% of its memory limit}}]
+  # Memory for znodes. It is unlimited on b.
+  - interval: 30s
+    input_series:
+      - {series: 'oxkeeper_memory_data_bytes{job="zk",instance="a"}', values: '90x20'}
+      - {series: 'oxkeeper_memory_data_max_bytes{job="zk",instance="a"}', values: '100x20'}
+      - {series: 'oxkeeper_memory_data_bytes{job="zk",instance="b"}', values: '90x20'}
+      - {series: 'oxkeeper_memory_data_max_bytes{job="zk",instance="b"}', values: '0x20'}
+      - {series: 'oxkeeper_memory_refused_writes{job="zk",instance="a"}', values: '0x4 1x16'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: OxkeeperMemoryFillsUp
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a}, exp_annotations: {summary: Znodes take 90% of the memory that a has for them}}]
+      - eval_time: 4m
+        alertname: OxkeeperMemoryFull
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "a refuses writes that add data: delete znodes or add memory"}}]
   # Audit and rights.
   - interval: 30s
     input_series:

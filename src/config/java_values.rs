@@ -34,6 +34,7 @@ const OXKEEPER_ONLY_PREFIXES: &[&str] = &[
     "leader.epochEnd",
     "limit.",
     "linearizableSync",
+    "memory.maxDataMb",
     "metricsProvider.jvmAliases",
     "peerSilenceMs",
     "process.coreDumps",

@@ -87,6 +87,12 @@ own! {
          (`version-2.damaged-*`).";
     damaged_tails_kept Gauge "Number of `oxkeeper/cut/damaged.*` files. Each holds the damaged end of a transaction log, which \
          was cut off at startup and may contain acknowledged transactions.";
+    memory_limit_bytes Gauge "The smallest of the host's memory, the limits of the process's control groups, and its resource \
+         limits, in bytes.";
+    memory_data_bytes Gauge "Memory in use for znodes and their ACLs, in bytes.";
+    memory_data_max_bytes Gauge "Memory that this server has for znodes and their ACLs (see `memory.maxDataMb`), in bytes, or 0 if \
+         it is unlimited.";
+    memory_refused_writes Counter "Number of writes that this server refused because the memory for znodes was full.";
     disk_stalled Gauge "1 while a disk write has been pending for longer than `peerSilenceMs` and for at least one \
          second, otherwise 0.";
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions, otherwise 0.";

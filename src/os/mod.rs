@@ -8,6 +8,7 @@ pub(crate) mod entropy;
 pub(crate) mod listeners;
 pub mod log;
 pub(crate) mod medium;
+pub(crate) mod memory;
 pub(crate) mod notify;
 pub(crate) mod process;
 pub(crate) mod rlimit;

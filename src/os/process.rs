@@ -76,11 +76,8 @@ pub(crate) fn environment() -> EnvironmentFacts {
     let uname = rustix::system::uname();
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
     let (user_name, user_home) = account.unzip();
-    let host = host_memory();
-    let memory = control_group_memory().map_or(host, |group| AvailableMemory {
-        limit: group.limit.min(host.limit),
-        free: group.free.min(host.free),
-    });
+    let limit = super::memory::limit().bytes;
+    let resident = figures().resident_bytes;
     EnvironmentFacts {
         host_name: Some(uname.nodename().to_string_lossy().into_owned()),
         os_version: Some(uname.release().to_string_lossy().into_owned()),
@@ -88,9 +85,9 @@ pub(crate) fn environment() -> EnvironmentFacts {
         user_home,
         user_dir: std::env::current_dir().ok().map(|d| d.to_string_lossy().into_owned()),
         temp_dir: Some(std::env::temp_dir().to_string_lossy().into_owned()),
-        memory_limit: Some(memory.limit),
-        memory_free: Some(memory.free),
-        resident: figures().resident_bytes,
+        memory_limit: Some(limit),
+        memory_free: Some(free_host_memory().min(limit.saturating_sub(resident.unwrap_or(0)))),
+        resident,
     }
 }
 
@@ -112,43 +109,14 @@ fn meminfo(text: &str, key: &str) -> Option<u64> {
     kilobytes.checked_mul(1024)
 }
 
-/// The total and the free memory that is available to the process, in bytes.
-#[derive(Debug, Clone, Copy)]
-struct AvailableMemory {
-    limit: u64,
-    free: u64,
-}
-
-fn host_memory() -> AvailableMemory {
+fn free_host_memory() -> u64 {
     let info = rustix::system::sysinfo();
     let bytes = |units| u64::saturating_mul(units, info.mem_unit.into());
     // `MemAvailable` is preferred because it includes page cache that can be reclaimed. It requires Linux
     // 3.14 or later.
     let available = read("/proc/meminfo").and_then(|text| meminfo(&text, "MemAvailable:"));
     let unused = bytes(info.freeram.saturating_add(info.bufferram));
-    AvailableMemory { limit: bytes(info.totalram), free: available.unwrap_or(unused) }
-}
-
-/// Returns the memory limit and free memory of the process's control group, or `None` if the group has no
-/// limit.
-fn control_group_memory() -> Option<AvailableMemory> {
-    let files = memory_controller_files(&read("/proc/self/cgroup")?)?;
-    let [limit, used] = files.map(|file| read(&file)?.trim().parse::<u64>().ok());
-    Some(AvailableMemory { limit: limit?, free: limit?.saturating_sub(used.unwrap_or(0)) })
-}
-
-/// Returns the paths of the files with the memory limit and the memory usage, given the contents of
-/// `/proc/self/cgroup`.
-fn memory_controller_files(groups: &str) -> Option<[String; 2]> {
-    let group =
-        |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1.trim_end_matches('/')));
-    // If a host mounts both cgroup v1 and v2, the memory controller is in v1.
-    if let Some(path) = group(":memory:") {
-        let files = ["memory.limit_in_bytes", "memory.usage_in_bytes"];
-        return Some(files.map(|file| format!("/sys/fs/cgroup/memory{path}/{file}")));
-    }
-    let path = group("0::")?;
-    Some(["memory.max", "memory.current"].map(|file| format!("/sys/fs/cgroup{path}/{file}")))
+    available.unwrap_or(unused)
 }
 
 fn read(path: &str) -> Option<String> {
@@ -190,16 +158,6 @@ mod tests {
         let memory = "MemTotal:       16384 kB\nMemAvailable:     512 kB\n";
         assert_eq!(meminfo(memory, "MemAvailable:"), Some(512 << 10));
         assert_eq!(meminfo(memory, "SwapTotal:"), None);
-    }
-
-    #[test]
-    fn the_memory_controller_is_found_in_both_versions_of_control_groups() {
-        let version_1 = "11:cpu,cpuacct:/a\n7:memory:/system.slice/oxkeeper.service\n0::/other\n";
-        let [limit, _] = memory_controller_files(version_1).unwrap();
-        assert_eq!(limit, "/sys/fs/cgroup/memory/system.slice/oxkeeper.service/memory.limit_in_bytes");
-        let [limit, used] = memory_controller_files("0::/\n").unwrap();
-        assert_eq!([limit, used], ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.current"]);
-        assert_eq!(memory_controller_files("1:name=systemd:/\n"), None);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub(crate) mod acl;
 pub(crate) mod calendar;
+pub(crate) mod capacity;
 pub(crate) mod decision;
 pub(crate) mod der;
 pub(crate) mod generation;

@@ -10,6 +10,7 @@ use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 use super::super::values::is_host;
 use super::tls::TlsSide;
+use crate::types::capacity::DataCapacity;
 
 /// All four-letter commands, as they are spelled in `4lw.commands.whitelist`.
 pub(crate) const FOUR_LETTER_WORDS: [&str; 19] = [
@@ -227,13 +228,15 @@ impl MetricsSettings {
     }
 }
 
-/// Settings for the protection of secrets, the rescue socket and systemd readiness.
+/// Settings for the protection of secrets and memory, the rescue socket and systemd readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SafetySettings {
     /// `secrets.strictPermissions`: refuse to start if other users can read a file with secrets.
     pub strict_permissions: bool,
     /// `process.coreDumps`: whether core dumps are allowed.
     pub core_dumps: bool,
+    /// `memory.maxDataMb`, or `None` to derive the capacity from the memory limit.
+    pub data_capacity: Option<DataCapacity>,
     /// `rescue.socket`.
     pub rescue_socket: Option<PathBuf>,
     /// `systemd.readyWhen` is `quorum`, not `started`.
@@ -245,6 +248,11 @@ impl SafetySettings {
         SafetySettings {
             strict_permissions: given.flag(keys::SECRETS_STRICT_PERMISSIONS),
             core_dumps: given.flag(keys::PROCESS_CORE_DUMPS),
+            data_capacity: match u64::try_from(given.int(keys::MEMORY_MAX_DATA_MB)) {
+                Err(_) => None,
+                Ok(0) => Some(DataCapacity::UNLIMITED),
+                Ok(mebibytes) => Some(DataCapacity(mebibytes << 20)),
+            },
             rescue_socket: given.path(keys::RESCUE_SOCKET),
             ready_with_quorum: given.word(keys::SYSTEMD_READY_WHEN) == "quorum",
         }
