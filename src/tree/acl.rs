@@ -16,8 +16,9 @@
 //! * Two ACLs are equal only if their entries are in the same order, as in ZooKeeper.
 //! * `world_writable_refs` is the sum of the reference counts of all world-writable ACLs.
 
-use super::chunked::Chunked;
+use super::footprint::acl_bytes;
 use super::index::Index;
+use super::slab::Slab;
 use crate::types::{Acl, perms};
 use std::sync::Arc;
 
@@ -85,8 +86,10 @@ fn is_world_writable(list: &[Acl]) -> bool {
 #[derive(Debug)]
 pub(super) struct AclTable {
     slots: AclSlots,
-    uses: Chunked<RefCount>,
-    free: Vec<u32>,
+    uses: Slab<RefCount>,
+    len: usize,
+    /// The memory in use for the stored ACLs, in bytes.
+    footprint: u64,
     by_list: Index,
     by_id: Index,
     /// The highest ID assigned so far.
@@ -101,12 +104,13 @@ pub(super) struct AclTable {
 
 impl AclTable {
     pub(super) fn new(seed: u64) -> AclTable {
-        let mut uses = Chunked::new();
-        uses.push(RefCount { nodes: 0, world_writable: true });
+        let mut uses = Slab::default();
+        uses.insert(RefCount { nodes: 0, world_writable: true }, OPEN_SLOT);
         AclTable {
             slots: AclSlots::default(),
             uses,
-            free: Vec::new(),
+            len: 0,
+            footprint: 0,
             by_list: Index::new(seed),
             by_id: Index::new(seed),
             last_id: 0,
@@ -142,7 +146,7 @@ impl AclTable {
         slot
     }
 
-    fn slot_of(&self, list: &[Acl]) -> Option<u32> {
+    pub(super) fn slot_of(&self, list: &[Acl]) -> Option<u32> {
         let has = |slot| self.slots.get(slot).is_some_and(|e| *e.list == *list);
         if has(self.recent) { Some(self.recent) } else { self.by_list.find(self.by_list.hash_of(list), has) }
     }
@@ -152,8 +156,9 @@ impl AclTable {
     }
 
     fn add(&mut self, id: i64, list: AclList) -> u32 {
-        let slot = self.free.pop().unwrap_or_else(|| self.uses.push(RefCount::default()));
-        self.uses[slot] = RefCount { nodes: 0, world_writable: is_world_writable(&list) };
+        let slot = self.uses.insert(RefCount { nodes: 0, world_writable: is_world_writable(&list) }, 0);
+        self.len += 1;
+        self.footprint += acl_bytes(&list);
         let hash = self.by_list.hash_of(&*list);
         // A snapshot may contain the same ACL under two IDs. A lookup by ACL then finds the one that was
         // added last.
@@ -189,7 +194,9 @@ impl AclTable {
         self.world_writable_refs -= if uses.world_writable { uses.nodes } else { 0 };
         self.by_list.remove(self.by_list.hash_of(&*entry.list), slot);
         self.by_id.remove(self.by_id.hash_of(entry.id), slot);
-        self.free.push(slot);
+        self.uses.remove(slot);
+        self.len -= 1;
+        self.footprint -= acl_bytes(&entry.list);
     }
 
     /// Adds an ACL from a snapshot under its original ID, with a reference count of zero. The ID -1 is
@@ -215,8 +222,8 @@ impl AclTable {
 
     /// Removes the ACLs that no node uses.
     pub(super) fn purge_unused(&mut self) {
-        for slot in 1..self.uses.len() {
-            if self.uses[slot].nodes == 0 {
+        for slot in 1..self.uses.end() {
+            if self.uses.get(slot).is_some_and(|uses| uses.nodes == 0) {
                 self.remove(slot);
             }
         }
@@ -229,7 +236,11 @@ impl AclTable {
 
     /// Computes [`AclTable::world_writable_refs`] from scratch by scanning every slot.
     pub(super) fn recount_world_writable_refs(&self) -> u64 {
-        (0..self.uses.len()).map(|slot| &self.uses[slot]).filter(|u| u.world_writable).map(|u| u.nodes).sum()
+        (0..self.uses.end())
+            .filter_map(|slot| self.uses.get(slot))
+            .filter(|u| u.world_writable)
+            .map(|u| u.nodes)
+            .sum()
     }
 
     pub(super) fn slots(&self) -> &AclSlots {
@@ -239,7 +250,11 @@ impl AclTable {
     /// Returns the number of ACLs in the table, not counting the built-in open ACL (ZooKeeper's
     /// `aclCacheSize`).
     pub(super) fn len(&self) -> usize {
-        self.uses.len() as usize - 1 - self.free.len()
+        self.len
+    }
+
+    pub(super) fn footprint(&self) -> u64 {
+        self.footprint
     }
 }
 
@@ -247,7 +262,10 @@ impl AclTable {
 impl AclTable {
     /// Returns the reference counts that are not zero, by slot.
     pub(super) fn uses(&self) -> std::collections::BTreeMap<u32, u64> {
-        (0..self.uses.len()).map(|slot| (slot, self.uses[slot].nodes)).filter(|(_, uses)| *uses > 0).collect()
+        (0..self.uses.end())
+            .filter_map(|slot| Some((slot, self.uses.get(slot)?.nodes)))
+            .filter(|(_, uses)| *uses > 0)
+            .collect()
     }
 }
 

@@ -89,7 +89,7 @@ impl Tree {
     ) -> u32 {
         let node = self.with_digest(path, data, node);
         let id = self.store.attach(parent, name, data, node);
-        self.register_node(id);
+        self.register_node(id, path);
         id
     }
 
@@ -100,8 +100,9 @@ impl Tree {
         node
     }
 
-    /// Adds a newly inserted node to the owner index and the tree digest.
-    pub(super) fn register_node(&mut self, id: u32) {
+    /// Adds a newly inserted node to the data size, the owner index and the tree digest.
+    pub(super) fn register_node(&mut self, id: u32, path: &str) {
+        self.path_units += java_length(path.as_bytes()) as u64;
         self.owners.add(id, self.cfg.owner(self.store.node(id).owner));
         self.add_to_digest(id);
     }
@@ -173,7 +174,6 @@ impl Tree {
         node.acl = slot;
         let id = self.add_node(parent, name, path, new.data, node);
         let bytes = new.data.map_or(0, <[u8]>::len) as i64;
-        self.data_size += java_length(path.as_bytes()) as i64 + bytes;
         let stat = self.client_stat(id);
         self.quota_created(parent_path, name);
         self.quota_changed(path, 1, bytes);
@@ -266,7 +266,7 @@ impl Tree {
         let slot = node.acl;
         let bytes = node.data_len().unwrap_or(0) as i64;
         self.owners.remove(id, self.cfg.owner(owner));
-        self.data_size -= java_length(path.as_bytes()) as i64 + bytes;
+        self.path_units -= java_length(path.as_bytes()) as u64;
         self.store.detach(id);
         self.quota_deleted(path);
         self.quota_changed(path, -1, -bytes);
@@ -301,7 +301,6 @@ impl Tree {
         let stat = self.client_stat(id);
         let grown = data.map_or(0, <[u8]>::len) as i64 - old;
         self.quota_changed(path, 0, grown);
-        self.data_size += grown;
         if let Some(changes) = changes.filter(|changes| changes.is_recording()) {
             changes.push(EventKind::DataChanged, Cow::Borrowed(path), self.acl_of(id), zxid);
         }

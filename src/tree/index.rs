@@ -16,6 +16,9 @@ use std::hash::{BuildHasher, Hash, Hasher};
 /// 10,000 entries.
 const SHARDS: usize = 1024;
 
+/// A shard shrinks when it has more than this many buckets per entry.
+const SPARSE: usize = 8;
+
 /// The hash of a key. The upper 32 bits select the shard, and the lower 32 bits are stored as the tag.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyHash(u64);
@@ -81,9 +84,12 @@ impl Index {
     }
 
     pub(super) fn remove(&mut self, hash: KeyHash, number: u32) {
-        let found = self.shards[hash.shard()].find_entry(spread(hash.tag()), |e| e.number == number);
-        if let Ok(entry) = found {
+        let shard = &mut self.shards[hash.shard()];
+        if let Ok(entry) = shard.find_entry(spread(hash.tag()), |e| e.number == number) {
             entry.remove();
+        }
+        if shard.num_buckets() > SPARSE * shard.len().max(SPARSE) {
+            shard.shrink_to(2 * shard.len(), |e| spread(e.tag));
         }
     }
 

@@ -8,7 +8,7 @@
 //! Loading fails with a [`LoadError`] if a node appears twice or before its parent.
 
 use super::node::{Node, ROOT};
-use super::{Tree, TreeConfig, java_length};
+use super::{Tree, TreeConfig};
 use crate::error::Culprit;
 use crate::limits::{INDEXED_AT_ONCE, QUOTED_INPUT};
 use crate::txn::snapshot::SnapshotNode;
@@ -69,7 +69,6 @@ pub(crate) struct TreeBuilder {
     /// All nodes with an ID lower than this have been indexed.
     indexed: u32,
     unknown_acls: u64,
-    size: i64,
 }
 
 impl TreeBuilder {
@@ -82,7 +81,6 @@ impl TreeBuilder {
             ancestors: Vec::new(),
             indexed: ROOT + 1,
             unknown_acls: 0,
-            size: 0,
         }
     }
 
@@ -109,14 +107,13 @@ impl TreeBuilder {
         new.acl = self.slot(node.acl);
         let new = self.tree.with_digest(node.path, node.data, new);
         let id = self.tree.store.attach_unindexed(parent, name, node.data, new);
-        self.tree.register_node(id);
+        self.tree.register_node(id, node.path);
         if self.tree.store.allocated_ids() - self.indexed >= INDEXED_AT_ONCE {
             self.index()?;
         }
         self.ancestors.push((id, node.path.len()));
         self.path.clear();
         self.path.push_str(node.path);
-        self.size += (java_length(node.path.as_bytes()) + node.data.map_or(0, <[u8]>::len)) as i64;
         Ok(())
     }
 
@@ -128,8 +125,6 @@ impl TreeBuilder {
         let mut new = Node::new(&node.stat);
         new.acl = self.slot(node.acl);
         self.tree.replace(ROOT, node, &new);
-        // ZooKeeper counts the root twice: under the empty path and under "/".
-        self.size = 1 + 2 * node.data.map_or(0, <[u8]>::len) as i64;
         Ok(())
     }
 
@@ -185,7 +180,6 @@ impl TreeBuilder {
     /// Returns the finished tree, after recomputing the quota usage and dropping unused ACLs.
     pub(crate) fn finish(mut self, last_zxid: Zxid) -> Result<Tree, LoadError> {
         self.index()?;
-        self.tree.data_size = self.size;
         self.tree.setup_quotas();
         self.tree.acls.purge_unused();
         self.tree.last_zxid = last_zxid;

@@ -22,10 +22,10 @@
 mod acl;
 mod apply;
 mod children;
-mod chunked;
 pub(crate) mod digest;
 mod edit;
 mod expiry;
+mod footprint;
 mod images;
 mod index;
 #[cfg(test)]
@@ -40,6 +40,7 @@ mod owners;
 mod payload;
 pub(crate) mod quota;
 mod size_index;
+mod slab;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub use apply::Changes;
 pub(crate) use apply::{NodeChange, TxnResult, delete_cost};
 pub(crate) use children::ChildNames;
 pub(crate) use expiry::ExpiryScan;
+pub(crate) use footprint::znode_bytes;
 pub(crate) use load::{LoadError, TreeBuilder};
 pub(crate) use node::NodeId;
 pub(crate) use quota::{QuotaExceeded, QuotaKind};
@@ -114,7 +116,8 @@ pub struct Tree {
     digest: i64,
     digest_log: VecDeque<(Zxid, i64)>,
     last_zxid: Zxid,
-    data_size: i64,
+    /// The total length of the paths of all nodes except the root, in UTF-16 code units.
+    path_units: u64,
     /// An empty vector whose allocation is reused for the results of the next multi. See
     /// [`Tree::recycle_result`].
     spare_parts: Vec<(i32, TxnResult)>,
@@ -134,7 +137,6 @@ impl Tree {
             tree.add_builtin(zookeeper, "quota", quota::QUOTA_PATH);
         }
         tree.ensure_config_node();
-        tree.data_size = tree.compute_data_size();
         tree
     }
 
@@ -150,7 +152,7 @@ impl Tree {
             digest: 0,
             digest_log: VecDeque::new(),
             last_zxid: Zxid::ZERO,
-            data_size: 0,
+            path_units: 0,
             spare_parts: Vec::new(),
             multi: None,
             close: None,
@@ -287,10 +289,12 @@ impl Tree {
     }
 
     /// Returns the total length of all paths (in UTF-16 code units) and all data (in bytes), for the
-    /// `approximate_data_size` metric. As in ZooKeeper, automatic updates of the quota usage nodes are not
-    /// accounted for.
+    /// `approximate_data_size` metric. It depends only on the contents of the tree, and equals what ZooKeeper
+    /// reports after it has loaded them from a snapshot.
     pub(crate) fn approximate_data_size(&self) -> u64 {
-        u64::try_from(self.data_size).unwrap_or(0)
+        // ZooKeeper counts the root twice: under the empty path and under "/".
+        let root = 1 + 2 * self.store.data(ROOT).map_or(0, <[u8]>::len) as u64;
+        root + self.path_units + self.store.descendant_usage(ROOT).bytes
     }
 
     /// Returns the number of ACLs in the ACL table.
@@ -355,6 +359,7 @@ impl Tree {
     }
 
     /// Computes [`Tree::approximate_data_size`] from scratch by walking the whole tree.
+    #[cfg(test)]
     fn compute_data_size(&self) -> i64 {
         let mut open = vec![(ROOT, 0usize)];
         let mut size = 1; // ZooKeeper also stores the root as "/", which adds one character.

@@ -31,7 +31,6 @@ pub(super) struct Model {
     /// The nodes by path. The root's path is the empty string.
     pub(super) nodes: BTreeMap<String, ModelNode>,
     limits: BTreeSet<String>,
-    size: i64,
     /// The ephemerals of the session that will be closed next, in the order in which they are to be deleted.
     pub(super) order: Vec<String>,
 }
@@ -61,7 +60,7 @@ impl Model {
         config.acl = vec![Acl::read_only()];
         config.stat.aversion = -1;
         nodes.insert(CONFIG_PATH.to_owned(), config);
-        Model { nodes, limits: BTreeSet::new(), size: 44, order: vec![] }
+        Model { nodes, limits: BTreeSet::new(), order: vec![] }
     }
 
     pub(super) fn children(&self, path: &str) -> Vec<String> {
@@ -201,7 +200,6 @@ impl Model {
         let data = c.data.as_ref().map(|d| d.to_vec());
         let bytes = data.as_ref().map_or(0, Vec::len) as i64;
         self.nodes.insert(c.path.clone(), ModelNode { data, acl: c.acl.clone(), stat });
-        self.size += c.path.chars().count() as i64 + bytes;
         let stat = self.stat(&c.path);
         self.quota_created(parent, name);
         self.usage(&c.path, 1, bytes);
@@ -222,7 +220,6 @@ impl Model {
         for gone in below.iter().rev() {
             let node = self.nodes.remove(gone).unwrap();
             let bytes = node.data.map_or(0, |d| d.len() as i64);
-            self.size -= gone.chars().count() as i64 + bytes;
             if let Some(about) = gone.strip_prefix(QUOTA_PATH)
                 && let Some((about, LIMITS_NAME)) = cut(about)
             {
@@ -251,7 +248,6 @@ impl Model {
         let grown = data.map_or(0, |d| d.len() as i64) - old;
         let stat = self.stat(path);
         self.usage(path, 0, grown);
-        self.size += grown;
         fired.push((EventKind::DataChanged, path.to_owned(), acl));
         (Code::Ok, Some(stat))
     }
@@ -294,9 +290,7 @@ impl Model {
         assert_eq!(dump(tree), self.nodes);
         assert_eq!(tree.digest(), self.digest());
         assert_eq!(tree.node_count(), self.nodes.len() + 1);
-        // The growth of quota usage nodes is not added to the data size, so deleting them can make the size
-        // negative.
-        assert_eq!(tree.approximate_data_size() as i64, self.size.max(0));
+        assert_eq!(tree.approximate_data_size() as i64, tree.compute_data_size());
         for path in self.nodes.keys() {
             let view = tree.get(path).unwrap();
             assert_eq!(view.stat(), self.stat(path), "{path}");

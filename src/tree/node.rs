@@ -56,6 +56,12 @@ pub(super) struct Node {
 
 const _: () = assert!(size_of::<Node>() <= NODE_BYTES);
 
+impl Default for Node {
+    fn default() -> Node {
+        Node::new(&StatPersisted::default())
+    }
+}
+
 impl Node {
     /// Creates a node with the given stat. The store fills in its name, data and parent when it is attached.
     pub(super) fn new(stat: &StatPersisted) -> Node {

@@ -374,10 +374,15 @@ impl Tree {
         users > 0
     }
 
+    /// Returns whether [`Tree::clean_up_snapshots`] has anything to free.
+    pub(crate) fn has_snapshot_leftovers(&self) -> bool {
+        !self.snapshots.cleanups.is_empty()
+    }
+
     /// Frees a bounded amount of the memory left by snapshots that have ended.
     #[inline]
-    pub(super) fn clean_up_snapshots(&mut self) {
-        if !self.snapshots.cleanups.is_empty() {
+    pub(crate) fn clean_up_snapshots(&mut self) {
+        if self.has_snapshot_leftovers() {
             self.clean_up_snapshots_slow();
         }
     }

@@ -12,31 +12,31 @@
 //! * `cached_parent` is a live node, and `cached_parent_path` is its path.
 
 use super::children::ChildNameCache;
-use super::chunked::Chunked;
+use super::footprint::{PARENT_BYTES, znode_bytes};
 use super::index::{Index, KeyHash};
 use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
 use super::size_index::SizeIndex;
+use super::slab::Slab;
 use crate::limits::INDEXED_AT_ONCE;
 use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
 #[derive(Debug)]
 pub(super) struct NodeStore {
-    nodes: Chunked<Node>,
+    nodes: Slab<Node>,
     payloads: Payloads,
     index: Index,
     /// The child lists, indexed by `Node::children`.
-    lists: Chunked<Vec<u32>>,
-    /// The running totals of each parent, at the same index as its child list.
-    totals: Chunked<SubtreeTotals>,
+    lists: Slab<ChildList>,
     /// Nodes ordered by the size of their data.
     pub(super) by_data: SizeIndex,
     /// Parents ordered by [`NodeStore::list_bytes`].
     pub(super) by_list: SizeIndex,
-    free_lists: Vec<u32>,
-    free: Vec<u32>,
-    barrier: Option<Barrier>,
+    /// The lowest ID that a new node may get. It is above 0 only while snapshots are in progress.
+    barrier: u32,
+    /// The memory in use for the live nodes, in bytes.
+    footprint: u64,
     live: usize,
     /// A reusable buffer that holds a node's name while its payload is reallocated.
     scratch: Vec<u8>,
@@ -59,36 +59,29 @@ struct SubtreeTotals {
     name_bytes: u64,
 }
 
-/// Restricts the reuse of node IDs while snapshots are in progress.
 #[derive(Debug, Default)]
-struct Barrier {
-    /// This ID and all higher ones belong to nodes created after the barrier was set.
-    from: u32,
-    /// Freed IDs at or above `from`, which may be reused.
-    fresh: Vec<u32>,
-    /// Freed IDs below `from`, which must not be reused until the barrier is lifted.
-    parked: Vec<u32>,
+struct ChildList {
+    ids: Vec<u32>,
+    totals: SubtreeTotals,
 }
 
 impl NodeStore {
     /// Creates a store that contains only a root with empty data.
     pub(super) fn new(seed: u64) -> NodeStore {
-        let mut nodes = Chunked::new();
+        let mut nodes = Slab::default();
         let mut root = Node::new(&StatPersisted::default());
         let mut payloads = Payloads::new();
         root.set_payload(payloads.store(b"", b""), 0, Some(0));
-        nodes.push(root);
+        nodes.insert(root, ROOT);
         NodeStore {
             nodes,
             payloads,
             index: Index::new(seed),
-            lists: Chunked::new(),
-            totals: Chunked::new(),
+            lists: Slab::default(),
             by_data: SizeIndex::default(),
             by_list: SizeIndex::default(),
-            free_lists: Vec::new(),
-            free: Vec::new(),
-            barrier: None,
+            barrier: 0,
+            footprint: znode_bytes(0),
             live: 1,
             scratch: Vec::new(),
             cached_parent: ROOT,
@@ -100,6 +93,10 @@ impl NodeStore {
     /// Returns the number of live nodes, including the root.
     pub(super) fn live(&self) -> usize {
         self.live
+    }
+
+    pub(super) fn footprint(&self) -> u64 {
+        self.footprint
     }
 
     #[inline]
@@ -131,19 +128,20 @@ impl NodeStore {
         Some(&self.payload(node)[node.name_len()..])
     }
 
-    /// Returns the IDs of the node's children, in no particular order.
+    /// Returns the IDs of the node's children, in no particular order. A snapshot may ask for those of a
+    /// node that has been released since it was written.
     #[inline]
     pub(super) fn children(&self, id: u32) -> &[u32] {
-        match self.nodes[id].children {
+        match self.nodes.get(id).map_or(NONE, |node| node.children) {
             NONE => &[],
-            list => &self.lists[list],
+            list => &self.lists[list].ids,
         }
     }
 
     fn counts(&self, id: u32) -> SubtreeTotals {
         match self.nodes[id].children {
             NONE => SubtreeTotals::default(),
-            list => self.totals[list],
+            list => self.lists[list].totals,
         }
     }
 
@@ -165,8 +163,8 @@ impl NodeStore {
     /// it (`sign` is -1). `len` is the length of the child's name.
     fn count_name(&mut self, parent: u32, sign: i64, len: usize) {
         let list = self.nodes[parent].children;
-        let children = self.lists[list].len() as u64;
-        let names = &mut self.totals[list].name_bytes;
+        let children = self.lists[list].ids.len() as u64;
+        let names = &mut self.lists[list].totals.name_bytes;
         let before = list_reply_bytes(children.wrapping_add_signed(-sign), *names);
         *names = names.wrapping_add_signed(sign * len as i64);
         self.by_list.resize(parent, before, list_reply_bytes(children, *names));
@@ -179,7 +177,7 @@ impl NodeStore {
             let node = &self.nodes[at];
             let list = node.children;
             let parent = node.parent;
-            let below = &mut self.totals[list];
+            let below = &mut self.lists[list].totals;
             below.usage.znodes = below.usage.znodes.wrapping_add_signed(znodes);
             below.usage.bytes = below.usage.bytes.wrapping_add_signed(bytes);
             below.writes += writes;
@@ -273,7 +271,8 @@ impl NodeStore {
         node.position = self.list_of(parent).len() as u32;
         self.name_cache.invalidate(parent, node.position as usize);
         node.children = NONE;
-        let id = self.allocate_node(node);
+        self.footprint += znode_bytes(node.payload_len());
+        let id = self.nodes.insert(node, self.barrier);
         self.list_of(parent).push(id);
         let bytes = data.map_or(0, <[u8]>::len);
         self.add_to_totals(parent, 1, bytes as i64, writes);
@@ -289,7 +288,7 @@ impl NodeStore {
     /// Fails with the ID of the first node that has the same path as another node.
     pub(super) fn index_from(&mut self, from: u32) -> Result<(), u32> {
         let hash = |id| self.index.hash(self.nodes[id].parent, self.name(id));
-        let hashes: Vec<KeyHash> = (from..self.nodes.len()).map(hash).collect();
+        let hashes: Vec<KeyHash> = (from..self.nodes.end()).map(hash).collect();
         if hashes.len() >= INDEXED_AT_ONCE as usize {
             self.index.reserve(&hashes);
         }
@@ -307,7 +306,7 @@ impl NodeStore {
 
     /// Returns the number of node IDs allocated so far, including those that have been freed.
     pub(super) fn allocated_ids(&self) -> u32 {
-        self.nodes.len()
+        self.nodes.end()
     }
 
     /// Removes a childless node from the tree. Its ID and payload stay valid, so that snapshots can still
@@ -335,17 +334,14 @@ impl NodeStore {
         self.name_cache.invalidate(parent, last);
         self.count_name(parent, -1, self.nodes[id].name_len());
         self.shrink_list(parent);
+        self.footprint -= znode_bytes(self.nodes[id].payload_len());
         self.live -= 1;
     }
 
     /// Frees the ID and payload of a detached node.
     pub(super) fn release(&mut self, id: u32) {
         self.payloads.free(self.nodes[id].payload_location());
-        match &mut self.barrier {
-            None => self.free.push(id),
-            Some(b) if id >= b.from => b.fresh.push(id),
-            Some(b) => b.parked.push(id),
-        }
+        self.nodes.remove(id);
     }
 
     /// Replaces a node's data. Returns the length of the old data, or `None` if it was null.
@@ -367,6 +363,7 @@ impl NodeStore {
         node.set_payload(location, name, data.map(<[u8]>::len));
         let parent = node.parent;
         let grown = len as i64 - old as i64;
+        self.footprint = self.footprint.wrapping_add_signed(grown);
         if id != ROOT {
             self.add_to_totals(parent, 0, grown, 1);
         }
@@ -398,49 +395,22 @@ impl NodeStore {
     /// Sets the barrier to the lowest ID that has never been allocated, and returns that ID. An existing
     /// barrier is moved up.
     pub(super) fn set_barrier(&mut self) -> u32 {
-        let from = self.nodes.len();
-        let b = self.barrier.get_or_insert_default();
-        b.from = from;
-        // All IDs freed so far are below the new barrier, so they can no longer be reused.
-        b.parked.append(&mut b.fresh);
-        from
+        self.barrier = self.nodes.end();
+        self.barrier
     }
 
     /// Removes the barrier, which makes all freed IDs available for reuse.
     pub(super) fn lift_barrier(&mut self) {
-        if let Some(mut b) = self.barrier.take() {
-            self.free.append(&mut b.fresh);
-            self.free.append(&mut b.parked);
-        }
-    }
-
-    /// Stores `node` under a reusable ID, or under a new one if there is none, and returns the ID.
-    fn allocate_node(&mut self, node: Node) -> u32 {
-        let free = match &mut self.barrier {
-            None => self.free.pop(),
-            Some(b) => b.fresh.pop(),
-        };
-        match free {
-            Some(id) => {
-                self.nodes[id] = node;
-                id
-            }
-            None => self.nodes.push(node),
-        }
+        self.barrier = 0;
     }
 
     /// Returns the child list of `parent`, creating it if necessary.
     fn list_of(&mut self, parent: u32) -> &mut Vec<u32> {
         if self.nodes[parent].children == NONE {
-            self.nodes[parent].children = match self.free_lists.pop() {
-                Some(list) => list,
-                None => {
-                    self.totals.push(SubtreeTotals::default());
-                    self.lists.push(Vec::new())
-                }
-            };
+            self.nodes[parent].children = self.lists.insert(ChildList::default(), 0);
+            self.footprint += PARENT_BYTES;
         }
-        &mut self.lists[self.nodes[parent].children]
+        &mut self.lists[self.nodes[parent].children].ids
     }
 
     /// Frees the child list of `parent` if it is empty, or shrinks it if most of its capacity is unused.
@@ -449,12 +419,11 @@ impl NodeStore {
         if number == NONE {
             return;
         }
-        let list = &mut self.lists[number];
+        let list = &mut self.lists[number].ids;
         if list.is_empty() {
-            *list = Vec::new();
-            self.totals[number] = SubtreeTotals::default();
+            self.lists.remove(number);
             self.nodes[parent].children = NONE;
-            self.free_lists.push(number);
+            self.footprint -= PARENT_BYTES;
         } else if list.capacity() > 64 && list.len() < list.capacity() / 4 {
             list.shrink_to(list.len() * 2);
         }
@@ -478,6 +447,7 @@ impl NodeStore {
         let mut locations = std::collections::HashSet::new();
         let mut open = vec![ROOT];
         let mut seen = 0;
+        let mut footprint = 0;
         let mut by_data = SizeIndex::default();
         let mut by_list = SizeIndex::default();
         while let Some(id) = open.pop() {
@@ -495,6 +465,7 @@ impl NodeStore {
             by_list.resize(id, 0, self.list_bytes(id));
             each(id);
             let node = self.node(id);
+            footprint += znode_bytes(node.payload_len()) + PARENT_BYTES * u64::from(node.children != NONE);
             if node.payload_len() > 0 {
                 let location = node.payload_location();
                 assert!(locations.insert((location.class, location.slot)), "two payloads in one place");
@@ -510,8 +481,6 @@ impl NodeStore {
         assert_eq!((&by_data, &by_list), (&self.by_data, &self.by_list));
         assert_eq!(self.find(&self.cached_parent_path), Some(self.cached_parent));
         assert_eq!(self.index.len(), self.live - 1);
-        let lists = (0..self.lists.len()).filter(|l| !self.free_lists.contains(l)).count();
-        let parents = (0..self.nodes.len()).filter(|&n| !self.children(n).is_empty()).count();
-        assert!(lists >= parents);
+        assert_eq!(footprint, self.footprint);
     }
 }
