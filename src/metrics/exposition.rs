@@ -101,9 +101,9 @@ fn decision_family(metrics: &Metrics) -> MetricFamily {
 
 /// Builds the families of Oxkeeper's authentication metrics.
 fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
-    let labelled = |name: &str, key: &str, counts: Vec<(&str, u64)>| {
+    let labelled = |name: &str, key: &str, counts: Vec<(String, u64)>| {
         let samples = counts.into_iter().map(|(value, count)| {
-            let mut sample = Metric::from_label(vec![label(key, value)]);
+            let mut sample = Metric::from_label(vec![label(key, &value)]);
             sample.set_counter(counter_value(count as f64));
             sample
         });

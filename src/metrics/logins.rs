@@ -86,17 +86,17 @@ impl LoginCounts {
     }
 
     /// Returns the number of successful authentications for each mechanism.
-    pub(crate) fn logins(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn logins(&self) -> Vec<(String, u64)> {
         self.logins.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
     /// Returns the number of refusals for each reason code.
-    pub(crate) fn refusals(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn refusals(&self) -> Vec<(String, u64)> {
         self.refusals.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
     /// Returns the number of Kerberos authentications for each keytab key.
-    pub(crate) fn keys(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn keys(&self) -> Vec<(String, u64)> {
         self.keys.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
@@ -129,8 +129,8 @@ mod tests {
         );
         assert_eq!([5, 3, -1, -1].map(|ms| counts.record_skew(ms)), [true, false, true, false]);
         assert_eq!(counts.skews(), (5, -1));
-        assert_eq!(counts.logins(), [("GSSAPI", 1)]);
-        assert_eq!(counts.refusals(), [("KRB_SKEW", 2)]);
+        assert_eq!(counts.logins(), [("GSSAPI".to_owned(), 1)]);
+        assert_eq!(counts.refusals(), [("KRB_SKEW".to_owned(), 2)]);
         assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (Some(0), Some(2)));
     }
 }

@@ -50,7 +50,7 @@ fn default_lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, 
     }
     for (name, set) in metrics.summary_sets() {
         for (key, summary) in set.all() {
-            summary_lines(&format!("{key}_{name}"), summary, line);
+            summary_lines(&format!("{key}_{name}"), &summary, line);
         }
     }
     // Oxkeeper's own counters and gauges are printed only if they are non-zero, so that the output normally

@@ -71,7 +71,7 @@ pub(crate) mod window;
 pub(crate) use gauges::{Gauges, Value};
 #[cfg(test)]
 pub(crate) use kinds::Detail;
-pub(crate) use kinds::{Counter, RunLengthRecorder, Summary};
+pub(crate) use kinds::{RunLengthRecorder, Summary};
 #[cfg(test)]
 pub(crate) use sets::SummarySet;
 pub(crate) use sets::top_namespace;

@@ -2,14 +2,14 @@
 //!
 //! # Invariants
 //!
-//! * Looking up an existing key takes no lock. This works because entries are never removed or replaced.
+//! * Looking up an existing key takes no lock. Adding or removing keys replaces the whole map.
 //! * The number of keys is limited by [`METRIC_SET_KEYS`] and their length by [`METRIC_KEY_BYTES`]. Values
 //!   for all other keys are combined under [`OTHER_KEYS`].
 
-use std::hash::BuildHasher as _;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::ArcSwap;
+use foldhash::HashMap;
 
 use super::kinds::{Counter, Detail, Summary};
 use crate::limits::{METRIC_KEY_BYTES, METRIC_SET_KEYS};
@@ -17,72 +17,63 @@ use crate::limits::{METRIC_KEY_BYTES, METRIC_SET_KEYS};
 /// The key under which values are recorded if their own key is too long or the table is full.
 pub(crate) const OTHER_KEYS: &str = "*";
 
-/// Number of slots in the hash table. It is twice the maximum number of keys, which keeps probe sequences
-/// short.
-const TABLE_SLOTS: usize = METRIC_SET_KEYS * 2;
-/// Maximum number of slots that a lookup examines.
-const MAX_PROBES: usize = 32;
-
-struct KeyedEntry<T> {
-    key: Box<str>,
-    value: T,
-}
-
-/// An insert-only hash table from key to metric, with open addressing and linear probing.
+/// A copy-on-write map from key to metric.
 struct KeyedTable<T> {
-    hasher: foldhash::fast::RandomState,
-    slots: Box<[OnceLock<Box<KeyedEntry<T>>>]>,
-    /// Number of occupied slots.
-    keys: AtomicUsize,
+    entries: ArcSwap<HashMap<Arc<str>, Arc<T>>>,
     /// The metric for `OTHER_KEYS`, which is created on first use.
-    other: OnceLock<T>,
+    other: OnceLock<Arc<T>>,
 }
 
 impl<T> KeyedTable<T> {
     fn new() -> Self {
-        Self {
-            hasher: foldhash::fast::RandomState::default(),
-            slots: (0..TABLE_SLOTS).map(|_| OnceLock::new()).collect(),
-            keys: AtomicUsize::new(0),
-            other: OnceLock::new(),
-        }
+        Self { entries: ArcSwap::default(), other: OnceLock::new() }
     }
 
-    /// Returns the metric for `key`, and creates it with `make` if necessary. Returns the metric for
+    /// Calls `record` with the metric for `key`, which `make` creates if necessary. Uses the metric for
     /// `OTHER_KEYS` if the key cannot be inserted.
     #[inline]
-    fn entry(&self, key: &str, make: impl Fn() -> T) -> &T {
-        let start = self.hasher.hash_one(key) as usize;
-        for probe in 0..MAX_PROBES {
-            let Some(cell) = self.slots.get(start.wrapping_add(probe) % TABLE_SLOTS) else {
-                break;
-            };
-            let entry = match cell.get() {
-                Some(entry) => entry,
-                // An empty slot ends the probe sequence, so the key is new. Insert it only if the limits
-                // allow.
-                None if self.keys.load(Relaxed) >= METRIC_SET_KEYS || key.len() > METRIC_KEY_BYTES => break,
-                None => cell.get_or_init(|| {
-                    self.keys.fetch_add(1, Relaxed);
-                    let key = key.into();
-                    Box::new(KeyedEntry { key, value: make() })
-                }),
-            };
-            // Compare the key even after `get_or_init`, because another thread may have filled the slot with
-            // a different key first.
-            if &*entry.key == key {
-                return &entry.value;
-            }
+    fn update(&self, key: &str, make: impl Fn() -> T, record: impl FnOnce(&T)) {
+        let mut entries = self.entries.load();
+        if let Some(metric) = entries.get(key) {
+            return record(metric);
         }
-        self.other.get_or_init(make)
+        if entries.len() < METRIC_SET_KEYS && key.len() <= METRIC_KEY_BYTES && key != OTHER_KEYS {
+            self.insert(key, &Arc::new(make()));
+            entries = self.entries.load();
+        }
+        record(entries.get(key).unwrap_or_else(|| self.other.get_or_init(|| Arc::new(make()))));
+    }
+
+    #[cold]
+    fn insert(&self, key: &str, metric: &Arc<T>) {
+        self.entries.rcu(|entries| {
+            let mut entries = HashMap::clone(entries);
+            if entries.len() < METRIC_SET_KEYS {
+                entries.entry(key.into()).or_insert_with(|| Arc::clone(metric));
+            }
+            entries
+        });
+    }
+
+    /// While there is plenty of room, unused keys stay as they do in ZooKeeper, so that a znode that comes and
+    /// goes keeps its counts.
+    fn make_room(&self, is_in_use: impl Fn(&str) -> bool) {
+        if self.entries.load().len() > METRIC_SET_KEYS / 2 {
+            self.entries.rcu(|entries| {
+                let mut entries = HashMap::clone(entries);
+                entries.retain(|key, _| is_in_use(key));
+                entries
+            });
+        }
     }
 
     /// Returns all keys with their metrics, sorted by key. `OTHER_KEYS` comes last if it has been used.
-    fn all(&self) -> Vec<(&str, &T)> {
-        let entries = self.slots.iter().filter_map(OnceLock::get);
-        let mut all: Vec<_> = entries.map(|e| (&*e.key, &e.value)).collect();
-        all.sort_unstable_by_key(|(key, _)| *key);
-        all.extend(self.other.get().map(|value| (OTHER_KEYS, value)));
+    fn all(&self) -> Vec<(String, Arc<T>)> {
+        let entries = self.entries.load();
+        let mut all: Vec<_> =
+            entries.iter().map(|(key, metric)| (key.to_string(), Arc::clone(metric))).collect();
+        all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        all.extend(self.other.get().map(|metric| (OTHER_KEYS.to_owned(), Arc::clone(metric))));
         all
     }
 }
@@ -101,12 +92,17 @@ impl Default for CounterSet {
 impl CounterSet {
     /// Increments the counter for `key` by `n`.
     pub(crate) fn add(&self, key: &str, n: u64) {
-        self.table.entry(key, Counter::with_own_pool).add(n);
+        self.table.update(key, Counter::with_own_pool, |counter| counter.add(n));
     }
 
     /// Returns all keys with their counters, sorted by key.
-    pub(crate) fn all(&self) -> Vec<(&str, &Counter)> {
+    pub(crate) fn all(&self) -> Vec<(String, Arc<Counter>)> {
         self.table.all()
+    }
+
+    /// Removes the keys that are no longer in use, if the set is more than half full.
+    pub(crate) fn make_room(&self, is_in_use: impl Fn(&str) -> bool) {
+        self.table.make_room(is_in_use);
     }
 
     pub(super) fn reset(&self) {
@@ -126,28 +122,30 @@ impl SummarySet {
         Self { table: KeyedTable::new(), detail, quantiles }
     }
 
-    /// Returns the summary for `key`, and creates it if necessary. A caller that records often can keep the
-    /// reference to avoid repeated lookups.
-    #[inline]
-    pub(crate) fn entry(&self, key: &str) -> &Summary {
-        self.table.entry(key, || Summary::with_own_pool(self.detail, self.quantiles))
+    fn new_summary(&self) -> Summary {
+        Summary::with_own_pool(self.detail, self.quantiles)
     }
 
     /// Records `value` under `key`.
     #[inline]
     pub(crate) fn record(&self, key: &str, value: i64) {
-        self.entry(key).record(value);
+        self.table.update(key, || self.new_summary(), |summary| summary.record(value));
     }
 
     /// Records `times` occurrences of `value` under `key`.
     #[inline]
     pub(crate) fn record_many(&self, key: &str, value: i64, times: usize) {
-        self.entry(key).record_many(value, times);
+        self.table.update(key, || self.new_summary(), |summary| summary.record_many(value, times));
     }
 
     /// Returns all keys with their summaries, sorted by key.
-    pub(crate) fn all(&self) -> Vec<(&str, &Summary)> {
+    pub(crate) fn all(&self) -> Vec<(String, Arc<Summary>)> {
         self.table.all()
+    }
+
+    /// Removes the keys that are no longer in use, if the set is more than half full.
+    pub(crate) fn make_room(&self, is_in_use: impl Fn(&str) -> bool) {
+        self.table.make_room(is_in_use);
     }
 
     pub(super) fn reset(&self) {
@@ -174,14 +172,15 @@ mod tests {
         set.record("b", 1);
         set.record("a", 2);
         set.record("b", 5);
-        let all: Vec<_> = set.all().iter().map(|(k, s)| (*k, s.read().count, s.read().sum)).collect();
+        let all = set.all();
+        let all: Vec<_> = all.iter().map(|(k, s)| (k.as_str(), s.read().count, s.read().sum)).collect();
         assert_eq!(all, [("a", 1, 2), ("b", 2, 6)]);
         set.reset();
-        assert_eq!(set.entry("b").read().count, 0);
+        assert_eq!(set.all()[1].1.read().count, 0);
     }
 
     #[test]
-    fn keys_past_the_bound_are_kept_together() {
+    fn keys_past_the_bound_are_kept_together_until_there_is_room() {
         let set = CounterSet::default();
         let keys = METRIC_SET_KEYS + 300;
         for _ in 0..2 {
@@ -191,9 +190,15 @@ mod tests {
         }
         let all = set.all();
         assert!(all.len() <= METRIC_SET_KEYS + 1, "{}", all.len());
-        assert_eq!(all.last().map(|(k, _)| *k), Some(OTHER_KEYS));
+        assert_eq!(all.last().map(|(k, _)| k.as_str()), Some(OTHER_KEYS));
         let total: u64 = all.iter().map(|(_, c)| c.get()).sum();
         assert_eq!(total, 2 * keys as u64);
+
+        set.make_room(|key| key == "key7");
+        set.add("new", 1);
+        set.make_room(|_| false);
+        let all: Vec<_> = set.all().iter().map(|(key, counter)| format!("{key}={}", counter.get())).collect();
+        assert_eq!(all, ["key7=2", "new=1", "*=600"]);
     }
 
     #[test]
@@ -203,7 +208,7 @@ mod tests {
         set.add(&longest, 1);
         set.add(&format!("{longest}k"), 2);
         let all: Vec<_> = set.all().into_iter().map(|(key, counter)| (key, counter.get())).collect();
-        assert_eq!(all, [(longest.as_str(), 1), (OTHER_KEYS, 2)]);
+        assert_eq!(all, [(longest, 1), (OTHER_KEYS.to_owned(), 2)]);
     }
 
     #[test]

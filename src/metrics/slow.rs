@@ -71,11 +71,11 @@ impl SlowOperations {
 
     /// Returns the number of slow requests for each combination of operation and stage.
     pub(crate) fn counts(&self) -> Vec<(String, String, u64)> {
-        let pair = |(key, count): (&str, &super::Counter)| {
-            let (operation, stage) = key.split_once(BETWEEN).unwrap_or((key, ""));
+        let counts = self.counts.all().into_iter().map(|(key, count)| {
+            let (operation, stage) = key.split_once(BETWEEN).unwrap_or((&key, ""));
             (operation.to_owned(), stage.to_owned(), count.get())
-        };
-        self.counts.all().into_iter().map(pair).collect()
+        });
+        counts.collect()
     }
 }
 

@@ -455,7 +455,7 @@ mod tests {
             metrics.request_served(5_000_000, false);
             metrics.reset();
             assert_eq!(metrics.snap_count.get(), kept);
-            let per_key = metrics.read_per_namespace.entry("a").read();
+            let per_key = metrics.read_per_namespace.all()[0].1.read();
             assert_eq!(per_key.count, u64::from(kept > 0));
             assert_eq!(metrics.stats.packets_received.get(), 0);
             assert_eq!(metrics.stats.request_latency.read().count, 0);

@@ -74,7 +74,7 @@ fn take_checkpoints(metrics: &Metrics) -> SummaryCheckpoints {
         single.map(|(name, s)| ((name, None), s.read().checkpoint())).collect();
     for (name, set) in metrics.summary_sets() {
         let keyed = set.all().into_iter();
-        marks.extend(keyed.map(|(key, s)| ((name, Some(key.to_owned())), s.read().checkpoint())));
+        marks.extend(keyed.map(|(key, s)| ((name, Some(key)), s.read().checkpoint())));
     }
     marks
 }

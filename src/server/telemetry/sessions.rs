@@ -62,12 +62,11 @@ impl Sessions {
                 ticket_ends: login.as_ref().and_then(|l| l.expires_at),
             }
         });
-        let refusals = metrics.logins.refusals();
         Sessions {
             now_ms: clock::wall_ms(),
             sessions: rows.collect(),
             more: all.len().saturating_sub(SESSIONS_LISTED),
-            refusals: refusals.into_iter().map(|(reason, count)| (reason.to_owned(), count)).collect(),
+            refusals: metrics.logins.refusals().into_iter().collect(),
         }
     }
 }
