@@ -26,6 +26,9 @@ pub(crate) const ELECTION_ZNODES: usize = 16;
 /// Interval at which the memory limit is read again and freed memory is returned, in milliseconds.
 pub(crate) const MEMORY_CHECK_MS: u64 = 2000;
 
+/// Interval at which a leader computes the capacity of its quorum, in milliseconds.
+pub(crate) const CAPACITY_UPDATE_MS: u64 = 100;
+
 /// Minimum interval between two warnings of the same kind about memory, in milliseconds.
 pub(crate) const MEMORY_WARNING_MS: u64 = 60_000;
 

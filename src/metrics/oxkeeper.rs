@@ -92,6 +92,7 @@ own! {
     memory_data_bytes Gauge "Memory in use for znodes and their ACLs, in bytes.";
     memory_data_max_bytes Gauge "Memory that this server has for znodes and their ACLs (see `memory.maxDataMb`), in bytes, or 0 if \
          it is unlimited.";
+    memory_low Gauge "1 while znodes take more than 80% of the memory that this server has for them, otherwise 0.";
     memory_refused_writes Counter "Number of writes that this server refused because the memory for znodes was full.";
     disk_stalled Gauge "1 while a disk write has been pending for longer than `peerSilenceMs` and for at least one \
          second, otherwise 0.";

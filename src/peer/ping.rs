@@ -9,11 +9,14 @@
 //! zxid. A learner sets flags only after it has received a ping with this data, so a leader without the
 //! extension never sees them.
 //!
+//! Ten bits of the flags may hold the learner's capacity for znodes.
+//!
 //! `zab/leader/rounds.rs` and `zab/answers.rs` explain how the rounds are used.
 
 use super::{Packet, PacketKind};
 use crate::jute::{Reader, Writer};
 use crate::types::Zxid;
+use crate::types::capacity::DataCapacity;
 use std::time::Duration;
 
 /// Marks the data of an extended ping. Later versions keep the marker and append their fields.
@@ -23,6 +26,12 @@ const MARKER: &[u8] = b"OXP1";
 const ROUND_MASK: i64 = (1 << 52) - 1;
 /// The flag by which a sender identifies itself as an Oxkeeper server that understands the extension.
 const NATIVE: i64 = 1 << 62;
+
+/// The position and the mask of the capacity in a pong's zxid. It is a floating-point number of MiB: a mantissa
+/// in the low `MANTISSA_BITS`, and a binary exponent. All zeros mean unknown, and all ones mean unlimited.
+const CAPACITY_SHIFT: u32 = 52;
+const CAPACITY_MASK: u64 = (1 << 10) - 1;
+const MANTISSA_BITS: u32 = 6;
 
 /// The number of a round of pings. Each leader and each relay counts its own rounds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -94,6 +103,23 @@ impl Pong {
         Zxid(self.round.bits() | if self.is_native { NATIVE } else { 0 })
     }
 
+    /// Adds the learner's capacity to the zxid of a pong. It is rounded down by at most 3 %, and to whole MiB.
+    pub(crate) fn with_capacity(zxid: Zxid, capacity: DataCapacity) -> Zxid {
+        let mebibytes = (capacity.0 >> 20).max(1);
+        let exponent = (mebibytes.ilog2() + 1).saturating_sub(MANTISSA_BITS);
+        let code = (u64::from(exponent) << MANTISSA_BITS | mebibytes >> exponent).min(CAPACITY_MASK);
+        Zxid(zxid.0 | (code << CAPACITY_SHIFT).cast_signed())
+    }
+
+    /// Returns the capacity in the zxid of a pong, if the learner has reported one.
+    pub(crate) fn capacity(zxid: Zxid) -> Option<DataCapacity> {
+        match (zxid.0.cast_unsigned() >> CAPACITY_SHIFT) & CAPACITY_MASK {
+            0 => None,
+            CAPACITY_MASK => Some(DataCapacity::UNLIMITED),
+            code => Some(DataCapacity((code % (1 << MANTISSA_BITS)) << (20 + (code >> MANTISSA_BITS)))),
+        }
+    }
+
     pub(crate) fn from_zxid(zxid: Zxid) -> Pong {
         Pong { round: PingRound::of(zxid), is_native: zxid.0 & NATIVE != 0 }
     }
@@ -111,6 +137,17 @@ mod tests {
             let with = |data: &[u8]| Packet::with(PacketKind::Ping, Zxid(8), data.to_vec().into());
             assert_eq!(Ping::from_packet(&with(&[&data[..], b"more"].concat())), Some(ping));
             assert!((0..data.len()).all(|len| Ping::from_packet(&with(&data[..len])).is_none()));
+        }
+    }
+
+    #[test]
+    fn a_capacity_is_rounded_down_and_leaves_the_rest_of_the_pong_alone() {
+        let pong = Pong { round: PingRound(8), is_native: true };
+        assert_eq!(Pong::capacity(pong.to_zxid()), None);
+        for bytes in [1 << 20, 63 << 20, 65 << 20, 7144 << 20, 999 << 30, u64::MAX] {
+            let zxid = Pong::with_capacity(pong.to_zxid(), DataCapacity(bytes));
+            assert!((bytes - bytes / 32..=bytes).contains(&Pong::capacity(zxid).unwrap().0), "{bytes}");
+            assert_eq!(Pong::from_zxid(zxid), pong);
         }
     }
 

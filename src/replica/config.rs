@@ -2,6 +2,7 @@
 //!
 //! They are resolved once at startup, so that handling a request never has to look up a setting by name.
 
+use super::memory_guard::MemoryGuard;
 use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
@@ -10,6 +11,7 @@ use crate::limits::{AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_A
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, mutant};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The resolved settings of a replica.
@@ -39,6 +41,8 @@ pub struct ReplicaConfig {
     pub enforce_quota: bool,
     /// The size limits that `limit.<name>.*` sets on subtrees.
     pub subtree_limits: SubtreeLimits,
+    /// The memory that znodes may take.
+    pub memory: Arc<MemoryGuard>,
     /// `compatibleErrorCodes`.
     pub error_codes: ErrorCodes,
     /// `closeSessionTxn.enabled`: whether the transaction that closes a session lists its ephemerals.
@@ -118,6 +122,7 @@ impl ReplicaConfig {
             },
             enforce_quota: s.tree.enforce_quota,
             subtree_limits: SubtreeLimits::new(&s.fair_share),
+            memory: Arc::default(),
             error_codes: if s.throttle.compatible_error_codes {
                 ErrorCodes::Compatible
             } else {

@@ -15,6 +15,7 @@ mod local;
 mod login;
 mod long;
 mod long_acls;
+mod memory;
 mod order;
 mod reconnect;
 mod rights;

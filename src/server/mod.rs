@@ -40,11 +40,13 @@ use tracing::{error, info, warn};
 
 use crate::config::Settings;
 use crate::error::ExitCode;
+use crate::kerberos::malloc;
 use crate::os::notify::Notify;
 use crate::os::rlimit;
 use crate::os::signal::{ShutdownSignal, SignalRequest, Signals};
 use crate::tls::fips;
 pub(crate) use failure::ServerFailure;
+use lifecycle::memory::MemoryMonitor;
 use lifecycle::reload::ReloadedConfig;
 use lifecycle::{systemd, warnings};
 use runtime::{start, stop};
@@ -68,11 +70,14 @@ pub(crate) fn run(
     warnings::protect_secrets(&settings);
     let system = |e: std::io::Error| ServerFailure::new(ExitCode::Unexpected, format!("cannot start: {e}"));
     let open_files = rlimit::raise_open_files();
+    malloc::configure();
     let runtime = start::runtime().map_err(system)?;
     let inside = runtime.enter();
     let mut signals = Signals::new().map_err(system)?;
     let (failed, mut failures) = mpsc::unbounded_channel();
     let mut starting = start::Starting::listen(settings, open_files, failed)?;
+    MemoryMonitor::spawn(&starting.settings, &starting.replica.memory, &starting.state, &starting.metrics)
+        .map_err(system)?;
     if manager.notify.as_ref().is_some_and(|notify| !starting.watchdog.enable(notify)) {
         warn!(
             "the systemd watchdog interval is too short and may expire while the server is idle: set \

@@ -12,6 +12,7 @@
 
 use crate::limits::PENDING_ANSWERS;
 use crate::peer::{PingRound, Pong};
+use crate::types::capacity::DataCapacity;
 use std::collections::VecDeque;
 
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,8 @@ pub(super) struct PingAnswers {
     pending: VecDeque<PendingAnswer>,
     /// The round of the latest answer that can be vouched for.
     vouched: Option<PingRound>,
+    /// The capacity for znodes that the learner has reported last.
+    pub capacity: Option<DataCapacity>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -27,6 +27,7 @@
 //! * `owned` lists exactly the entries whose znode has an owner. The cost of closing a session therefore
 //!   depends only on that session, however many other changes are outstanding.
 
+use super::pending_memory::PendingMemory;
 use crate::error::Code;
 use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
 use crate::replica::subtree_limits::PendingGrowth;
@@ -145,6 +146,7 @@ pub(crate) struct OutstandingChanges {
     spare: Vec<UndoRecord>,
     /// How much the outstanding changes add to the subtrees that have a size limit.
     pub growth: PendingGrowth,
+    pub(super) memory: PendingMemory,
 }
 
 impl PathChange {
@@ -428,6 +430,7 @@ impl OutstandingChanges {
     /// those transactions had, including ephemerals that were deleted without a record.
     pub(crate) fn applied(&mut self, zxid: Zxid) -> usize {
         self.growth.applied(zxid);
+        self.memory.applied(zxid);
         let going = self.unrecorded_deletes;
         // The ephemerals of an applied close are gone from the tree, so they no longer need to be hidden.
         while let Some((at, session, znodes)) = self.closes.front().copied()

@@ -6,6 +6,7 @@
 //! actually created, not from the flags alone.
 
 use super::changes::{ChangeSlot, NodeState, Savepoint};
+use super::memory::{MemoryChange, memory_of};
 use super::{Admission, AdmissionError, parent_of, share_data, validate_path};
 use crate::error::Code;
 use crate::proto::{CreateKind, OpCode};
@@ -69,15 +70,23 @@ impl Admission<'_> {
         // The encoded fields are the data, its 4-byte length, and either the TTL or the ephemeral flag.
         let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
         self.size_budget.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
+        let ephemeral = mode.is_ephemeral() && matches!(new.kind, CreateKind::Create | CreateKind::Create2);
+        // Most znodes have their parent's ACL, and sharing it saves an allocation.
+        let (list, acl_bytes) = if *parent.acl == *acl {
+            (parent.acl.clone(), 0)
+        } else {
+            (acl.as_slice().into(), self.store.tree.acl_growth(&acl))
+        };
+        let change = if ephemeral { MemoryChange::CreateEphemeral } else { MemoryChange::Create };
+        let change = change(memory_of(&path, parent_path, len) + acl_bytes);
+        let growth = self.check_growth(&path, change, mark.is_some())?;
         // All checks have passed. Nothing below can fail, so a refused create records no changes.
         let cversion = parent.sequence.wrapping_add(1);
-        // Most znodes have their parent's ACL, and sharing it saves an allocation.
-        let list = if *parent.acl == *acl { parent.acl.clone() } else { acl.as_slice().into() };
         let node = self.new_node(&path, new.data, list, self.new_owner(new.kind, mode));
         let parent = (parent_path, from, parent.into_owned());
         self.note_create((&path, at, node), parent, cversion, mark);
         self.record_growth(&path, len, 1);
-        let ephemeral = mode.is_ephemeral() && matches!(new.kind, CreateKind::Create | CreateKind::Create2);
+        self.outstanding.memory.request = growth;
         let body =
             CreateTxn { path, data: share_data(frame, new.data), acl, ephemeral, parent_cversion: cversion };
         let txn = match new.kind {

@@ -11,7 +11,7 @@
 //! * The checks run in the same order as in ZooKeeper, because the order determines which error a client
 //!   sees.
 //! * A failed operation still takes a zxid and is logged as an error transaction. There are two exceptions: a
-//!   request other than a multi that cannot be decoded, and a write that is refused because the disk is full.
+//!   request other than a multi that cannot be decoded, and a write that is refused for lack of space.
 //!   Even these are logged if a learner has forwarded them.
 //! * Admission never changes the tree. It updates [`OutstandingChanges`], marks sessions as closing in the
 //!   tracker, and remembers the last proposed configuration.
@@ -19,7 +19,9 @@
 mod changes;
 mod close;
 mod create;
+mod memory;
 mod multi;
+mod pending_memory;
 mod reconfig;
 mod room;
 mod txn_pool;
@@ -89,9 +91,9 @@ impl From<Code> for AdmissionError {
     }
 }
 
-/// The error for a write while the disk is full. It is sent without logging an error transaction, which would
-/// itself need disk space.
-const DISK_FULL: AdmissionError = AdmissionError(Code::SystemError);
+/// The error for a write while the disk or the memory is full. It is sent without logging an error
+/// transaction, which would itself need space.
+const NO_SPACE: AdmissionError = AdmissionError(Code::SystemError);
 
 /// The result of admission.
 pub(super) enum Admitted {
@@ -109,14 +111,18 @@ impl Admission<'_> {
     pub(crate) fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
         // The cached ACL results are those of the previous request, which may have come from another client.
         self.checks.clear_cache();
+        self.outstanding.memory.request = Default::default();
         if op == OpCode::Multi {
             return self.multi(record);
         }
         match Request::decode(op, &mut Reader::new(record)) {
             Err(_) => Admitted::Refused(Code::MarshallingError),
             Ok(mut request) => match self.admit_operation(&mut request, record, None) {
-                Ok(SubTxn { kind, txn }) => Admitted::Txn(self.make_record(kind, txn)),
-                Err(DISK_FULL) => Admitted::Refused(DISK_FULL.0),
+                Ok(SubTxn { kind, txn }) => {
+                    self.reserve_memory();
+                    Admitted::Txn(self.make_record(kind, txn))
+                }
+                Err(NO_SPACE) => Admitted::Refused(NO_SPACE.0),
                 // As in ZooKeeper, a write that fails its checks is still logged, as an error transaction.
                 Err(AdmissionError(code)) => Admitted::Txn(self.error_txn(code)),
             },
@@ -284,7 +290,7 @@ impl Admission<'_> {
 
     /// Fails if the disk is too full for a write that adds data.
     fn check_disk_space(&self) -> Result<(), AdmissionError> {
-        if self.may_add_data { Ok(()) } else { Err(DISK_FULL) }
+        if self.may_add_data { Ok(()) } else { Err(NO_SPACE) }
     }
 }
 

@@ -12,7 +12,7 @@
 //!   `MarshallingError`, even if it comes after a refused part.
 
 use super::changes::Savepoint;
-use super::{Admission, AdmissionError, Admitted, DISK_FULL, TxnSizeBudget};
+use super::{Admission, AdmissionError, Admitted, NO_SPACE, TxnSizeBudget};
 use crate::auth::rules::{PartOf, part_of};
 use crate::error::Code;
 use crate::proto::MultiCursor;
@@ -69,6 +69,12 @@ impl Admission<'_> {
     fn multi_step(&mut self, mut multi: MultiAdmission, frame: &Bytes) -> Admitted {
         let most = self.config.batch_size("multi-admitted-at-once");
         let is_read = self.admit_parts(&mut multi, frame, most);
+        if is_read && !multi.malformed && multi.refused.is_none() {
+            match self.check_memory(self.outstanding.memory.request) {
+                Ok(()) => self.reserve_memory(),
+                Err(AdmissionError(code)) => multi.refused = Some((0, code)),
+            }
+        }
         let fails = multi.malformed || multi.refused.is_some();
         if is_read && fails && mutant::on("multi-partial") {
             multi.parts.truncate(1);
@@ -89,8 +95,8 @@ impl Admission<'_> {
         self.outstanding.release_savepoint(multi.savepoint);
         match multi.refused {
             _ if multi.malformed => Admitted::Txn(self.error_txn(Code::MarshallingError)),
-            // As for a single write, no error transaction is logged when the disk is full.
-            Some((_, code)) if code == DISK_FULL.0 => Admitted::Refused(code),
+            // As for a single write, no error transaction is logged for lack of space.
+            Some((_, code)) if code == NO_SPACE.0 => Admitted::Refused(code),
             _ => Admitted::Txn(self.make_record(kind::MULTI, Txn::Multi(multi.parts))),
         }
     }

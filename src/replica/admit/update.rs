@@ -3,6 +3,7 @@
 //! Each function runs all its checks before it records a change, so a refused operation has no effect.
 
 use super::changes::{ChangeSlot, NewData, NodeState, Savepoint};
+use super::memory::{MemoryChange, memory_of};
 use super::{Admission, AdmissionError, next_version, parent_of, share_data, validate_path};
 use crate::error::Code;
 use crate::proto::OpCode;
@@ -40,6 +41,8 @@ impl Admission<'_> {
         let freed = node.data_len;
         let parent = parent.into_owned();
         let digest = node.digest;
+        let change = MemoryChange::Delete(memory_of(path, parent_path, freed));
+        self.outstanding.memory.request = self.growth_with(path, change);
         self.record_growth(path, -freed, -1);
         self.note_delete((path, at, digest), (parent_path, from, parent), mark);
         Ok(SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: self.txn_pool.path(path) } })
@@ -103,11 +106,14 @@ impl Admission<'_> {
         let version = next_version(node.stat.version, version)?;
         self.check_disk_space()?;
         self.size_budget.reserve_operation(path, 4 + len as usize)?;
+        let change = MemoryChange::Update { from: node.data_len as u64, to: len as u64 };
+        let growth = self.check_growth(path, change, mark.is_some())?;
         let stat = StatPersisted { version, mtime: self.wall_ms, mzxid: self.zxid.0, ..node.stat };
         let digest = digest::of(path, data, &stat);
         let owned = if let Cow::Owned(node) = node { Some(node) } else { None };
         let new = NewData { zxid: self.zxid, mtime: self.wall_ms, version, digest, len };
         self.outstanding.put_data(path, spot, owned, new, mark);
+        self.outstanding.memory.request = growth;
         self.record_growth(path, added, 0);
         let txn = Txn::SetData { path: self.txn_pool.path(path), data: share_data(frame, data), version };
         Ok(SubTxn { kind: kind::SET_DATA, txn })
@@ -129,11 +135,14 @@ impl Admission<'_> {
         let version = next_version(node.stat.aversion, version)?;
         self.check_disk_space()?;
         self.size_budget.reserve_operation(path, 0)?;
+        let change = MemoryChange::Update { from: 0, to: self.store.tree.acl_growth(&acl) };
+        let growth = self.check_growth(path, change, mark.is_some())?;
         let stat = StatPersisted { aversion: version, ..node.stat };
         let before = node.digest;
         let mut after = node.into_owned().with_stat(stat);
         after.acl = acl.as_slice().into();
         self.outstanding.put(self.zxid, path, spot, before, Some(after), mark);
+        self.outstanding.memory.request = growth;
         Ok(SubTxn { kind: kind::SET_ACL, txn: Txn::SetAcl { path: path.to_owned(), acl, version } })
     }
 

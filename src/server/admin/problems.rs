@@ -89,6 +89,11 @@ fn problems_from_metrics(metrics: &Metrics) -> impl Iterator<Item = (&'static st
              an older snapshot, see oxkeeper restore --accept-older",
         ),
         (
+            own.memory_low.get(),
+            "the memory for znodes is nearly full; writes that add data fail once it is full",
+            "find the largest subtrees on the Usage page and delete znodes, or add memory",
+        ),
+        (
             own.disk_stalled.get(),
             "the disk is not responding",
             "check the devices that hold dataDir and dataLogDir",

@@ -1,9 +1,10 @@
 //! Operational tasks around a running server: checks before startup, startup warnings, reloading on SIGHUP,
-//! and systemd integration.
+//! watching the memory, and systemd integration.
 //!
 //! The server's threads are started and stopped in [`super::runtime`].
 
 pub(crate) mod audit;
+pub(crate) mod memory;
 pub(crate) mod ports;
 pub(crate) mod preflight;
 pub(crate) mod reload;

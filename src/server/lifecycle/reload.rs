@@ -24,12 +24,13 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub(crate) const RELOADABLE_KEYS: [&str; 5] = [
+pub(crate) const RELOADABLE_KEYS: [&str; 6] = [
     keys::FOUR_LETTER_WHITELIST.id(),
     keys::GLOBAL_OUTSTANDING_LIMIT.id(),
     keys::LIMITS.id(),
     keys::MAX_CLIENT_CNXNS.id(),
     keys::MAX_CNXNS.id(),
+    keys::MEMORY_MAX_DATA_MB.id(),
 ];
 
 /// The result of rereading the configuration.
@@ -112,6 +113,7 @@ impl Reloader {
         self.admission.apply_settings(settings);
         if let Some(shared) = self.state.shared() {
             shared.config().subtree_limits.set(&settings.fair_share);
+            shared.config().memory.configure(settings.safety.data_capacity);
         }
     }
 }

@@ -116,7 +116,7 @@ impl Leader {
                 if !touches.is_empty() {
                     self.out.push_back(LeaderOutput::Touched { server, touches });
                 }
-                self.handle_pong(link, Pong::from_zxid(packet.zxid), now);
+                self.handle_pong(link, packet.zxid, now);
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data)?;

@@ -10,7 +10,8 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::{Leader, LeaderStage};
 use crate::peer::{Ping, PingRound, Pong};
-use crate::types::{Instant, LinkId, ServerId};
+use crate::types::capacity::DataCapacity;
+use crate::types::{Instant, LinkId, ServerId, Zxid};
 use crate::zab::SilenceTimer;
 use std::collections::VecDeque;
 
@@ -126,10 +127,12 @@ impl Leader {
     }
 
     /// Records a learner's answer to a ping.
-    pub(super) fn handle_pong(&mut self, link: LinkId, pong: Pong, now: Instant) {
+    pub(super) fn handle_pong(&mut self, link: LinkId, zxid: Zxid, now: Instant) {
+        let pong = Pong::from_zxid(zxid);
         // An answer to a round that has not begun is invalid, and must not confirm that round in advance.
         let Some(peer) = self.peers.get_mut(link).filter(|_| pong.round <= self.rounds.last) else { return };
         peer.answers.record(pong, self.rounds.upcoming());
+        peer.answers.capacity = Pong::capacity(zxid).or(peer.answers.capacity);
         if pong.is_native && !peer.observer {
             self.quorum_silence.get_or_insert(SilenceTimer::new(now));
         }
@@ -164,6 +167,17 @@ impl Leader {
             RequestedRound::Queued(extra) if extra <= round => self.begin_round(now, |peer| !peer.observer),
             _ => {}
         }
+    }
+
+    /// Returns the largest capacity for znodes that every member of some connected quorum has.
+    ///
+    /// The smallest capacity of all would let one misconfigured member stop the writes of the ensemble, and the
+    /// leader's own could exhaust the memory of a majority. A follower that reports none, such as a ZooKeeper
+    /// server, is assumed to have the leader's.
+    pub(crate) fn capacity_of_quorum(&self, own: DataCapacity) -> DataCapacity {
+        let followers = self.peers.active().filter(|(_, peer)| !peer.observer);
+        let reported = followers.map(|(_, peer)| (peer.answers.capacity.unwrap_or(own), peer.server));
+        self.quorums.highest_reached(reported.chain([(own, self.config.me)]).collect()).unwrap_or(own)
     }
 
     /// The highest round that a quorum has answered. An answer to a round also counts for all earlier ones.

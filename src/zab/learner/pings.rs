@@ -5,6 +5,7 @@
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
 use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, PingRound, Pong, Touch};
+use crate::types::capacity::DataCapacity;
 use crate::types::{Instant, Zxid, mutant};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
@@ -125,6 +126,12 @@ impl Learner {
             self.pong(zxid, &[]);
         }
         self.relay_ping(ping, now);
+    }
+
+    /// Like [`Learner::pong`], and also reports this member's capacity for znodes to an Oxkeeper leader.
+    pub(crate) fn report(&mut self, zxid: Zxid, capacity: DataCapacity, touches: &[Touch]) {
+        let zxid = if self.has_native_leader() { Pong::with_capacity(zxid, capacity) } else { zxid };
+        self.pong(zxid, touches);
     }
 
     /// Answers a ping with the sessions that have been active since the last report, split over as many

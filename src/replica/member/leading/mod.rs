@@ -28,6 +28,7 @@ use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
+use crate::limits::CAPACITY_UPDATE_MS;
 use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
 use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
 use crate::session::LearnerReport;
@@ -70,6 +71,7 @@ pub(super) struct Leading {
     /// Client inputs that arrived while the leader was paused.
     delayed_inputs: VecDeque<Input>,
     touches: TouchBacklog,
+    next_capacity_update: Instant,
     /// The version of the set of synchronized followers that was last reported to the node.
     reported_followers_version: Option<u64>,
     /// The next role of this member, if a reconfiguration has assigned one.
@@ -119,6 +121,7 @@ impl Leading {
             vote,
             delayed_inputs: VecDeque::new(),
             touches: TouchBacklog::default(),
+            next_capacity_update: now.mono,
             reported_followers_version: None,
             designated: None,
             proposals: Vec::new(),
@@ -310,6 +313,7 @@ impl Leading {
             self.begin_service(cx, now)?;
         }
         self.record_contact(cx, now);
+        self.update_capacity(cx, now);
         match cx.node.step_down_reason() {
             Some(why) => Err(RoleEnd::CannotPropose(why)),
             None => Ok(progressed),
@@ -329,6 +333,16 @@ impl Leading {
             // tick, not in every ping reply, so its reports are complete only up to half a tick before that.
             let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
             cx.node.record_report(learner, LearnerReport { complete_until, answered: now.mono });
+        }
+    }
+
+    /// Passes the quorum's capacity for znodes to admission. It changes seldom, so it is not computed each time.
+    fn update_capacity(&mut self, cx: &MemberContext, now: Now) {
+        if now.mono >= self.next_capacity_update {
+            self.next_capacity_update = now.mono + Duration::from_millis(CAPACITY_UPDATE_MS);
+            let shared = cx.node.shared();
+            let memory = &shared.config().memory;
+            memory.set_of_quorum(self.leader.capacity_of_quorum(memory.own()));
         }
     }
 

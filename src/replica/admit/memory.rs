@@ -1,0 +1,120 @@
+//! Refuses writes that would make the tree too large for the memory.
+//!
+//! A request that adds nothing is never refused. A multi is judged by its net effect, because YARN wraps every
+//! write, even a delete, in the creation and deletion of a fencing znode.
+//!
+//! A full tree must not prevent a failover. A reserve for small writes would not ensure that, because the
+//! client that has filled the tree with small znodes would fill the reserve too. The writes of an election are
+//! therefore recognized by their shape, and always accepted: a small ephemeral under a parent with few
+//! children, and small siblings of it that the same session writes, such as the breadcrumb of Hadoop's
+//! elector. A client that adds znodes in a loop stops matching after a few of them.
+
+use super::pending_memory::{RequestGrowth, WritePriority};
+use super::{Admission, AdmissionError, NO_SPACE, parent_of};
+use crate::limits::{ELECTION_ZNODES, MEMORY_SMALL_WRITES_PERCENT, SMALL_ZNODE_BYTES};
+use crate::tree::znode_bytes;
+use crate::types::capacity::DataCapacity;
+
+/// What an operation does to the memory of its znode, in bytes.
+#[derive(Clone, Copy)]
+pub(super) enum MemoryChange {
+    CreateEphemeral(u64),
+    Create(u64),
+    Update { from: u64, to: u64 },
+    Delete(u64),
+}
+
+impl Admission<'_> {
+    /// Returns the growth of the request so far, including this operation.
+    #[inline]
+    pub(super) fn growth_with(&self, path: &str, change: MemoryChange) -> RequestGrowth {
+        let added = match change {
+            MemoryChange::CreateEphemeral(bytes) | MemoryChange::Create(bytes) => bytes as i64,
+            MemoryChange::Update { from, to } => to as i64 - from as i64,
+            MemoryChange::Delete(bytes) => -(bytes as i64),
+        };
+        let mut growth = self.outstanding.memory.request;
+        growth.bytes += added;
+        if added > 0 && self.footprint_after(growth) > self.capacity().0 {
+            growth.priority = growth.priority.min(self.priority(path, change));
+        }
+        growth
+    }
+
+    /// Like [`Admission::growth_with`], but fails if the operation is a whole request and does not fit.
+    #[inline]
+    pub(super) fn check_growth(
+        &self,
+        path: &str,
+        change: MemoryChange,
+        is_in_multi: bool,
+    ) -> Result<RequestGrowth, AdmissionError> {
+        let growth = self.growth_with(path, change);
+        if !is_in_multi {
+            self.check_memory(growth)?;
+        }
+        Ok(growth)
+    }
+
+    /// Fails if there is no memory for a whole request.
+    #[inline]
+    pub(super) fn check_memory(&self, growth: RequestGrowth) -> Result<(), AdmissionError> {
+        let allowed = match growth.priority {
+            WritePriority::Election => return Ok(()),
+            _ if growth.bytes <= 0 => return Ok(()),
+            // A request that adds less than a znode counts as small, whatever its parts are.
+            WritePriority::Ordinary if growth.bytes as u64 >= znode_bytes(0) => self.capacity().0,
+            _ => self.capacity().percent(MEMORY_SMALL_WRITES_PERCENT),
+        };
+        if self.footprint_after(growth) <= allowed {
+            return Ok(());
+        }
+        self.config.memory.count_refusal();
+        Err(NO_SPACE)
+    }
+
+    /// Counts the growth of a request that has passed all checks, until its transaction is applied.
+    #[inline]
+    pub(super) fn reserve_memory(&mut self) {
+        let memory = &mut self.outstanding.memory;
+        if memory.request.bytes > 0 {
+            memory.add(self.zxid, memory.request.bytes as u64);
+        }
+    }
+
+    fn capacity(&self) -> DataCapacity {
+        if self.is_leader { self.config.memory.of_quorum() } else { self.config.memory.own() }
+    }
+
+    fn footprint_after(&self, growth: RequestGrowth) -> u64 {
+        (self.store.tree.footprint() + self.outstanding.memory.total()).saturating_add_signed(growth.bytes)
+    }
+
+    #[cold]
+    fn priority(&self, path: &str, change: MemoryChange) -> WritePriority {
+        let tree = &self.store.tree;
+        let session = self.session.0;
+        let parent = parent_of(path).unwrap_or_default();
+        let pending = self.outstanding.owned_by(session).take(ELECTION_ZNODES).count();
+        let has_few_ephemerals = tree.ephemerals_of(session) + pending < ELECTION_ZNODES;
+        let state = self.outstanding.get(tree, parent, self.outstanding.slot(parent));
+        let is_election =
+            has_few_ephemerals && state.is_ok_and(|state| state.children < ELECTION_ZNODES as i64);
+        let parent = tree.find(parent);
+        let holds_lock =
+            is_election && tree.ephemeral_nodes(session).any(|lock| Some(lock.parent()) == parent);
+        match change {
+            MemoryChange::CreateEphemeral(..=SMALL_ZNODE_BYTES) if is_election => WritePriority::Election,
+            MemoryChange::CreateEphemeral(..=SMALL_ZNODE_BYTES) if has_few_ephemerals => WritePriority::Small,
+            MemoryChange::Create(..=SMALL_ZNODE_BYTES) if holds_lock => WritePriority::Election,
+            MemoryChange::Update { to: ..=SMALL_ZNODE_BYTES, .. } if holds_lock => WritePriority::Election,
+            MemoryChange::Update { to: ..=SMALL_ZNODE_BYTES, .. } => WritePriority::Small,
+            _ => WritePriority::Ordinary,
+        }
+    }
+}
+
+/// Returns the memory of the znode at `path`, without its ACL.
+pub(super) fn memory_of(path: &str, parent_path: &str, data_len: i64) -> u64 {
+    znode_bytes(path.len() - parent_path.len() - 1 + data_len as usize)
+}

@@ -1,0 +1,131 @@
+//! The memory thread. It keeps the capacity for znodes in line with the memory limit, reports when it runs
+//! short, and returns freed memory to the operating system, even if the server is idle.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::{io, thread};
+
+use parking_lot::RwLockWriteGuard;
+use tracing::{info, warn};
+
+use crate::config::Settings;
+use crate::kerberos::malloc;
+use crate::limits::{
+    MEMORY_CHECK_MS, MEMORY_WARNING_MS, MEMORY_WARNING_PERCENT, TRIM_PAUSE_FACTOR, TRIM_PAUSE_MAX_MS,
+};
+use crate::metrics::Metrics;
+use crate::os::clock;
+use crate::os::memory::MemoryLimits;
+use crate::replica::{MemoryGuard, Shared};
+use crate::server::state::ServerState;
+use crate::types::capacity::DataCapacity;
+use crate::types::{Frequency, Instant, IntervalLimiter};
+
+const WARNINGS: Frequency = Frequency::once_every_ms(MEMORY_WARNING_MS);
+const REMEDY: &str = "find large subtrees with oxkeeper du and delete znodes, or add memory";
+
+pub(crate) struct MemoryMonitor {
+    guard: Arc<MemoryGuard>,
+    metrics: Arc<Metrics>,
+    limits: MemoryLimits,
+    low_warnings: IntervalLimiter,
+    refusal_warnings: IntervalLimiter,
+    next_trim: Instant,
+}
+
+impl MemoryMonitor {
+    /// Sets the capacity, and starts a thread that runs until the server has stopped.
+    pub(crate) fn spawn(
+        settings: &Settings,
+        guard: &Arc<MemoryGuard>,
+        state: &Arc<ServerState>,
+        metrics: &Arc<Metrics>,
+    ) -> io::Result<()> {
+        let mut monitor = MemoryMonitor {
+            guard: Arc::clone(guard),
+            metrics: Arc::clone(metrics),
+            limits: MemoryLimits::discover(),
+            low_warnings: IntervalLimiter::default(),
+            refusal_warnings: IntervalLimiter::default(),
+            next_trim: clock::mono(),
+        };
+        guard.configure(settings.safety.data_capacity);
+        monitor.update_capacity();
+        let state = Arc::clone(state);
+        thread::Builder::new().name("memory".to_owned()).spawn(move || monitor.run(&state)).map(drop)
+    }
+
+    fn run(mut self, state: &ServerState) {
+        while !state.is_stopped() {
+            thread::sleep(Duration::from_millis(MEMORY_CHECK_MS));
+            self.update_capacity();
+            if let Some(shared) = state.shared() {
+                let used = shared.store().tree.footprint();
+                self.report(used);
+                self.forget_deleted_namespaces(shared);
+                free_snapshot_leftovers(shared);
+            }
+            self.trim();
+        }
+    }
+
+    fn update_capacity(&mut self) {
+        let before = self.guard.own();
+        let limit = self.limits.smallest();
+        self.guard.set_memory_limit(limit.bytes);
+        let capacity = self.guard.own();
+        let max_bytes = (capacity != DataCapacity::UNLIMITED).then_some(capacity.0);
+        self.metrics.own.memory_limit_bytes.set(limit.bytes);
+        self.metrics.own.memory_data_max_bytes.set(max_bytes.unwrap_or(0));
+        if capacity != before {
+            let max_data_mib = max_bytes.map(|bytes| bytes >> 20);
+            info!(limit_mib = limit.bytes >> 20, max_data_mib, "memory is limited by {}", limit.source);
+        }
+    }
+
+    fn report(&self, used: u64) {
+        let own = &self.metrics.own;
+        let capacity = self.guard.own();
+        let is_low = used > capacity.percent(MEMORY_WARNING_PERCENT);
+        let refused = self.guard.take_refusals();
+        let data_mib = used >> 20;
+        if is_low && self.low_warnings.allow(WARNINGS, clock::mono()) {
+            warn!(
+                data_mib,
+                max_data_mib = capacity.0 >> 20,
+                "the memory for znodes is nearly full: {REMEDY}"
+            );
+        }
+        if refused > 0 && self.refusal_warnings.allow(WARNINGS, clock::mono()) {
+            warn!(data_mib, "writes that add data are being refused for lack of memory: {REMEDY}");
+        }
+        own.memory_data_bytes.set(used);
+        own.memory_low.set(is_low.into());
+        own.memory_refused_writes.add(refused);
+    }
+
+    fn forget_deleted_namespaces(&self, shared: &Shared) {
+        let exists = |namespace: &str| shared.store().tree.find(&format!("/{namespace}")).is_some();
+        self.metrics.read_per_namespace.make_room(exists);
+        self.metrics.write_per_namespace.make_room(exists);
+        self.metrics.quota_exceeded_error_per_namespace.make_room(exists);
+    }
+
+    fn trim(&mut self) {
+        let begun = clock::mono();
+        if begun >= self.next_trim {
+            malloc::trim();
+            let pause = clock::mono().since(begun) * TRIM_PAUSE_FACTOR;
+            self.next_trim = begun + pause.min(Duration::from_millis(TRIM_PAUSE_MAX_MS));
+        }
+    }
+}
+
+/// Frees the znodes that were deleted during a snapshot. Transactions do that too, but there may be none.
+fn free_snapshot_leftovers(shared: &Shared) {
+    while shared.store().tree.has_snapshot_leftovers() {
+        let mut store = shared.store_mut();
+        store.tree.clean_up_snapshots();
+        RwLockWriteGuard::unlock_fair(store);
+    }
+}
