@@ -280,7 +280,7 @@ mod tests {
             outbox.push(LinkOut::Bytes(Bytes::from_static(b"x"))).unwrap();
         }
         let of = |set: &crate::metrics::SummarySet| {
-            let read = set.entry("3").read();
+            let read = set.all().iter().find(|(key, _)| key == "3").unwrap().1.read();
             (read.count, read.max)
         };
         assert_eq!(shown(outbox.take_batch(1)), "x");
