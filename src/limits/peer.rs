@@ -31,6 +31,17 @@ pub(crate) const PEER_HANDSHAKES_PER_ADDRESS: usize = 32;
 /// refused. Such connections come from servers that are about to join the ensemble.
 pub(crate) const PEER_UNCONFIGURED_SERVERS: usize = 32;
 
+/// How long a learner's link must be silent before a connection with the same server id from another address
+/// may replace it, in milliseconds. With the default `tickTime`, a learner answers a ping at least once a
+/// second.
+pub(crate) const SAME_ID_SILENCE_MS: u64 = 2000;
+
+/// Interval at which such a connection checks the existing link, in milliseconds.
+pub(crate) const SAME_ID_POLL_MS: u64 = 20;
+
+/// Age below which an election connection may have crossed with the peer's own dial, in milliseconds.
+pub(crate) const CROSSED_DIALS_MS: u64 = 2000;
+
 /// Delay between two attempts to bind the election port, in milliseconds, as in ZooKeeper's
 /// `QuorumCnxManager.Listener`.
 pub(crate) const ELECTION_BIND_PAUSE_MS: u64 = 1000;

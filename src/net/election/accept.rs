@@ -207,6 +207,9 @@ fn keep_or_call_back(
     who: &PeerAuthStatus,
     from: SocketAddr,
 ) {
+    if let Some(first) = shared.peers.record_caller(server, from.ip()) {
+        shared.acceptor.log.same_id(server, first, from.ip());
+    }
     match shared.peers.incoming(server) {
         Incoming::Keep if *who == PeerAuthStatus::Disconnected => {
             shared.acceptor.log.handshake_abandoned(from, "the peer closed the connection")

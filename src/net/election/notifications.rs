@@ -65,12 +65,6 @@ pub(crate) fn begin(
     patience: Option<Duration>,
 ) {
     let registered = shared.peers.connect(peer, at);
-    if let Some(before) = registered.replaced
-        && before.ip() != at.ip()
-    {
-        warn!(%peer, %before, now = %at, "election: this peer has connected from a different address than before; if servers are \
-             running at both addresses, they have the same myid");
-    }
     debug!(%peer, %at, "election: connected");
     let me = Arc::clone(shared);
     let number = registered.number;

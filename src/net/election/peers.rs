@@ -7,7 +7,7 @@
 //! * The number of peers that are not in the configuration is limited.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::task::AbortHandle;
 
-use crate::limits::PEER_UNCONFIGURED_SERVERS;
+use crate::limits::{CROSSED_DIALS_MS, PEER_UNCONFIGURED_SERVERS};
 use crate::net::peering::clock::Clock;
 use crate::net::peering::history::AddressHistory;
 use crate::peer::ElectionAddress;
-use crate::types::ServerId;
+use crate::types::{Instant, ServerId};
 use crate::zab::dialling::{Channel, DialStep, Incoming};
 
 /// The current connection to a peer.
@@ -30,6 +30,7 @@ struct ActiveConnection {
     /// Distinguishes this connection from earlier and later ones to the same peer.
     number: u64,
     from: SocketAddr,
+    since: Instant,
     wake: Arc<Notify>,
     task: Option<AbortHandle>,
 }
@@ -52,6 +53,8 @@ struct ElectionPeer {
     failures: u32,
     /// The addresses that the peer announced in its last initial message.
     announced: Vec<ElectionAddress>,
+    /// The source of the peer's last incoming connection.
+    last_caller: Option<IpAddr>,
     history: Arc<AddressHistory>,
 }
 
@@ -85,8 +88,6 @@ pub(crate) struct Registered {
     pub number: u64,
     /// Notified when there is something to send.
     pub wake: Arc<Notify>,
-    /// The remote address of the connection that this one replaces, if any.
-    pub replaced: Option<SocketAddr>,
 }
 
 impl PeerTable {
@@ -107,6 +108,7 @@ impl PeerTable {
             has_dialler: false,
             failures: 0,
             announced: Vec::new(),
+            last_caller: None,
             history: Arc::default(),
         })
     }
@@ -173,6 +175,19 @@ impl PeerTable {
         })
     }
 
+    /// Records the source of an incoming connection. If the peer is still connected from another address,
+    /// which suggests two servers with one id, returns that address.
+    pub(crate) fn record_caller(&self, server: ServerId, from: IpAddr) -> Option<IpAddr> {
+        self.with(server, |peer| {
+            let last_caller = peer.last_caller.replace(from);
+            let live = peer.connection.as_ref()?;
+            // A host may call from another address than the one at which it is dialed, so the dialed address
+            // counts only if the peer had no reason to call.
+            let is_settled = self.clock.now().since(live.since) >= Duration::from_millis(CROSSED_DIALS_MS);
+            last_caller.or(is_settled.then(|| live.from.ip())).filter(|first| *first != from)
+        })
+    }
+
     /// Decides whether to keep an incoming connection or to call the peer back. In the second case the
     /// current connection is closed too, because the peer would not ask for a call-back if that connection
     /// still worked.
@@ -230,14 +245,18 @@ impl PeerTable {
         peer.failures = 0;
         peer.channel.connected();
         let wake = Arc::new(Notify::new());
-        let before =
-            peer.connection.replace(ActiveConnection { number, from, wake: Arc::clone(&wake), task: None });
+        let before = peer.connection.replace(ActiveConnection {
+            number,
+            from,
+            since: self.clock.now(),
+            wake: Arc::clone(&wake),
+            task: None,
+        });
         self.contact.notify_waiters();
-        let instead_of = before.as_ref().map(|live| live.from);
         if let Some(live) = before {
             live.close();
         }
-        Registered { number, wake, replaced: instead_of }
+        Registered { number, wake }
     }
 
     /// Records the task of a connection, so that it can be closed.
@@ -289,11 +308,22 @@ mod tests {
         peers.post(A, |channel| channel.post(Bytes::from("vote"), PeerState::Looking));
         let first = peers.connect(A, from(1));
         let second = peers.connect(A, from(2));
-        assert_eq!(second.replaced, Some(from(1)));
         assert_eq!(peers.next(A, first.number), None);
         assert!(!peers.ended(A, first.number));
         assert_eq!(peers.next(A, second.number), Some(Bytes::from("vote")));
         assert!(peers.ended(A, second.number));
+    }
+
+    #[test]
+    fn a_second_address_is_noticed_for_smaller_and_larger_ids() {
+        let peers = peers();
+        let first = from(1).ip();
+        for server in [A, ServerId(2000)] {
+            assert_eq!(peers.record_caller(server, first), None);
+            peers.connect(server, from(1));
+            assert_eq!(peers.record_caller(server, first), None);
+            assert_eq!(peers.record_caller(server, IpAddr::from([127, 0, 0, 9])), Some(first));
+        }
     }
 
     #[test]

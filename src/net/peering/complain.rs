@@ -6,7 +6,7 @@
 //! * Above the debug level, each port logs only a few lines per second, so that failing connections cannot
 //!   fill the log.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use tracing::{debug, info, warn};
 
@@ -59,6 +59,17 @@ impl PeerConnectionLog {
     pub(crate) fn closed(&self, from: SocketAddr, why: &str) {
         if self.allow_line() {
             warn!(port = self.port, %from, "closed an incoming connection (other connections are not affected): {why}");
+        }
+    }
+
+    /// Logs that a server id that is connected from `first` is also used from `second`.
+    pub(crate) fn same_id(&self, server: ServerId, first: IpAddr, second: IpAddr) {
+        if self.allow_line() {
+            warn!(
+                port = self.port,
+                "{server} is connected from {first} and has also connected from {second}; if servers are running \
+                 at both addresses, they have the same myid: stop the one that is not in the server line"
+            );
         }
     }
 

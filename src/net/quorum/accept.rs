@@ -19,7 +19,7 @@ use super::bandwidth::RateLimitedWriter;
 use super::error::LinkError;
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
-use super::{LinkPort, LinksContext, send};
+use super::{LinkPort, LinksContext, same_id, send};
 use crate::limits::LINK_FIRST_PACKET_BYTES;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
@@ -106,12 +106,12 @@ async fn handle_connection(shared: &Arc<LinksContext>, port: LinkPort, stream: T
             Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
         };
         if let Some(first) = read_first_packet(shared, port, &mut conn, &who, from).await {
-            admit(shared, conn, &who, first, from);
+            admit(shared, conn, &who, first, from).await;
         }
     };
     if timeout(shared.config.handshake_timeout, greeting).await.is_err() {
         let why = format!(
-            "the peer did not identify itself within {} ms",
+            "the peer did not identify itself with an unused id within {} ms",
             shared.config.handshake_timeout.as_millis()
         );
         shared.acceptor.log.closed(from, &why);
@@ -205,14 +205,13 @@ fn validate_first_packet(
 }
 
 /// Turns a validated connection into a link, and reports the link and its first packet to the core loop.
-fn admit(
+async fn admit(
     shared: &Arc<LinksContext>,
     conn: PeerConnection,
     who: &PeerAuthStatus,
     first: Packet,
     from: SocketAddr,
 ) {
-    let link = shared.allocate_link_id();
     let from_text = match who {
         PeerAuthStatus::Authenticated(name) => format!("{from} as {}", name.escape_debug()),
         PeerAuthStatus::NotConfigured | PeerAuthStatus::Unauthenticated | PeerAuthStatus::Disconnected => {
@@ -220,7 +219,12 @@ fn admit(
         }
     };
     let said = first.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok());
-    shared.register(link, said.and_then(|info| info.server), true);
+    let server = said.and_then(|info| info.server);
+    if let Some(server) = server {
+        same_id::wait_until_free(shared, server, from).await;
+    }
+    let link = shared.allocate_link_id();
+    shared.register(link, server, Some(from.ip()));
     run_link(shared, link, conn, false, Some(from), || {
         shared.emit(LinkEvent::Accepted { link, from: from_text });
         shared.emit(LinkEvent::Packets { link, packets: vec![first], permit: InboxPermit::default() });

@@ -26,7 +26,7 @@ use crate::zab::dialling::leader_pauses;
 /// Registers a link and starts a task that connects it. The task reports [`LinkEvent::Up`] or
 /// [`LinkEvent::Down`].
 pub(crate) fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port: LinkPort) {
-    shared.register(link, Some(to), false);
+    shared.register(link, Some(to), None);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {
         let outcome = match connect_with_retries(&me, link, to, port).await {

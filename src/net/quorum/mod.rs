@@ -13,6 +13,7 @@
 //! | `keep_alive` | keep-alives that are sent while the core loop is busy |
 //! | `bandwidth` | the bandwidth limit for links to the other site |
 //! | `accept` | incoming connections from learners |
+//! | `same_id` | holds back a second learner with an id that is in use |
 //! | `dial` | outgoing connections to a leader, or to a follower that serves observers |
 //!
 //! # Invariants
@@ -33,6 +34,7 @@ mod error;
 mod keep_alive;
 mod outbox;
 mod receive;
+mod same_id;
 mod send;
 pub(crate) mod types;
 
@@ -40,7 +42,7 @@ pub(crate) mod types;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -71,6 +73,10 @@ pub use types::{LinkEvent, LinkOut, Staging, StagingProvider};
 struct LinkEntry {
     /// The peer's id, if known.
     member: Option<ServerId>,
+    /// The learner's address, or `None` if this member dialed the link.
+    accepted_from: Option<IpAddr>,
+    /// The number of events reported so far, which grows while the link is active.
+    events: u64,
     outbox: Arc<LinkOutbox>,
     /// The tasks to abort when the link ends.
     tasks: Vec<AbortHandle>,
@@ -143,6 +149,7 @@ impl LinksContext {
     fn emit_if_open(&self, link: LinkId, event: LinkEvent) {
         let mut links = self.links.lock();
         let Some(found) = links.get_mut(&link).filter(|l| !l.outbox.was_hung_up()) else { return };
+        found.events += 1;
         if let Some((_, history)) = found.unanswered.take() {
             history.answered();
         }
@@ -158,11 +165,14 @@ impl LinksContext {
     }
 
     /// Registers a new link. If the peer is a learner, the link's outbox records queue metrics.
-    fn register(&self, link: LinkId, member: Option<ServerId>, peer_is_learner: bool) {
-        let learner = member.filter(|_| peer_is_learner);
+    fn register(&self, link: LinkId, member: Option<ServerId>, accepted_from: Option<IpAddr>) {
+        let learner = member.filter(|_| accepted_from.is_some());
         let meter = learner.map(|learner| QueueMeter::new(Arc::clone(&self.metrics), learner));
         let outbox = Arc::new(LinkOutbox::measured(meter));
-        self.links.lock().insert(link, LinkEntry { member, outbox, tasks: Vec::new(), unanswered: None });
+        self.links.lock().insert(
+            link,
+            LinkEntry { member, accepted_from, events: 0, outbox, tasks: Vec::new(), unanswered: None },
+        );
     }
 
     /// Attaches a task to a link, so that it is aborted when the link ends. If the link has already ended,

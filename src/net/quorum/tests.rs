@@ -269,7 +269,7 @@ async fn a_snapshot_is_staged_and_later_packets_are_delivered() {
 async fn a_link_that_is_held_is_not_read() {
     let (mut leader, _) = pair();
     let link = LinkId(3);
-    leader.links.shared.register(link, None, false);
+    leader.links.shared.register(link, None, None);
     leader.links.pause_reading(Some(link));
     let waiting = std::io::Cursor::new(Packet::bare(PacketKind::Commit, Zxid(1)).to_bytes());
     let mut receiver = receive::Receiver::new(Box::new(waiting), BytesMut::new(), true, Arc::default());
@@ -495,4 +495,24 @@ async fn links_between_oxkeeper_members_send_keep_alives() {
         let event = timeout(LIMIT, node.events.recv()).await.expect("in time");
         assert!(matches!(event, Some(LinkEvent::Progress { link }) if link == own), "{event:?}");
     }
+}
+
+#[tokio::test]
+async fn a_second_server_with_the_same_id_waits_while_the_first_is_active() {
+    let (leader, _learner) = pair();
+    let shared = &leader.links.shared;
+    let link = shared.allocate_link_id();
+    let at = |host| SocketAddr::from(([127, 0, 0, host], 1));
+    shared.register(link, Some(ServerId(2)), Some(at(2).ip()));
+    let arrive = |id, host| same_id::wait_until_free(shared, ServerId(id), at(host));
+    timeout(Duration::ZERO, arrive(2, 2)).await.expect("a restarted learner does not wait");
+    timeout(Duration::ZERO, arrive(3, 9)).await.expect("another id does not wait");
+
+    let mut second = std::pin::pin!(arrive(2, 9));
+    for _ in 0..crate::limits::SAME_ID_SILENCE_MS / 100 + 5 {
+        sleep(Duration::from_millis(100)).await;
+        shared.emit_if_open(link, LinkEvent::Progress { link });
+        assert!(timeout(Duration::ZERO, &mut second).await.is_err());
+    }
+    timeout(LIMIT, second).await.expect("a learner that has moved replaces its silent link");
 }
