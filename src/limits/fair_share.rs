@@ -13,9 +13,17 @@ pub(crate) const BURST_MS: u64 = 1000;
 /// little debt for other clients under the same limit.
 pub(crate) const RESERVED_AHEAD_MS: u64 = 1000;
 
-/// Maximum memory for the delayed requests of one connection, in bytes. While this limit is reached, the
-/// server does not read from the socket.
+/// Memory that the delayed requests of one connection may always use, in bytes.
 pub(crate) const QUEUED_BYTES: usize = 4 << 20;
+
+/// While the delayed requests of all connections use less than this many bytes, a connection may exceed
+/// [`QUEUED_BYTES`]. Otherwise the server stops reading from its socket. That is a last resort, because pings
+/// then go unanswered, which makes kazoo reconnect.
+pub(crate) const SHARED_QUEUED_BYTES: usize = 32 << 20;
+
+/// Number of session timeouts for which a client may send nothing before its delayed requests are released
+/// regardless of rate limits. It is the time by which a queue can prolong the session of a hung client.
+pub(crate) const SILENT_QUEUE_TIMEOUTS: u32 = 2;
 
 /// Delay before a connection's queue of delayed requests is tried again when the server or the client's
 /// socket is busy, in milliseconds.

@@ -48,11 +48,12 @@ fn encode_sets(wire: &mut Wire, count: usize) -> Vec<u8> {
     out
 }
 
-/// Returns the error codes of the next `count` replies, skipping ping replies, and asserts that they arrive
-/// in order.
+/// Returns the error codes of the next `count` replies, and asserts that they arrive in order and that
+/// none is a ping reply.
 fn codes(wire: &mut Wire, count: usize) -> Vec<i32> {
     let replies = std::iter::repeat_with(|| wire.reply().unwrap());
-    let replies: Vec<_> = replies.filter(|reply| reply.xid >= 0).take(count).collect();
+    let replies: Vec<_> = replies.take(count).collect();
+    assert!(replies.iter().all(|reply| reply.xid >= 0));
     assert!(replies.is_sorted_by_key(|reply| reply.xid));
     replies.iter().map(|reply| reply.err).collect()
 }
@@ -141,6 +142,19 @@ fn a_long_queue_does_not_preserve_the_session_of_a_silent_client() {
 }
 
 #[test]
+fn a_client_that_never_pings_gets_all_its_replies() {
+    let (server, _other) = with_write_limit(1, &["tickTime=200", "maxSessionTimeout=3000"]);
+    let mut batch = log_in(&server);
+    // This multi uses the allowance of many session timeouts.
+    let request = Request::SetData { path: "/n".into(), data: None, version: -1 };
+    let multi = Request::Multi(vec![MultiOp { op: OpCode::SetData, request }; 100]);
+    assert_eq!(batch.request(OpCode::Multi, &multi).unwrap().err, 0);
+    let out = encode_sets(&mut batch, 200);
+    batch.send(&out).unwrap();
+    assert_eq!(codes(&mut batch, 200), [0; 200]);
+}
+
+#[test]
 fn a_queued_addauth_is_answered_after_the_writes_before_it() {
     let (server, _other) = with_write_limit(5, &[]);
     let mut batch = log_in(&server);
@@ -155,7 +169,7 @@ fn a_queued_addauth_is_answered_after_the_writes_before_it() {
 }
 
 #[test]
-fn a_full_queue_stops_reading_and_the_server_answers_pings_in_advance() {
+fn a_full_queue_stops_reading_and_the_session_survives_without_unrequested_replies() {
     let (server, _other) = with_write_limit(1, &["tickTime=200", "maxSessionTimeout=3000"]);
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
@@ -164,10 +178,8 @@ fn a_full_queue_stops_reading_and_the_server_answers_pings_in_advance() {
     batch.stream().set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let accepted = (0..2000).take_while(|_| batch.send(&frame).is_ok()).count();
     assert!(accepted < 1000, "the server buffered {accepted} requests of 100 kB");
-    // The server sends at most eight ping replies per session timeout, so receiving twelve takes longer than
-    // the timeout.
-    let replies = std::iter::repeat_with(|| batch.reply().unwrap());
-    replies.inspect(|reply| assert_eq!(reply.err, 0)).filter(|reply| reply.xid < 0).nth(11);
+    // At one write per second, these replies take longer than the session timeout.
+    assert_eq!(codes(&mut batch, 6), [0; 6]);
     assert!(Wire::connect(server.port(), 3000).unwrap().get("/lock").unwrap().is_some());
 }
 

@@ -1,7 +1,7 @@
 //! Old and current clients keep their sessions when they reach a limit.
 //!
 //! Each client first exceeds a rate on a server with the default error codes, for longer than its session
-//! timeout and with more data than the server queues. It then exceeds hard limits on a server with
+//! timeout and with more data than a connection may always queue. It then exceeds hard limits on a server with
 //! `compatibleErrorCodes=true`.
 
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::need;
+use crate::support::dirs::Dir;
 use crate::support::{Kind, Spec, cache, java, ox, process};
 
 const EXPECTED: [&str; 6] = [
@@ -87,4 +88,23 @@ fn kazoo_2_8_keeps_its_session() {
 fn kazoo_2_11_keeps_its_session() {
     let client = need!("limits with kazoo 2.11", kazoo());
     assert!(check(client).contains("kazoo 2.11."));
+}
+
+#[test]
+fn the_c_client_keeps_its_session() {
+    let header = Path::new("/usr/include/zookeeper/zookeeper.h").metadata();
+    need!("limits with the C client", header.map_err(|_| "libzookeeper-mt-dev is not installed".to_owned()));
+    let dir = Dir::new("limited-c");
+    let program = dir.path().join("limited");
+    let mut cc = Command::new("cc");
+    cc.arg(source("limited.c")).args(["-DTHREADED", "-pthread", "-lzookeeper_mt", "-o"]).arg(&program);
+    assert!(cc.status().unwrap().success());
+    check(Command::new(program));
+}
+
+#[test]
+fn the_rust_client_keeps_its_session() {
+    let mut client = Command::new(need!("limits with the Rust client", cache::rust_client()));
+    client.arg("--limits");
+    check(client);
 }

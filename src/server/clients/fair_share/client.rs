@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::keep_alive::{KeepAlive, Liveness, Reception};
+use super::keep_alive::KeepAlive;
 use super::meter::{Cost, Meter};
 use super::request::{RequestDemand, operation};
 use super::rules::ActiveLimits;
@@ -24,6 +24,7 @@ use super::watches::{Fit, NewWatches, PendingWatches, WatchUsage};
 use crate::auth::{Identities, Providers, is_super};
 use crate::limits::{
     BUSY_RETRY_MS, FREE_SET_WATCHES, QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS,
+    SHARED_QUEUED_BYTES,
 };
 use crate::proto::OpCode;
 use crate::types::Instant;
@@ -42,6 +43,8 @@ pub(crate) struct LimitedClient {
     uncharged_reply_bytes: AtomicU64,
     /// The memory used by all queued requests, in bytes.
     waiting_bytes: AtomicUsize,
+    /// The sum of `waiting_bytes` over all connections.
+    total_waiting_bytes: Arc<AtomicUsize>,
     /// Bytes of replies that the socket has not accepted yet.
     unsent: AtomicUsize,
 }
@@ -64,7 +67,7 @@ pub(crate) struct ClientState {
     pending_watches: PendingWatches,
     /// The number of setWatches requests that have been exempted from rate limits so far.
     free_set_watches: u32,
-    /// The recent activity of the connection, which determines whether its session is kept alive.
+    /// The recent activity of the connection, which determines when a request is overdue.
     pub keep_alive: KeepAlive,
     /// Whether the connection is scheduled to be processed by the release loop.
     pub is_scheduled: bool,
@@ -86,6 +89,10 @@ pub(crate) enum Turn {
 }
 
 impl LimitedClient {
+    pub(super) fn new(total_waiting_bytes: Arc<AtomicUsize>) -> LimitedClient {
+        LimitedClient { total_waiting_bytes, ..LimitedClient::default() }
+    }
+
     /// Locks the connection's queue and the related state.
     pub(crate) fn lock(&self) -> MutexGuard<'_, ClientState> {
         self.state.lock()
@@ -109,6 +116,7 @@ impl LimitedClient {
     /// Returns whether the queue is so long that the server must stop reading from the socket.
     pub(crate) fn is_full(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) >= QUEUED_BYTES
+            && self.total_waiting_bytes.load(Ordering::Relaxed) >= SHARED_QUEUED_BYTES
     }
 
     /// Returns whether any request is queued.
@@ -128,9 +136,7 @@ impl LimitedClient {
         }
         state.waiting.push_back(body.into());
         self.waiting_bytes.fetch_add(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
-        if self.is_full() {
-            state.keep_alive.paused();
-        }
+        self.total_waiting_bytes.fetch_add(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
     }
 
     /// Offers the oldest request to `process`, which returns `Ok` if it has consumed the request. After an
@@ -147,6 +153,7 @@ impl LimitedClient {
             return Some(outcome);
         }
         self.waiting_bytes.fetch_sub(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
+        self.total_waiting_bytes.fetch_sub(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
         if state.waiting.is_empty() {
             state.waiting.shrink_to(RELEASED_AT_ONCE);
             state.bottleneck = None;
@@ -157,34 +164,19 @@ impl LimitedClient {
     /// Drops all queued requests.
     pub(crate) fn clear_queue(&self, state: &mut ClientState) {
         state.waiting.clear();
-        self.waiting_bytes.store(0, Ordering::Relaxed);
-    }
-
-    /// Decides, for a session with queued requests, whether the server should ping on the client's behalf or
-    /// let the session expire.
-    pub(crate) fn liveness(
-        &self,
-        state: &mut ClientState,
-        session_timeout: Duration,
-        now: Instant,
-    ) -> Liveness {
-        let reception = if self.is_full() {
-            Reception::Paused
-        } else if state.queued_close().is_some() {
-            Reception::Closing
-        } else {
-            Reception::Reading
-        };
-        state.keep_alive.check(reception, session_timeout, now)
+        let freed = self.waiting_bytes.swap(0, Ordering::Relaxed);
+        self.total_waiting_bytes.fetch_sub(freed, Ordering::Relaxed);
     }
 
     /// Decides when the oldest request may proceed. The request is charged to its meters unless it has to
-    /// wait for longer than [`RESERVED_AHEAD_MS`].
+    /// wait for longer than [`RESERVED_AHEAD_MS`]. A request that [is overdue](KeepAlive::is_overdue) does not
+    /// wait, and leaves no debt for other connections.
     pub(crate) fn decide_turn(
         &self,
         state: &mut ClientState,
         asked: &RequestDemand,
         watch_usage: impl FnOnce() -> WatchUsage,
+        is_overdue: bool,
         now: Instant,
     ) -> Turn {
         if let Some(turn) = asked.watches.and_then(|new| state.check_watches(new, watch_usage, now)) {
@@ -214,6 +206,9 @@ impl LimitedClient {
         let mut turn = Turn::Now;
         if let Some((wait, meter)) = longest.filter(|(wait, _)| !wait.is_zero()) {
             state.bottleneck = Some(Arc::clone(meter));
+            if is_overdue {
+                return state.admit(asked, Turn::Now);
+            }
             let horizon = Duration::from_millis(RESERVED_AHEAD_MS);
             // Do not charge the request yet if its turn is far away. If the client disconnected in the
             // meantime, other connections under the same limit would pay for a request that never ran.
@@ -281,9 +276,9 @@ impl ClientState {
 
     /// Returns the turn of the oldest request, if [`LimitedClient::decide_turn`] has already charged or
     /// refused it.
-    pub(crate) fn decided_turn(&self, now: Instant) -> Option<Turn> {
+    pub(crate) fn decided_turn(&self, is_overdue: bool, now: Instant) -> Option<Turn> {
         self.decision.map(|turn| match turn {
-            Turn::NotBefore(at) if at <= now => Turn::Now,
+            Turn::NotBefore(at) if is_overdue || at <= now => Turn::Now,
             turn => turn,
         })
     }

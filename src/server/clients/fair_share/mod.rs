@@ -8,7 +8,7 @@
 //! | [`rules`] | the active limits, and which of them apply to a client or a path |
 //! | [`meter`] | measures how much of a limit one subject (an identity or a path) uses |
 //! | [`client`] | the state of one connection, including its queued requests |
-//! | [`keep_alive`] | keeps a session alive while its requests are queued |
+//! | [`keep_alive`] | lets requests pass early for clients that do not ping |
 //! | [`executor`] | the thread that serves connections that are over a limit |
 //! | [`request`] | computes the cost of a request |
 //! | [`watches`] | limits the number of watches of a connection |
@@ -28,7 +28,7 @@ pub(crate) mod watches;
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
@@ -60,6 +60,8 @@ pub(crate) struct FairShare {
     is_on: AtomicBool,
     rules: RwLock<Arc<ActiveLimits>>,
     clients: [Mutex<HashMap<ConnId, Arc<LimitedClient>>>; SHARDS],
+    /// The memory used by the queued requests of all connections, in bytes.
+    total_waiting_bytes: Arc<AtomicUsize>,
     /// The connections that have queued requests, ordered by the time at which each queue is next processed.
     due: Mutex<BTreeMap<ScheduleKey, Arc<Conn>>>,
     /// Notified when a newly scheduled connection is due before all others.
@@ -75,6 +77,7 @@ impl FairShare {
             is_on: AtomicBool::new(!limits.is_empty()),
             rules: RwLock::new(Arc::new(ActiveLimits::new(limits))),
             clients: std::array::from_fn(|_| Mutex::default()),
+            total_waiting_bytes: Arc::default(),
             due: Mutex::default(),
             deadline_moved: Notify::new(),
             executor: OnceLock::new(),
@@ -113,7 +116,8 @@ impl FairShare {
 
     /// Returns the state of a connection, creating it if necessary.
     pub(crate) fn client(&self, conn: ConnId) -> Arc<LimitedClient> {
-        Arc::clone(self.shard(conn).lock().entry(conn).or_default())
+        let new = || Arc::new(LimitedClient::new(Arc::clone(&self.total_waiting_bytes)));
+        Arc::clone(self.shard(conn).lock().entry(conn).or_insert_with(new))
     }
 
     /// Returns the state of a connection if it has any, without creating it.

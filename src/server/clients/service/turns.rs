@@ -21,11 +21,11 @@ use super::ClientService;
 use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
 use crate::net::{CloseReason, FrameOutcome, Service as _};
 use crate::os::clock;
-use crate::proto::{OpCode, xid};
+use crate::proto::OpCode;
 use crate::replica::{Accepted, Conn, accept, mark_rejected};
-use crate::server::clients::fair_share::client::{ClientState, LimitedClient, Turn, next_release};
+use crate::server::clients::fair_share::client::{ClientState, LimitedClient, Turn};
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
-use crate::server::clients::fair_share::keep_alive::{KeepAlive, Liveness};
+use crate::server::clients::fair_share::keep_alive::KeepAlive;
 use crate::server::clients::fair_share::request;
 use crate::server::clients::fair_share::watches::WatchUsage;
 use crate::server::runtime::CoreMessage;
@@ -117,7 +117,11 @@ impl ClientService {
         body: &[u8],
         now: Now,
     ) -> Result<Turn, CloseReason> {
-        if let Some(turn) = state.decided_turn(now.mono) {
+        let is_overdue = client.has_waiting()
+            && self
+                .session_timeout(conn)
+                .is_some_and(|timeout| state.keep_alive.is_overdue(timeout, now.mono));
+        if let Some(turn) = state.decided_turn(is_overdue, now.mono) {
             return Ok(turn);
         }
         let op = request::operation(body);
@@ -130,7 +134,7 @@ impl ClientService {
             return Ok(Turn::Now);
         }
         let asked = request::demand_of(body, self.fair_share().rules().has_paths());
-        Ok(client.decide_turn(state, &asked, || self.watch_usage(conn), now.mono))
+        Ok(client.decide_turn(state, &asked, || self.watch_usage(conn), is_overdue, now.mono))
     }
 
     fn watch_usage(&self, conn: &Conn) -> WatchUsage {
@@ -224,15 +228,14 @@ impl ClientService {
         }
     }
 
-    /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the queue
-    /// again if it is not empty.
+    /// Passes on a batch of a connection's queued requests, and schedules the queue again if it is not empty.
     fn release(&self, conn: &Arc<Conn>) {
         let Some(client) = self.fair_share().existing_client(conn.id) else { return };
         let Some(timeout) = self.session_timeout(conn) else { return };
         let now = clock::now();
         let mut batch = Vec::new();
         let mut state = client.lock();
-        let next = match self.release_batch(&client, &mut state, conn, timeout, now, &mut batch) {
+        let next = match self.release_batch(&client, &mut state, conn, now, &mut batch) {
             Ok(()) => now.mono,
             // Come back in time for the next keep-alive check, even if the request has to wait longer.
             Err(QueueBlocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
@@ -258,23 +261,14 @@ impl ClientService {
         client: &LimitedClient,
         state: &mut ClientState,
         conn: &Arc<Conn>,
-        session_timeout: Duration,
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Result<(), QueueBlocked> {
-        // Check for backpressure before the keep-alive check, so that a client that does not read its replies
-        // is not kept alive.
-        self.check_backpressure(client, conn, now)?;
-        match client.liveness(state, session_timeout, now.mono) {
-            Liveness::Alive => {}
-            Liveness::NeedsPing => {
-                let ping = [xid::PING.to_be_bytes(), OpCode::Ping.number().to_be_bytes()];
-                if let FrameOutcome::Close(_) = self.dispatch(conn, ping.as_flattened(), now, batch) {
-                    return Err(QueueBlocked::Closed);
-                }
-            }
-            Liveness::Silent => return Err(QueueBlocked::Until(next_release(now.mono))),
+        // While the server is not reading, silence says nothing about the client.
+        if client.is_full() {
+            state.keep_alive.heard(now.mono);
         }
+        self.check_backpressure(client, conn, now)?;
         for _ in 0..RELEASED_AT_ONCE {
             let process = |state: &mut ClientState, body: &[u8]| {
                 self.release_one(client, state, conn, body, now, batch)

@@ -20,7 +20,7 @@ def code_of(request):
 
 
 def exceed_rate(client):
-    """Sends more data than the server queues, and more writes than fit into a session timeout."""
+    """Sends 9 MB, and more writes than fit into a session timeout."""
     pending = [client.set_async("/lock", bytes(20_000)) for _ in range(WRITES)]
     print("result: writes", sorted({code_of(result.get) for result in pending}))
 

@@ -2,6 +2,10 @@
 //! `refused (reason)`.
 //!
 //! Usage: `login <address> <mechanism, or - for none> <service> <server name> <user, or -> <password file>`
+//!
+//! `login --limits <address> <address>` runs into the limits of two servers instead.
+
+mod limited;
 
 use std::time::{Duration, SystemTime};
 
@@ -41,6 +45,11 @@ async fn login(arguments: &[String]) -> Result<String, Error> {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [mode, slow, strict] = &arguments[..]
+        && mode == "--limits"
+    {
+        return limited::main(slow, strict).await;
+    }
     let outcome = match tokio::time::timeout(LIMIT, login(&arguments)).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(why)) => format!("refused ({why})"),
