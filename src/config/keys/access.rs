@@ -85,7 +85,9 @@ table! {
                  service name to accept any key of that service.";
         SESSIONS_WITHOUT_LOGIN_MAX_PER_SOURCE: i64 =
             "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
-                 one IP address. Further connections from that address are closed.";
+                 one IP address. Further requests for new sessions are refused, unless a connection that has \
+                 used half of its timeout can be closed instead. Resumed sessions do not count. The same \
+                 number of unauthenticated sessions may outlive their connections.";
         SESSIONS_WITHOUT_LOGIN_MAX: i64 =
             "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  all addresses combined.";

@@ -2,19 +2,19 @@
 //!
 //! ZooKeeper's protocol creates the session before the client authenticates, so such sessions cannot be
 //! avoided. The `sessionsWithoutLogin.*` settings limit their total number, their number per address, the
-//! time they have to authenticate, and the bytes they may send. Each of these sessions occupies one *slot*.
+//! time they have to authenticate, and the bytes they may send.
 //!
-//! # Invariants
+//! A host runs the jobs of many users beside its services, and the server cannot tell them apart before they
+//! authenticate. A job without credentials must therefore not be able to use up the allowance of its address:
 //!
-//! * An unauthenticated client takes a slot before its connect request reaches the core, and keeps the slot
-//!   until it authenticates or its session ends. The number of replicated unauthenticated sessions therefore
-//!   never exceeds the number of slots.
-//! * If the connection closes before the client has authenticated, the session lives on until it times out,
-//!   and keeps its slot for that long. A connection that resumes the session takes a slot of its own.
-//! * A session that is closed because authentication failed releases its slot immediately.
-//! * The count for each address always equals the number of slots that the address holds.
+//! * Only a request for a new session needs a *slot*. Resuming a session adds none, and is never refused.
+//! * A slot is released when its connection authenticates or closes. If no slot is free, a connection that has
+//!   held one for half of the timeout is closed to make room.
+//! * A new session whose connection closes before authentication is *abandoned*. It stays alive, because its
+//!   client may merely have lost the connection. Abandoned sessions are counted separately against the same
+//!   limits. Beyond them, such a session ends with its connection, instead of keeping other clients out.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::AuthSettings;
 use crate::net::registry::close_batch_size;
-use crate::replica::Conn;
+use crate::replica::{Conn, ConnPhase, mark_rejected};
 use crate::types::{ConnId, Instant};
 
 /// The values of the `sessionsWithoutLogin.*` settings.
@@ -45,35 +45,98 @@ pub(crate) struct UnauthenticatedSessions {
 
 #[derive(Default)]
 struct SlotTable {
-    /// The slots of open connections.
-    slots: HashMap<ConnId, SessionSlot>,
-    per_source: HashMap<IpAddr, u32>,
-    /// The slots of sessions whose connection has closed, sorted by the time at which the session expires.
-    disconnected: VecDeque<(Instant, IpAddr)>,
+    /// The number of bytes that each unauthenticated connection has sent, from its connect request onward.
+    received: HashMap<ConnId, u64>,
+    /// The slots, in the order in which their connections were accepted.
+    slots: BTreeMap<ConnId, SessionSlot>,
+    slots_per_source: SourceCounts,
+    /// The abandoned sessions, sorted by the time at which they expire.
+    abandoned: VecDeque<(Instant, IpAddr)>,
+    abandoned_per_source: SourceCounts,
     /// The authentication deadline of each connection. All connections have the same timeout, so the order in
     /// which they were accepted is also the order of their deadlines.
     deadlines: VecDeque<(Instant, Weak<Conn>)>,
 }
 
-/// The slot of one connection: its source address, and the number of bytes that it has sent so far.
 struct SessionSlot {
-    source: IpAddr,
-    bytes: u64,
+    conn: Arc<Conn>,
+    acquired: Instant,
+}
+
+/// A number of sessions for each address.
+#[derive(Default)]
+struct SourceCounts(HashMap<IpAddr, u32>);
+
+impl SourceCounts {
+    fn get(&self, source: IpAddr) -> u32 {
+        self.0.get(&source).copied().unwrap_or(0)
+    }
+
+    fn increment(&mut self, source: IpAddr) {
+        *self.0.entry(source).or_default() += 1;
+    }
+
+    fn decrement(&mut self, source: IpAddr) {
+        match self.0.get_mut(&source) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.0.remove(&source)),
+        }
+    }
 }
 
 impl SlotTable {
-    fn len(&self) -> usize {
-        self.slots.len() + self.disconnected.len()
+    /// Stops tracking a connection, and returns whether it had a slot.
+    fn release(&mut self, conn: &Conn) -> bool {
+        self.received.remove(&conn.id);
+        let had_slot = self.slots.remove(&conn.id).is_some();
+        if had_slot {
+            self.slots_per_source.decrement(conn.peer.ip());
+        }
+        had_slot
     }
 
-    /// Decrements the number of slots that `source` holds.
-    fn release(&mut self, source: IpAddr) {
-        if let Some(count) = self.per_source.get_mut(&source) {
-            *count = count.saturating_sub(1);
-            if *count == 0 {
-                self.per_source.remove(&source);
-            }
+    /// Releases a connection that ends without having authenticated. If it has opened a session, counts that
+    /// as abandoned, or marks it to be ended.
+    fn abandon(&mut self, conn: &Conn, caps: Caps, now: Instant) {
+        let had_slot = self.release(conn);
+        let Some(session) = conn.session().filter(|_| had_slot && !conn.is_rejected()) else { return };
+        let source = conn.peer.ip();
+        if self.abandoned.len() >= caps.total as usize
+            || self.abandoned_per_source.get(source) >= caps.per_source
+        {
+            return mark_rejected(conn);
         }
+        let ends = now + Duration::from_millis(u64::from(session.timeout_ms()));
+        let at = self.abandoned.partition_point(|(other, _)| *other <= ends);
+        self.abandoned.insert(at, (ends, source));
+        self.abandoned_per_source.increment(source);
+    }
+
+    /// Makes sure that a slot is free for `source`. Returns the connection that has lost its slot, if any.
+    fn make_room(
+        &mut self,
+        source: IpAddr,
+        caps: Caps,
+        now: Instant,
+    ) -> Result<Option<Arc<Conn>>, AuthRefusal> {
+        let source_is_full = self.slots_per_source.get(source) >= caps.per_source;
+        if !source_is_full && self.slots.len() < caps.total as usize {
+            return Ok(None);
+        }
+        let old = self.slots.values().filter(|slot| now.since(slot.acquired) >= caps.time / 2);
+        // A connection that is waiting for the server is not to blame for the delay.
+        let mut idle = old
+            .map(|slot| &slot.conn)
+            .filter(|conn| conn.phase() == ConnPhase::Established && !conn.is_logging_in());
+        let Some(evicted) = idle.find(|conn| !source_is_full || conn.peer.ip() == source).cloned() else {
+            let detail = match source_is_full {
+                true => format!("sessionsWithoutLogin.maxPerSource is {}", caps.per_source),
+                false => format!("sessionsWithoutLogin.max is {}", caps.total),
+            };
+            return Err(AuthRefusal::new(Reason::AuthCap, detail));
+        };
+        self.abandon(&evicted, caps, now);
+        Ok(Some(evicted))
     }
 }
 
@@ -94,27 +157,23 @@ impl UnauthenticatedSessions {
         self.state.lock().deadlines.push_back((now + self.caps.time, Arc::downgrade(conn)));
     }
 
-    /// Takes a slot for a connect request of `bytes` bytes.
+    /// Takes a slot for a connection that requests a new session. If it is taken from another connection, the
+    /// caller must close that one, which is returned.
     ///
     /// # Errors
     ///
     /// Returns an `AUTH_CAP` refusal if the total limit or the limit for the client's address has been
     /// reached.
-    pub(crate) fn acquire_slot(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
+    pub(crate) fn acquire_slot(
+        &self,
+        conn: &Arc<Conn>,
+        now: Instant,
+    ) -> Result<Option<Arc<Conn>>, AuthRefusal> {
         let mut state = self.state.lock();
-        let source = conn.peer.ip();
-        if state.len() >= self.caps.total as usize {
-            let detail = format!("sessionsWithoutLogin.max is {}", self.caps.total);
-            return Err(AuthRefusal::new(Reason::AuthCap, detail));
-        }
-        let same = state.per_source.entry(source).or_insert(0);
-        if *same >= self.caps.per_source {
-            let detail = format!("sessionsWithoutLogin.maxPerSource is {}", self.caps.per_source);
-            return Err(AuthRefusal::new(Reason::AuthCap, detail));
-        }
-        *same += 1;
-        state.slots.insert(conn.id, SessionSlot { source, bytes: bytes as u64 });
-        Ok(())
+        let evicted = state.make_room(conn.peer.ip(), self.caps, now)?;
+        state.slots_per_source.increment(conn.peer.ip());
+        state.slots.insert(conn.id, SessionSlot { conn: Arc::clone(conn), acquired: now });
+        Ok(evicted)
     }
 
     /// Charges a frame from an unauthenticated client to its byte budget.
@@ -124,9 +183,9 @@ impl UnauthenticatedSessions {
     /// Returns an `AUTH_BUDGET` refusal if the connection has now exceeded the budget.
     pub(crate) fn received(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
-        let Some(slot) = state.slots.get_mut(&conn.id) else { return Ok(()) };
-        slot.bytes = slot.bytes.saturating_add(bytes as u64);
-        if slot.bytes > self.caps.bytes {
+        let received = state.received.entry(conn.id).or_default();
+        *received = received.saturating_add(bytes as u64);
+        if *received > self.caps.bytes {
             let detail = format!("sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
             return Err(AuthRefusal::new(Reason::AuthBudget, detail));
         }
@@ -136,7 +195,7 @@ impl UnauthenticatedSessions {
     /// Returns whether a frame of this length fits in the connection's byte budget. This is checked before
     /// the body of the frame is read.
     pub(crate) fn has_room(&self, conn: &Conn, length: usize) -> bool {
-        let taken = self.state.lock().slots.get(&conn.id).map_or(0, |slot| slot.bytes);
+        let taken = self.state.lock().received.get(&conn.id).copied().unwrap_or(0);
         taken.saturating_add(length as u64) <= self.caps.bytes
     }
 
@@ -149,37 +208,25 @@ impl UnauthenticatedSessions {
 
     /// Releases the slot of a connection that has authenticated.
     pub(crate) fn authenticated(&self, conn: &Conn) {
-        let mut state = self.state.lock();
-        if let Some(slot) = state.slots.remove(&conn.id) {
-            state.release(slot.source);
-        }
+        self.state.lock().release(conn);
     }
 
-    /// Handles the end of a connection. If it leaves a live session behind, the slot stays occupied until
-    /// that session times out. Otherwise the slot is released now.
+    /// Handles the end of a connection. This must be called before the core is notified, because it decides
+    /// whether an abandoned session ends too.
     pub(crate) fn connection_closed(&self, conn: &Conn, now: Instant) {
-        let mut state = self.state.lock();
-        let Some(slot) = state.slots.remove(&conn.id) else { return };
-        match conn.session().filter(|_| !conn.is_rejected()) {
-            Some(session) => {
-                let ends = now + Duration::from_millis(u64::from(session.timeout_ms()));
-                let at = state.disconnected.partition_point(|(other, _)| *other <= ends);
-                state.disconnected.insert(at, (ends, slot.source));
-            }
-            None => state.release(slot.source),
-        }
+        self.state.lock().abandon(conn, self.caps, now);
     }
 
-    /// Removes and returns one batch of the connections whose deadline has passed, and releases the slots of
+    /// Removes and returns one batch of the connections whose deadline has passed, and forgets the abandoned
     /// sessions that have timed out. [`close_batch_size`] determines the size of the batch.
     ///
     /// The batch includes connections that authenticated in time, so the caller has to check each one before
     /// closing it.
     pub(crate) fn take_overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
         let mut state = self.state.lock();
-        let ended = state.disconnected.partition_point(|(ends, _)| *ends <= now);
-        let sources: Vec<IpAddr> = state.disconnected.drain(..ended).map(|(_, source)| source).collect();
-        sources.into_iter().for_each(|source| state.release(source));
+        let ended = state.abandoned.partition_point(|(ends, _)| *ends <= now);
+        let sources: Vec<IpAddr> = state.abandoned.drain(..ended).map(|(_, source)| source).collect();
+        sources.into_iter().for_each(|source| state.abandoned_per_source.decrement(source));
         let mut due = Vec::new();
         let batch =
             state.deadlines.front().map_or(0, |(by, _)| close_batch_size(now.since(*by).as_millis() as u64));
@@ -189,9 +236,18 @@ impl UnauthenticatedSessions {
         due
     }
 
-    /// Returns the number of occupied slots.
+    /// Returns the number of unauthenticated connections with a session, and of abandoned sessions.
     pub(crate) fn count(&self) -> usize {
-        self.state.lock().len()
+        let state = self.state.lock();
+        state.received.len() + state.abandoned.len()
+    }
+
+    /// Returns the refusal for a connection that has lost its slot to a newer one.
+    pub(crate) fn eviction_refusal() -> AuthRefusal {
+        AuthRefusal::new(
+            Reason::AuthCap,
+            "closed after half of sessionsWithoutLogin.timeoutMs to admit another client",
+        )
     }
 
     /// Returns the refusal for a connection that did not authenticate in time.
@@ -238,20 +294,20 @@ mod tests {
         let unauthenticated = unauthenticated();
         let all: Vec<_> = (0..5).map(|i| conn(i, (i / 3) as u8)).collect();
         assert!(
-            unauthenticated.acquire_slot(&all[0], 44).is_ok()
-                && unauthenticated.acquire_slot(&all[1], 44).is_ok()
+            unauthenticated.acquire_slot(&all[0], at(0)).is_ok()
+                && unauthenticated.acquire_slot(&all[1], at(0)).is_ok()
         );
-        assert_eq!(unauthenticated.acquire_slot(&all[2], 44).unwrap_err().reason, Reason::AuthCap);
-        assert!(unauthenticated.acquire_slot(&all[3], 44).is_ok());
-        assert!(unauthenticated.acquire_slot(&all[4], 44).is_err(), "the total limit is three");
+        assert_eq!(unauthenticated.acquire_slot(&all[2], at(0)).err().unwrap().reason, Reason::AuthCap);
+        assert!(unauthenticated.acquire_slot(&all[3], at(0)).is_ok());
+        assert!(unauthenticated.acquire_slot(&all[4], at(0)).is_err(), "the total limit is three");
         unauthenticated.authenticated(&all[0]);
         unauthenticated.authenticated(&all[0]);
-        assert_eq!(unauthenticated.count(), 2);
-        assert!(unauthenticated.acquire_slot(&all[4], 44).is_ok());
+        assert_eq!(unauthenticated.state.lock().slots.len(), 2);
+        assert!(unauthenticated.acquire_slot(&all[4], at(0)).is_ok());
         unauthenticated.connection_closed(&all[1], at(0));
         unauthenticated.connection_closed(&all[3], at(0));
         unauthenticated.connection_closed(&all[4], at(0));
-        assert_eq!(unauthenticated.count(), 0);
+        assert_eq!(unauthenticated.state.lock().slots.len(), 0);
     }
 
     #[test]
@@ -260,7 +316,7 @@ mod tests {
         let one = conn(1, 1);
         unauthenticated.accepted(&one, at(50));
         assert!(unauthenticated.has_room(&one, 1000) && !unauthenticated.has_room(&one, 1001));
-        unauthenticated.acquire_slot(&one, 400).unwrap();
+        unauthenticated.received(&one, 400).unwrap();
         assert!(unauthenticated.has_room(&one, 600) && !unauthenticated.has_room(&one, 601));
         assert!(unauthenticated.received(&one, 600).is_ok());
         assert_eq!(unauthenticated.received(&one, 1).unwrap_err().reason, Reason::AuthBudget);

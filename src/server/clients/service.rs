@@ -8,7 +8,7 @@
 //! * Reads are answered here, on the connection's own thread. All other requests go to the core in the order
 //!   in which they arrived, in one batch per read from the socket.
 //! * If authentication is required, an unauthenticated client takes a slot in `UnauthenticatedSessions`
-//!   before its session is requested from the core.
+//!   before a new session is requested from the core.
 
 mod turns;
 
@@ -36,6 +36,7 @@ use crate::net::{
     Service, TaskWaker, WordAnswer,
 };
 use crate::os::clock;
+use crate::proto::ConnectRequest;
 use crate::replica::{
     Accepted, Conn, ConnPhase, Input, Shared, Wake, accept, meets_auth_requirement, note_refusal, prepare,
     without_sasl,
@@ -279,12 +280,17 @@ impl ClientService {
         body: &[u8],
         now: Now,
     ) -> Accepted {
-        let bytes = body.len() + 4;
-        let admission_slot = match conn.phase() {
-            ConnPhase::Fresh => unauthenticated.acquire_slot(conn, bytes),
-            _ => unauthenticated.received(conn, bytes),
-        };
-        if let Err(refusal) = admission_slot {
+        let opens_session = conn.phase() == ConnPhase::Fresh
+            && ConnectRequest::decode(body).is_ok_and(|request| request.session_id == 0);
+        let admitted = unauthenticated.received(conn, body.len() + 4).and_then(|()| {
+            if opens_session && let Some(evicted) = unauthenticated.acquire_slot(conn, now.mono)? {
+                note_refusal(shared, &evicted, "", &UnauthenticatedSessions::eviction_refusal());
+                evicted.close_after_flush();
+                evicted.wake();
+            }
+            Ok(())
+        });
+        if let Err(refusal) = admitted {
             note_refusal(shared, conn, "", &refusal);
             return Accepted::FlushAndClose;
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::login::site::{Site, start};
 use crate::need;
+use crate::support::fourlw;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server};
 use oxkeeper::proto::OpCode;
@@ -54,10 +55,44 @@ fn places_time_and_bytes_of_strangers_are_bounded() {
     }
     assert!(begun.elapsed() < Duration::from_secs(40));
     server.logged("AUTH_TIMEOUT");
-    assert!(
-        Wire::connect(server.port(), 10_000).is_err(),
-        "sessions outlive their connections and still count toward the limit"
-    );
+    assert!(Wire::connect(server.port(), 10_000).is_ok(), "closed connections hold no slots");
+}
+
+/// Sends a request without having authenticated, and waits until the server has closed the connection.
+fn get_refused(wire: &mut Wire) {
+    assert_ne!(wire.create("/n", b"", 0).expect("a reply"), 0);
+    assert!(closed_by_server(wire.stream()));
+}
+
+#[test]
+fn a_job_that_retries_without_credentials_does_not_lock_out_its_host() {
+    let site = need!("retries without a ticket", Site::new("RETRY.TEST", &[]));
+    let server = start_strict_server(&site);
+    let connect = || Wire::connect(server.port(), 40_000).expect("a new session");
+    let mut first = connect();
+    get_refused(&mut first);
+    let resume = || Wire::resume(server.port(), 40_000, first.session, first.password).expect("resumed");
+    for _ in 0..20 {
+        get_refused(&mut resume());
+        get_refused(&mut connect());
+    }
+    let _all_slots: Vec<_> = (0..5).map(|_| connect()).collect();
+    assert_eq!(resume().session, first.session, "resuming needs no slot");
+    let mntr = server.ask("mntr");
+    let sessions: u32 = fourlw::value(&mntr, "zk_global_sessions").unwrap().parse().unwrap();
+    assert!(sessions <= 10, "{sessions} sessions exceed five connected and five abandoned ones");
+}
+
+#[test]
+fn an_idle_unauthenticated_connection_gives_way_to_a_new_client() {
+    let site = need!("idle connections without a ticket", Site::new("IDLE.TEST", &[]));
+    let server = start_strict_server(&site);
+    let mut idle: Vec<_> = (0..5).map(|_| Wire::connect(server.port(), 40_000).unwrap()).collect();
+    std::thread::sleep(Duration::from_secs(4));
+    Wire::connect(server.port(), 40_000).expect("half of the timeout has passed");
+    assert!(closed_by_server(idle[0].stream()));
+    let resumed = Wire::resume(server.port(), 40_000, idle[0].session, idle[0].password).unwrap();
+    assert_eq!(resumed.session, idle[0].session, "a client with a slow KDC keeps its session");
 }
 
 #[test]
