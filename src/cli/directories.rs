@@ -4,6 +4,8 @@
 //! This module does not check that the directories exist. A command that reads them must report a missing
 //! directory as an error, and not treat it as empty.
 
+pub(crate) mod owner;
+
 use super::configuration::OnDisk;
 use super::fault::CommandError;
 use crate::config::{Invocation, LoadRequest, load};

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
@@ -72,8 +73,9 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
         return Err(format!("Unable to determine dataDir from {}", config.display()));
     };
     let dirs = Dirs::new(&data, &log);
+    let _owner = act_as_owner(&dirs).map_err(|e| e.to_string())?;
     // The lock is held until `disk` is dropped. If the `oxkeeper` directory is missing, Oxkeeper has never
-    // run here, and taking the lock would create the directory, possibly owned by root.
+    // run here, and taking the lock would create the directory.
     let disk = RealDisk::new();
     let replaces_history = args.force && dirs.oxkeeper().exists();
     if replaces_history {

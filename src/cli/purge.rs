@@ -12,6 +12,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
@@ -76,6 +77,7 @@ fn existing(path: &str) -> Result<PathBuf, Option<String>> {
 }
 
 fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
+    let _owner = act_as_owner(dirs).map_err(|e| e.to_string())?;
     let disk = RealDisk::new();
     let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
     for path in old.logs.iter().chain(&old.snapshots) {

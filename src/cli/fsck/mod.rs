@@ -14,6 +14,7 @@ mod loader;
 mod repair;
 
 use super::progress::Progress;
+use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output::{self, counted};
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
@@ -58,7 +59,11 @@ pub(crate) fn run(args: &FsckArgs) -> i32 {
         eprintln!("warning: --backup has no effect without --repair; no copy is made");
     }
     let backup = args.backup.as_deref().filter(|_| args.repair);
-    match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::on_terminal()) {
+    let owner = if backup.is_some() { act_as_owner(&dirs) } else { Ok(None) };
+    let checked = owner
+        .map_err(FsckError::from)
+        .and_then(|_owner| check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::on_terminal()));
+    match checked {
         Ok(true) => 0,
         Ok(false) => 1,
         Err(FsckError::Storage(e)) => {

@@ -9,6 +9,7 @@
 
 use super::loader::FsckLoader;
 use super::{FsckError, file_name_of};
+use crate::cli::directories::owner::as_invoking_user;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::error::{DamageLocation, WithoutRemedy};
 use crate::storage::log::format::HEADER;
@@ -131,7 +132,7 @@ fn truncate<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> Rep
 /// Copies the `version-2` directories and the `oxkeeper` directory into the new directory `backup`, and syncs
 /// the copies. `backup` has the layout of `dataDir`, and `backup/log` that of a separate `dataLogDir`.
 fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> RepairResult<()> {
-    if disk.exists(backup).map_err(|e| StorageError::io("cannot access", backup, &e))? {
+    if as_invoking_user(|| disk.exists(backup)).map_err(|e| StorageError::io("cannot access", backup, &e))? {
         let what = format!("{} already exists", backup.display());
         return Err(StorageError::directory(
             what,
@@ -153,21 +154,23 @@ fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) 
     for dir in [backup.parent().unwrap_or(Path::new(".")), backup, copies.data_log()] {
         // The parent of a relative path with a single component is the empty path.
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        let _names = disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))?;
+        let _names =
+            as_invoking_user(|| disk.sync_dir(dir)).map_err(|e| StorageError::io("cannot sync", dir, &e))?;
     }
     writeln!(out, "copied all files to {}", backup.display())?;
     Ok(())
 }
 
 fn copy_folder<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
-    disk.create_dir_all(to).map_err(|e| StorageError::io("cannot create", to, &e))?;
+    as_invoking_user(|| disk.create_dir_all(to)).map_err(|e| StorageError::io("cannot create", to, &e))?;
     for file in names::file_names(disk, from)? {
         // The lock file and the file that reserves disk space hold no data.
         if file != "lock" && file != "reserve" {
             copy(disk, &from.join(&file), &to.join(&file))?;
         }
     }
-    let _names = disk.sync_dir(to).map_err(|e| StorageError::io("cannot sync", to, &e))?;
+    let _names =
+        as_invoking_user(|| disk.sync_dir(to)).map_err(|e| StorageError::io("cannot sync", to, &e))?;
     Ok(())
 }
 
@@ -175,7 +178,7 @@ fn copy<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     let read = |e: std::io::Error| StorageError::io("cannot read", from, &e);
     let written = |e: std::io::Error| StorageError::io("cannot write", to, &e);
     let source = disk.open_read(from).map_err(read)?;
-    let mut target = disk.create_new(to).map_err(written)?;
+    let mut target = as_invoking_user(|| disk.create_new(to)).map_err(written)?;
     let mut at = 0;
     let mut step = vec![0; COPY_BUFFER_SIZE];
     loop {

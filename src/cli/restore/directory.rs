@@ -1,5 +1,5 @@
 //! Steps shared by both ways of restoring a data directory (from an archive, and `--accept-older`): choosing
-//! and writing a new epoch, moving the records of the old history aside, and setting the owner of the files.
+//! and writing a new epoch, and moving the records of the old history aside.
 
 use crate::cli::fault::CommandError;
 use crate::disk::Disk as _;
@@ -9,7 +9,6 @@ use crate::storage::recover::history_metadata_files;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs;
-use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 /// The epoch files, in the order in which they are written. The current epoch must never exceed the accepted
@@ -88,31 +87,4 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{suffix}"));
     name.into()
-}
-
-/// If the command runs as root, makes the owner of the data directory the owner of the restored files, so
-/// that the server can use them.
-pub(crate) fn chown_to_directory_owner(dirs: &Dirs) -> Result<(), CommandError> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    for (folder, inside) in
-        [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.oxkeeper())]
-    {
-        let owner = fs::metadata(folder)
-            .map_err(|e| CommandError::io("cannot determine the owner of", folder, &e))?;
-        let give = |path: &Path| {
-            chown(path, Some(owner.uid()), Some(owner.gid()))
-                .map_err(|e| CommandError::io("cannot change the owner of", path, &e))
-        };
-        for entry in fs::read_dir(&inside).map_err(|e| CommandError::io("cannot list", &inside, &e))? {
-            give(&entry.map_err(|e| CommandError::io("cannot list", &inside, &e))?.path())?;
-        }
-        give(&inside)?;
-        let myid = folder.join("myid");
-        if myid.exists() {
-            give(&myid)?;
-        }
-    }
-    Ok(())
 }

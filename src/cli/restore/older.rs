@@ -13,9 +13,8 @@
 //!   be repeated.
 
 use super::RestoreArgs;
-use super::directory::{
-    chown_to_directory_owner, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs,
-};
+use super::directory::{move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs};
+use crate::cli::directories::owner::act_as_owner;
 use crate::cli::fault::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::log_witness;
@@ -25,9 +24,10 @@ use std::io::ErrorKind;
 /// Accepts the older state in the data directories as the server's history, giving up the later transactions.
 pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
+    let _owner = if args.dry_run { None } else { act_as_owner(&dirs)? };
     let disk = RealDisk::new();
     // If the `oxkeeper` directory is missing, Oxkeeper has never run here. Taking the lock would create the
-    // directory, possibly owned by root.
+    // directory.
     if !args.dry_run && dirs.oxkeeper().exists() {
         refuse_if_in_use(&dirs)?;
         lock_dirs(&disk, &dirs)?;
@@ -56,7 +56,6 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
             }
             _ => {}
         }
-        chown_to_directory_owner(&dirs)?;
         move_records_aside(&dirs, &unused_suffix(&dirs))?;
     }
     let done = if args.dry_run { "would accept" } else { "accepted" };

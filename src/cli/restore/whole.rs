@@ -12,14 +12,13 @@
 //!   with the old data.
 
 use super::RestoreArgs;
-use super::directory::{
-    chown_to_directory_owner, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs,
-};
+use super::directory::{move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs};
 use super::point::RestorePoint;
 use crate::cli::archive::Archive;
 use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::cli::archive::manifest::FileSums;
 use crate::cli::configuration::OnDisk;
+use crate::cli::directories::owner::{act_as_owner, as_invoking_user};
 use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::config::{Invocation, LoadRequest, load};
@@ -72,6 +71,7 @@ pub(crate) fn restore(
         }
         return Ok(());
     }
+    let _owner = act_as_owner(&dirs)?;
     for dir in [dirs.data(), dirs.data_log()] {
         create_directory(dir)?;
     }
@@ -83,7 +83,6 @@ pub(crate) fn restore(
             disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
     let aside = exchange(&dirs)?;
-    chown_to_directory_owner(&dirs)?;
     print_summary("restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
         println!("the previous data was moved to {}", dirs.data().join(aside).display());
@@ -225,7 +224,8 @@ fn copy_member(
         return Ok(());
     }
     let from = Path::new(&member.name);
-    let source = archive.disk.open_read(from).map_err(|e| CommandError::io("cannot read", from, &e))?;
+    let source = as_invoking_user(|| archive.disk.open_read(from))
+        .map_err(|e| CommandError::io("cannot read", from, &e))?;
     let target = folder.join(from.file_name().unwrap_or_default());
     let mut file = NewFile::begin(disk, &target)?;
     let mut sums = MemberHasher::default();
