@@ -9,6 +9,7 @@
 //! * A decoder checks a length against its limit before it allocates memory for it.
 
 mod crowds;
+mod descriptors;
 mod election;
 mod fair_share;
 mod history;
@@ -28,6 +29,7 @@ mod watches;
 use crate::types::Frequency;
 
 pub use crowds::*;
+pub(crate) use descriptors::*;
 pub(crate) use election::*;
 pub(crate) use fair_share::*;
 pub(crate) use history::*;
@@ -93,10 +95,17 @@ pub(crate) const REFUSALS_FORGIVEN: u64 = 50;
 /// addresses with the lowest counts are dropped.
 pub(crate) const REFUSAL_SOURCES: usize = 4096;
 
-/// Maximum number of entries in each of the two generations of the replay cache that is used with MIT
-/// Kerberos before 1.18. While the current generation is full, authentications fail. With the default clock
-/// skew, this allows 5,800 authentications per second and takes 70 MB of memory per generation.
+/// Maximum number of entries in each of the two generations of a Kerberos replay cache. While the current
+/// generation is full, authentications fail. With the default clock skew, this allows 5,800 authentications
+/// per second and takes 70 MB of memory per generation.
 pub(crate) const REPLAY_CACHE_ENTRIES: usize = 3_500_000;
+
+/// Disk space that is allocated ahead of the end of a replay cache's file, in bytes. It holds 43,000 entries.
+pub(crate) const REPLAY_CACHE_RESERVE: u64 = 1 << 20;
+
+/// Number of entries after which [`REPLAY_CACHE_RESERVE`] is topped up.
+pub(crate) const REPLAY_CACHE_RESERVE_EVERY: usize = 1024;
+
 /// Minimum clock skew of a client that causes a warning, in milliseconds. Kerberos rejects clients at a skew
 /// of 300 seconds.
 pub(crate) const SKEW_WARNING_MS: i64 = 60_000;

@@ -33,7 +33,7 @@ use crate::config::sources::IgnoredFlag;
 use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
 use crate::kerberos::{keytab_of, use_krb5_conf};
 use crate::os::secrecy::{exposed, exposed_for_server};
-use crate::server::lifecycle::preflight;
+use crate::server::lifecycle::{preflight, private_tmp};
 use ensemble::{AgainstArgs, EnsembleComparison};
 
 use super::certificates;
@@ -229,6 +229,15 @@ fn check_startup(loaded: &mut LoadedConfig) {
         let text = text.strip_prefix("config: ").unwrap_or(&text);
         loaded.findings.error(&location, &key, text, "");
         loaded.settings = None;
+    }
+    for (key, path) in private_tmp::temporary_directories(&settings) {
+        loaded.findings.warn(
+            &ConfigLocation::whole(&path.display().to_string()),
+            key,
+            "the data is in a temporary directory, which the system may clear, and which oxkeeper.service \
+             can use only with PrivateTmp=no",
+            "stop the server and move the data to a permanent directory, such as /var/lib/oxkeeper",
+        );
     }
     for blocked in preflight::unusable_directories(&settings) {
         let directory = blocked.directory.display().to_string();

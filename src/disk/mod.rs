@@ -186,6 +186,11 @@ pub trait DiskFile: Send + 'static {
     }
 }
 
+/// The payload of an [`io::Error`] whose cause is a lack of file descriptors, which has no [`io::ErrorKind`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct OutOfDescriptors(pub String);
+
 /// Returns whether the error means that the disk is full or a quota is exceeded.
 pub(crate) fn is_full(e: &io::Error) -> bool {
     matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)

@@ -4,9 +4,10 @@
 //! else at startup.
 //!
 //! A connection that exceeds `maxClientCnxns` or `maxCnxns` is reset immediately, as in ZooKeeper, and no
-//! task is spawned for it. If the process runs out of file descriptors or memory, the accept loop pauses
-//! instead of spinning.
+//! task is spawned for it. So is a connection that would use a [reserved descriptor](crate::os::rlimit). If
+//! accepting fails for lack of descriptors or memory, the accept loop pauses instead of spinning.
 
+use std::fmt::Display;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
 use crate::config::settings::IpStack;
 use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REPEATED_LOG_LINES};
+use crate::os::rlimit::PortClass;
 use crate::types::{Instant, IntervalLimiter};
 
 /// The address and socket options of a listening port.
@@ -119,6 +121,17 @@ fn admit<V: Service>(
 ) {
     let peer = ClientEndpoint { ip: canonical(address.ip()), port: address.port(), secure: front.secure };
     let now = front.service.now().mono;
+    let refuse = |stream: TcpStream, why: &dyn Display| {
+        front.service.count(NetEvent::Rejected);
+        if let Some(suppressed) = log.allow_and_count(REPEATED_LOG_LINES, now) {
+            warn!(%peer, suppressed, "connection refused: {why}");
+        }
+        // With a linger time of zero, dropping the stream sends a TCP reset.
+        let _ = sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
+    };
+    if let Err(reserved) = PortClass::Client.check_descriptor(&stream) {
+        return refuse(stream, &reserved);
+    }
     let open = |id, waker: &_| front.service.open(id, peer, waker);
     match front.registry.admit(peer, now, open) {
         Ok(registration) => {
@@ -144,14 +157,7 @@ fn admit<V: Service>(
                 _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), registration))),
             }
         }
-        Err(full) => {
-            front.service.count(NetEvent::Rejected);
-            if let Some(suppressed) = log.allow_and_count(REPEATED_LOG_LINES, now) {
-                warn!(%peer, suppressed, "connection refused: {full}");
-            }
-            // With a linger time of zero, dropping the stream sends a TCP reset.
-            let _ = sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
-        }
+        Err(full) => refuse(stream, &full),
     }
 }
 

@@ -1,6 +1,10 @@
 //! Implements the [`Disk`] trait on the real file system, with positional reads and writes, `fdatasync`,
 //! `fallocate` and directory syncs.
 //!
+//! The operations that start a new log or replace an epoch file wait if no descriptor is free, because their
+//! failure would stop the server. Opening an existing file fails at once, so that optional updates do not
+//! delay the log.
+//!
 //! # Invariants
 //!
 //! * A [`Synced`] is created only after `fdatasync` or `fsync` has succeeded.
@@ -8,7 +12,8 @@
 
 use super::append::Appender;
 use super::medium;
-use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
+use super::rlimit::{is_shortage, retry_during_shortage};
+use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, OutOfDescriptors, Synced};
 use crate::limits::BACKGROUND_CLOSE_BYTES;
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
 use std::fs::{File, OpenOptions};
@@ -33,7 +38,14 @@ impl RealDisk {
 
 /// Adds the path to an error's message, because errors from the operating system do not include it.
 fn with_path<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
-    result.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display())))
+    result.map_err(|e| {
+        let text = format!("{}: {e}", path.display());
+        if is_shortage(&e) {
+            io::Error::other(OutOfDescriptors(text))
+        } else {
+            io::Error::new(e.kind(), text)
+        }
+    })
 }
 
 impl Disk for RealDisk {
@@ -48,8 +60,8 @@ impl Disk for RealDisk {
     }
 
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
-        with_path(path, OpenOptions::new().read(true).write(true).create_new(true).open(path))
-            .map(RealFile::new)
+        let create = || OpenOptions::new().read(true).write(true).create_new(true).open(path);
+        with_path(path, retry_during_shortage(create)).map(RealFile::new)
     }
 
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
@@ -86,7 +98,7 @@ impl Disk for RealDisk {
 
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
-        for entry in with_path(path, std::fs::read_dir(path))? {
+        for entry in with_path(path, retry_during_shortage(|| std::fs::read_dir(path)))? {
             let entry = with_path(path, entry)?;
             let is_dir = entry.path().is_dir();
             // The server never creates a file whose name is not valid UTF-8, so such entries are skipped.
@@ -110,7 +122,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<Synced> {
-        let dir = with_path(path, File::open(path))?;
+        let dir = with_path(path, retry_during_shortage(|| File::open(path)))?;
         with_path(path, medium::wait(|| rustix::fs::fsync(&dir)).map_err(io::Error::from))?;
         Ok(Synced::by_disk())
     }

@@ -4,7 +4,7 @@
 //! file. For damaged data it also gives the offset and, if known, the zxid that was expected there. Every
 //! message ends with a remedy for the operator, and every error maps to one of ZooKeeper's exit codes.
 
-use crate::disk::is_full;
+use crate::disk::{OutOfDescriptors, is_full};
 use crate::error::{Culprit, ExitCode};
 use crate::types::Zxid;
 use std::fmt;
@@ -28,6 +28,8 @@ pub enum StorageErrorKind {
     Full,
     /// An I/O operation failed. The storage rejects all further writes.
     Failed,
+    /// The process or the system has run out of file descriptors. The disk and the data are not at fault.
+    Descriptors,
     /// The data on disk is corrupt or partly missing.
     Damage,
     /// The epoch files contradict the log or each other.
@@ -70,6 +72,10 @@ impl StorageError {
             _ if is_full(e) => {
                 (StorageErrorKind::Full, "free some disk space; the server then resumes automatically")
             }
+            _ if e.get_ref().is_some_and(|cause| cause.is::<OutOfDescriptors>()) => (
+                StorageErrorKind::Descriptors,
+                "raise the limit on open files of the server (LimitNOFILE) or of the system (fs.file-max)",
+            ),
             io::ErrorKind::PermissionDenied => (
                 StorageErrorKind::Directory,
                 "give the user that runs the server access to the data directories",
@@ -140,7 +146,9 @@ impl StorageError {
     /// This is needed after a failed sync: the kernel may have dropped the unwritten data, so a retry could
     /// succeed without making that data durable.
     pub(crate) fn into_fatal(mut self) -> StorageError {
-        self.kind = StorageErrorKind::Failed;
+        if self.kind != StorageErrorKind::Descriptors {
+            self.kind = StorageErrorKind::Failed;
+        }
         self
     }
 
@@ -154,7 +162,9 @@ impl StorageError {
     pub(crate) fn culprit(&self) -> Culprit {
         match self.kind {
             StorageErrorKind::Full | StorageErrorKind::Failed | StorageErrorKind::Damage => Culprit::Disk,
-            StorageErrorKind::Directory | StorageErrorKind::Epochs => Culprit::Config,
+            StorageErrorKind::Directory | StorageErrorKind::Epochs | StorageErrorKind::Descriptors => {
+                Culprit::Config
+            }
             StorageErrorKind::Unavailable => Culprit::Refused,
             StorageErrorKind::Bug => Culprit::Bug,
         }

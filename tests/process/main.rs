@@ -12,6 +12,8 @@ mod audit_script;
 mod canary;
 mod clients;
 mod crash;
+mod descriptors;
+mod directories;
 mod ensemble;
 mod fair_share;
 mod fips;

@@ -19,6 +19,7 @@ use super::connection::{PortContext, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::net::sockets::{Listener, Listening};
+use crate::os::rlimit::PortClass;
 use crate::tls::ServerTls;
 use crate::tls::unify::{DetectedProtocol, detect_within};
 
@@ -82,6 +83,9 @@ async fn accept(mut listener: Listener, wire: HttpSecurity, context: Arc<PortCon
             biased;
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
+                Ok((stream, peer)) if PortClass::Http.check_descriptor(&stream).is_err() => {
+                    debug!(%peer, "refused an HTTP connection because the limit on open files is nearly reached");
+                }
                 Ok((stream, peer)) => match ConnectionLimiter::try_acquire(&limiter, peer.ip().to_canonical()) {
                     Some(permit) => {
                         connections.spawn(handle_connection(stream, peer, wire.clone(), Arc::clone(&context), permit));

@@ -26,6 +26,7 @@ use super::listen::Reserved;
 use super::runtime::PeerRuntime;
 use crate::limits::ACCEPT_PAUSE_MS;
 use crate::net::sockets::Listener;
+use crate::os::rlimit::PortClass;
 
 /// Accepts the connections of one port, on all addresses that the port is bound to.
 pub(crate) struct PeerAcceptor {
@@ -88,6 +89,10 @@ impl PeerAcceptor {
                 Ok((stream, from)) => {
                     // Convert an IPv4-mapped IPv6 address to plain IPv4.
                     let from = SocketAddr::new(from.ip().to_canonical(), from.port());
+                    if let Err(reserved) = PortClass::Peer.check_descriptor(&stream) {
+                        self.log.closed(from, &reserved.to_string());
+                        continue;
+                    }
                     match self.handshake_limiter.try_acquire(from.ip()) {
                         Ok(permit) => {
                             let greeting = greet(stream, from);

@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod memory;
 pub(crate) mod ports;
 pub(crate) mod preflight;
+pub(crate) mod private_tmp;
 pub(crate) mod reload;
 pub(crate) mod systemd;
 pub(crate) mod warnings;

@@ -46,6 +46,7 @@ use crate::limits::{BLOCKING_THREADS, FLUSH_MS, PROGRESS_LOGGED_MS};
 use crate::metrics::{Metrics, Provider};
 use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
+use crate::os::rlimit::PortClass;
 use crate::os::{clock, entropy};
 use crate::replica::member::MemberStart;
 use crate::replica::{Node, ReplicaConfig};
@@ -63,6 +64,7 @@ use crate::server::clients::tls::SecureClients;
 use crate::server::ensemble::{self, EnsembleStatus};
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::audit;
+use crate::server::lifecycle::private_tmp;
 use crate::server::lifecycle::reload::Reloader;
 use crate::server::lifecycle::warnings;
 use crate::server::lifecycle::watchdog::Watchdog;
@@ -85,7 +87,7 @@ pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
         let text = "config: neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
         return refusal(text.to_owned());
     }
-    Ok(())
+    private_tmp::refuse_private_data(settings)
 }
 
 /// Builds the tokio runtime on which all connections run.
@@ -523,7 +525,7 @@ fn finish_startup(
 
 fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
     if let (Some(limit), Some(max)) = (open_files, settings.client.max_cnxns)
-        && limit < u64::from(max) + 64
+        && PortClass::Client.ceiling(limit) < u64::from(max) + 64
     {
         warn!(
             limit,

@@ -391,7 +391,7 @@ fn load_snapshot<D: Disk, L: DatabaseLoader>(
             // two. The caller checks that after the replay.
             Err(e) => {
                 notices.push(Notice(format!("a snapshot cannot be used, trying an older one: {e}")));
-                if e.kind == StorageErrorKind::Failed {
+                if matches!(e.kind, StorageErrorKind::Failed | StorageErrorKind::Descriptors) {
                     found.io_error.get_or_insert_with(|| e.clone());
                 }
                 first_error.get_or_insert(e);

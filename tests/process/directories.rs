@@ -1,0 +1,89 @@
+//! Tests commands that root runs on the service's data directories, and data in temporary directories.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+use std::path::Path;
+use std::time::Duration;
+
+use crate::need;
+use crate::support::dirs::Dir;
+use crate::support::platform::NOBODY;
+use crate::support::raw_client::Wire;
+use crate::support::{Server, Spec, ox, ports, process};
+
+fn run(args: &[&str]) -> Result<String, String> {
+    let (status, output) = process::run(ox::command(args), None, Duration::from_secs(60)).unwrap();
+    if status.success() { Ok(output) } else { Err(output) }
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+/// Returns a stopped server with one znode, and a directory that only root can enter, with a `backup` of it.
+fn backed_up_server() -> Result<(Server, Dir), String> {
+    if !rustix::process::geteuid().is_root() {
+        return Err("needs root".to_owned());
+    }
+    let mut server = ox::start(&Spec::new()).unwrap();
+    assert_eq!(Wire::connect(server.port(), 30_000).unwrap().create("/a", b"", 0).unwrap(), 0);
+    server.stop();
+    let private = Dir::new("root-only");
+    fs::set_permissions(private.path(), Permissions::from_mode(0o700)).unwrap();
+    run(&["backup", "--config", text(server.config()), "--to", text(&private.path().join("backup"))])
+        .unwrap();
+    Ok((server, private))
+}
+
+#[test]
+fn a_restore_gives_only_the_data_to_the_service() {
+    let (server, private) = need!("restore as root", backed_up_server());
+    let data = server.data_dir();
+    let outside = ["first", "second"].map(|name| private.write(name, "1\n"));
+    symlink(&outside[0], data.join("myid")).unwrap();
+    symlink(&outside[0], data.join("oxkeeper/soft")).unwrap();
+    fs::hard_link(&outside[1], data.join("oxkeeper/hard")).unwrap();
+    fs::write(data.join("oxkeeper/copied"), "").unwrap();
+    run(&["restore", "--from", text(&private.path().join("backup")), "--data-dir", text(data), "--force"])
+        .unwrap();
+    assert_eq!(outside.map(|file| file.metadata().unwrap().uid()), [0, 0]);
+    let restored = fs::read_dir(data.join("version-2")).unwrap().map(|entry| entry.unwrap().path());
+    for file in restored.chain([data.join("oxkeeper/copied")]) {
+        assert_eq!(file.metadata().unwrap().uid(), NOBODY, "{file:?}");
+    }
+}
+
+#[test]
+fn no_command_writes_through_a_link_with_the_privileges_of_root() {
+    let (server, private) = need!("commands as root", backed_up_server());
+    let data = text(server.data_dir());
+    let outside = private.path().join("outside");
+    let lock = server.data_dir().join("oxkeeper/lock");
+    fs::remove_file(&lock).unwrap();
+    symlink(&outside, &lock).unwrap();
+    for command in [
+        &["restore", "--from", text(&private.path().join("backup")), "--data-dir", data, "--force"][..],
+        &["restore", "--accept-older", "--data-dir", data],
+        &["fsck", data, "--repair", "--backup", text(&private.path().join("copy"))],
+        &["init", "--config", text(server.config()), "--force"],
+    ] {
+        let output = run(command).unwrap_err();
+        assert!(output.contains("Permission denied") && !outside.exists(), "{command:?}: {output}");
+    }
+}
+
+#[test]
+fn check_warns_about_data_in_temporary_directories() {
+    let dir = Dir::new("temporary-data");
+    let config = dir.write(
+        "zoo.cfg",
+        &format!(
+            "dataDir=/tmp/no-such-data\ndataLogDir=/var/tmp/no-such-logs\nclientPort={}\n",
+            ports::free()
+        ),
+    );
+    let output = run(&["check", text(&config)]).unwrap();
+    for key in ["dataDir", "dataLogDir"] {
+        assert!(output.contains(&format!("{key}: the data is in a temporary directory")), "{output}");
+    }
+}
