@@ -2,15 +2,13 @@
 
 use std::ffi::CStr;
 use std::fs::OpenOptions;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::OnceLock;
 
 use libgssapi::credential::Cred;
-use libgssapi::error::Error as GssError;
 use parking_lot::Mutex;
-use tracing::debug;
 
 use super::acceptor::GssapiConfig;
 use super::auth_error::AuthError;
@@ -29,10 +27,9 @@ type CredentialStore = Vec<(&'static CStr, String)>;
 /// The component that detects replayed authenticators. There is deliberately no variant that disables
 /// detection.
 enum ReplayProtection {
-    /// The Kerberos library uses its own replay cache.
+    /// The Kerberos library uses its default replay cache, because no path is configured.
     Library,
-    /// The library's cache is disabled, and `refuse_replay` checks Oxkeeper's own cache instead. Used with
-    /// MIT Kerberos before 1.18.
+    /// The library's cache is disabled, and `refuse_replay` checks Oxkeeper's own cache instead.
     Oxkeeper(Mutex<ReplayCache>),
 }
 
@@ -52,54 +49,24 @@ impl AcceptorCredentials {
         service: &str,
         keytab: &Keytab,
     ) -> Result<AcceptorCredentials, KerberosError> {
-        let store = vec![(c"keytab", format!("FILE:{}", config.keytab.display()))];
-        let acquired = match &config.replay_cache {
-            None => AcceptorCredentials::from_store(store, ReplayProtection::Library),
-            Some(cache) => AcceptorCredentials::with_replay_cache(store, cache)?,
+        let mut store = vec![(c"keytab", format!("FILE:{}", config.keytab.display()))];
+        let replays = match &config.replay_cache {
+            None => ReplayProtection::Library,
+            Some(path) => {
+                store.push((c"rcache", "none:".to_owned()));
+                ReplayProtection::Oxkeeper(Mutex::new(load_replay_cache(path)?))
+            }
         };
-        let credentials = acquired.map_err(|error| {
+        let all = ffi::acquire_credential(CredentialUsage::Accept, &store).map_err(|error| {
             let what =
                 format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
             KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
         })?;
+        let credentials = AcceptorCredentials { store, hosts: OnceLock::new(), all, replays };
         // The library may look up this host's name in DNS here. Do it now, so that the first client does not
         // wait.
         credentials.host_based(service, Some(keytab));
         Ok(credentials)
-    }
-
-    /// Acquires the credentials with a replay cache at `cache`. The outer error means that the replay cache
-    /// is unusable, and the inner one that the library cannot use the keytab.
-    fn with_replay_cache(
-        store: CredentialStore,
-        cache: &Path,
-    ) -> Result<Result<AcceptorCredentials, GssError>, KerberosError> {
-        let with_cache = |name: String| [store.as_slice(), &[(c"rcache", name)]].concat();
-        check_writable(cache)?;
-        let file2 = with_cache(format!("file2:{}", cache.display()));
-        let error = match AcceptorCredentials::from_store(file2, ReplayProtection::Library) {
-            Ok(credentials) => return Ok(Ok(credentials)),
-            Err(error) => error,
-        };
-        // MIT Kerberos has no function that reports its version, so assume that the library is too old to
-        // know the cache type `file2`. If the real problem is the keytab, the second attempt fails as well.
-        debug!(%error, "the Kerberos library rejected the replay cache type file2; using Oxkeeper's own replay cache");
-        let clock_skew = Krb5Conf::of_process().clock_skew().max(DEFAULT_CLOCK_SKEW);
-        let own =
-            ReplayCache::load(cache, clock_skew).map_err(|error| unwritable_cache_error(cache, &error))?;
-        check_writable(own.path())?;
-        Ok(AcceptorCredentials::from_store(
-            with_cache("none:".to_owned()),
-            ReplayProtection::Oxkeeper(Mutex::new(own)),
-        ))
-    }
-
-    fn from_store(
-        store: CredentialStore,
-        replays: ReplayProtection,
-    ) -> Result<AcceptorCredentials, GssError> {
-        let all = ffi::acquire_credential(CredentialUsage::Accept, &store)?;
-        Ok(AcceptorCredentials { store, hosts: OnceLock::new(), all, replays })
     }
 
     /// Returns the credential for accepting a ticket that was issued for the principal `ticket` (without
@@ -152,17 +119,19 @@ impl AcceptorCredentials {
     }
 }
 
-/// Checks that the replay cache can be written. No client can authenticate without a writable cache, so a
-/// problem should be reported at startup.
-///
-/// A missing directory is not an error, because the server creates it on its first start, before it serves
-/// any client.
-fn check_writable(cache: &Path) -> Result<(), KerberosError> {
-    if cache.parent().is_some_and(|directory| !directory.exists()) {
-        return Ok(());
+/// Loads the replay cache and checks that it can be written, so that wrong permissions are reported at startup.
+fn load_replay_cache(path: &Path) -> Result<ReplayCache, KerberosError> {
+    let clock_skew = Krb5Conf::of_process().clock_skew().max(DEFAULT_CLOCK_SKEW);
+    let cache = ReplayCache::load(path, clock_skew).map_err(|error| unwritable_cache_error(path, &error))?;
+    // The server creates a missing directory later in its first start, and must also start on a full disk.
+    let tolerated = [ErrorKind::StorageFull, ErrorKind::QuotaExceeded];
+    if !path.parent().is_some_and(Path::exists) {
+        return Ok(cache);
     }
-    let file = OpenOptions::new().create(true).append(true).mode(0o600).open(cache);
-    file.map(drop).map_err(|error| unwritable_cache_error(cache, &error))
+    match OpenOptions::new().create(true).append(true).mode(0o600).open(cache.path()) {
+        Err(error) if !tolerated.contains(&error.kind()) => Err(unwritable_cache_error(cache.path(), &error)),
+        _ => Ok(cache),
+    }
 }
 
 fn unwritable_cache_error(cache: &Path, error: &io::Error) -> KerberosError {

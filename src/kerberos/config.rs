@@ -21,7 +21,7 @@ use crate::config::jaas::{Jaas, JaasSection, LoginModule, LoginModuleKind};
 
 /// The file name of the replay cache. The cache is kept in the data directory because it must survive a
 /// restart and must not be shared with another server.
-const REPLAY_CACHE: &str = "krb5.rcache2";
+const REPLAY_CACHE: &str = "krb5.seen";
 /// The service name that is used if `kerberos.principal` is not set.
 const DEFAULT_SERVICE: &str = "zookeeper";
 
@@ -198,7 +198,7 @@ mod tests {
                    useKeytab=\"file:///etc/zk.keytab\" credsType=both principal=\"zookeeper/zk1@R\"; };";
         let read = of_jaas(sun, true).unwrap().gssapi;
         assert_eq!(read, of_jaas(ibm, true).unwrap().gssapi);
-        let replay_cache = Some(PathBuf::from("/data/krb5.rcache2"));
+        let replay_cache = Some(PathBuf::from("/data/krb5.seen"));
         let keytab = PathBuf::from("/etc/zk.keytab");
         let principal = "zookeeper/zk1@R".to_owned();
         assert_eq!(read, Some(GssapiConfig { keytab, principal, replay_cache }));

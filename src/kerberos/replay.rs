@@ -1,26 +1,28 @@
-//! A replay cache for use with MIT Kerberos before 1.18.
+//! The replay cache, which makes sure that no Kerberos authenticator is accepted twice.
 //!
-//! Since version 1.18, the library can keep its replay cache in a file that the caller names (cache type
-//! `file2`). Older versions offer only the type `dfl`, which is unsuitable for a server: its directory can be
-//! set only through the environment, it syncs the disk for every authentication, and two credentials that
-//! share a file do not see each other's entries. With those versions, the acceptor disables the library's
-//! cache and uses this one.
+//! The acceptor disables the caches of MIT Kerberos, because they refuse every client that they cannot record
+//! on disk. A full disk would then lock out the clients that could free space, and the other members. Before
+//! version 1.18, the library also syncs the disk for every authentication.
 //!
 //! The cache stores a hash of each accepted authenticator, in two generations. New entries go into the
 //! current generation. Once that generation is older than the retention time, all entries of the previous
 //! generation have expired. The current generation then becomes the previous one, and a new one is started.
-//! Entries are also appended to one file per generation, so that they survive a restart. As with the
-//! library's `file2`, the files are not synced.
+//!
+//! Replays are detected in memory. Entries are also appended to one file per generation, without a sync, so
+//! that they survive a restart. The current file has space allocated in advance. An entry that still cannot be
+//! written is kept in memory only.
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, ErrorKind, Read as _, Write as _};
+use std::io::{self, BufReader, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{FallocateFlags, fallocate};
 use sha2::{Digest as _, Sha256};
+use tracing::{info, warn};
 
-use crate::limits::REPLAY_CACHE_ENTRIES;
+use crate::limits::{REPLAY_CACHE_ENTRIES, REPLAY_CACHE_RESERVE, REPLAY_CACHE_RESERVE_EVERY};
 
 /// The first half of the SHA-256 hash of an encrypted authenticator.
 type Tag = [u8; 16];
@@ -36,6 +38,11 @@ pub(super) enum Freshness {
     Replayed,
 }
 
+/// The current generation has reached [`REPLAY_CACHE_ENTRIES`].
+#[derive(Debug, thiserror::Error)]
+#[error("the cache is full; look for a client that authenticates in a loop")]
+pub(super) struct ReplayCacheFull;
+
 #[derive(Default)]
 struct ReplayGeneration {
     /// When the first entry was added, in seconds since the Unix epoch.
@@ -48,10 +55,11 @@ impl ReplayGeneration {
     /// ignored.
     fn load(path: &Path) -> io::Result<ReplayGeneration> {
         let mut generation = ReplayGeneration::default();
-        let file = match File::open(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(generation),
-            other => other?,
-        };
+        // `oxkeeper check` may run as a user who cannot look into the data directory, which is not an error.
+        if !path.exists() {
+            return Ok(generation);
+        }
+        let file = File::open(path)?;
         let records = file.metadata()?.len() / RECORD_BYTES;
         let mut reader = BufReader::new(file);
         for _ in 0..records.min(REPLAY_CACHE_ENTRIES as u64) {
@@ -79,6 +87,8 @@ pub(super) struct ReplayCache {
     /// The file of the current generation. It is opened on the first write, because the data directory may
     /// not exist yet when the cache is loaded.
     file: Option<File>,
+    /// The number of entries that could not be written since the last one that could.
+    unwritten: u64,
     retention_seconds: i64,
 }
 
@@ -98,6 +108,7 @@ impl ReplayCache {
             current_path,
             previous_path,
             file: None,
+            unwritten: 0,
             retention_seconds: clock_skew.saturating_mul(2),
         })
     }
@@ -112,43 +123,63 @@ impl ReplayCache {
     ///
     /// # Errors
     ///
-    /// Fails if the cache is full or cannot be written. The client must then not be authenticated.
-    pub(crate) fn record(&mut self, authenticator: &[u8], now: i64) -> io::Result<Freshness> {
+    /// Fails if the cache is full. The client must then not be authenticated.
+    pub(crate) fn record(&mut self, authenticator: &[u8], now: i64) -> Result<Freshness, ReplayCacheFull> {
         let mut tag = Tag::default();
         tag.copy_from_slice(&Sha256::digest(authenticator)[..size_of::<Tag>()]);
         if self.current.tags.contains(&tag) || self.previous.tags.contains(&tag) {
             return Ok(Freshness::Replayed);
         }
         if self.current.started.is_some_and(|started| now.saturating_sub(started) > self.retention_seconds) {
-            self.rotate()?;
+            self.rotate();
         }
         // Entries cannot be evicted to make room, because each one is needed until it expires.
         if self.current.tags.len() >= REPLAY_CACHE_ENTRIES {
-            return Err(io::Error::other(
-                "the cache is full; look for a client that authenticates in a loop",
-            ));
+            return Err(ReplayCacheFull);
         }
-        self.append(tag, now)?;
+        self.persist(tag, now);
         self.current.insert(tag, now);
         Ok(Freshness::Fresh)
     }
 
-    fn rotate(&mut self) -> io::Result<()> {
-        match fs::rename(&self.current_path, &self.previous_path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => self.file = None,
-        }
+    fn rotate(&mut self) {
+        // If the rename fails, the current file holds both generations, so no entry is lost.
+        let _ = fs::rename(&self.current_path, &self.previous_path);
+        self.file = None;
         self.previous = std::mem::take(&mut self.current);
-        Ok(())
+    }
+
+    /// Writes an entry if possible, and logs when writes start or stop failing.
+    fn persist(&mut self, tag: Tag, now: i64) {
+        let result = self.append(tag, now);
+        let file = self.current_path.display();
+        match (&result, self.unwritten) {
+            (Err(error), 0) => warn!(
+                %file,
+                "cannot write the Kerberos replay cache: {error}; clients can still authenticate, but a \
+                 restart forgets the new entries: free some disk space, or check the file"
+            ),
+            (Ok(()), unwritten @ 1..) => {
+                info!(%file, unwritten, "the Kerberos replay cache is written again")
+            }
+            _ => {}
+        }
+        self.unwritten = if result.is_ok() { 0 } else { self.unwritten + 1 };
     }
 
     fn append(&mut self, tag: Tag, now: i64) -> io::Result<()> {
         // The file is put back into `self.file` only after a successful write. After a failure, the next call
         // reopens it, which truncates the incomplete record.
+        let needs_reserve =
+            self.file.is_none() || self.current.tags.len().is_multiple_of(REPLAY_CACHE_RESERVE_EVERY);
         let mut file = match self.file.take() {
             Some(file) => file,
             None => open_at_record_boundary(&self.current_path)?,
         };
+        if needs_reserve {
+            // The write may succeed even if there is no room for the whole reserve.
+            let _ = fallocate(&file, FallocateFlags::KEEP_SIZE, file.metadata()?.len(), REPLAY_CACHE_RESERVE);
+        }
         file.write_all(&[&now.to_be_bytes()[..], &tag].concat())?;
         self.file = Some(file);
         Ok(())
@@ -158,7 +189,10 @@ impl ReplayCache {
 fn open_at_record_boundary(path: &Path) -> io::Result<File> {
     let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
     let length = file.metadata()?.len();
-    file.set_len(length - length % RECORD_BYTES)?;
+    // Truncating releases the reserve, even if the length stays the same.
+    if !length.is_multiple_of(RECORD_BYTES) {
+        file.set_len(length - length % RECORD_BYTES)?;
+    }
     Ok(file)
 }
 
@@ -169,7 +203,7 @@ mod tests {
     const SKEW: i64 = 300;
 
     fn load(directory: &Path) -> ReplayCache {
-        ReplayCache::load(&directory.join("krb5.rcache2"), SKEW).unwrap()
+        ReplayCache::load(&directory.join("krb5.seen"), SKEW).unwrap()
     }
 
     #[test]
@@ -202,12 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn an_authenticator_that_cannot_be_written_is_an_error() {
+    fn an_authenticator_that_cannot_be_written_is_accepted_once() {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("data");
         let mut cache = load(&data);
-        assert_eq!(cache.record(b"first", 1).unwrap_err().kind(), ErrorKind::NotFound);
-        fs::create_dir(&data).unwrap();
         assert_eq!(cache.record(b"first", 1).unwrap(), Freshness::Fresh);
+        assert_eq!(cache.record(b"first", 1).unwrap(), Freshness::Replayed);
+        fs::create_dir(&data).unwrap();
+        assert_eq!(cache.record(b"second", 2).unwrap(), Freshness::Fresh);
+        assert_eq!(load(&data).record(b"second", 3).unwrap(), Freshness::Replayed);
     }
 }

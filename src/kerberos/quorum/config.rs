@@ -32,7 +32,7 @@ use crate::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslSer
 use crate::kerberos::{default_realm, keytab_of};
 
 /// The file name of the replay cache in the data directory. It is separate from the replay cache for clients.
-const REPLAY_CACHE: &str = "krb5-quorum.rcache2";
+const REPLAY_CACHE: &str = "krb5-quorum.seen";
 
 /// The principals that may currently join. The value is replaced when the ensemble is reconfigured.
 pub(crate) type SharedAllowedPrincipals = Arc<ArcSwap<AllowedPrincipals>>;

@@ -76,7 +76,7 @@ use source::RedactedConfig;
 
 /// Name of the Kerberos replay cache for HTTP authentication. The file is in the data directory, and no other
 /// server uses it.
-const REPLAY_CACHE: &str = "krb5.http.rcache2";
+const REPLAY_CACHE: &str = "krb5.http.seen";
 
 /// Starts the admin server if it is enabled, and returns its background tasks.
 ///

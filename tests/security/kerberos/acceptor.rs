@@ -347,15 +347,15 @@ fn wrong_keys() {
     unusable_server_files(step);
 }
 
-/// Checks that a missing or unusable keytab or replay cache is reported as a server fault, not as a failed
-/// authentication of the client.
+/// Checks that a missing or unusable keytab is reported as a server fault, not as a failed
+/// authentication of the client. An unusable replay cache file does not prevent authentication.
 fn unusable_server_files(step: impl Fn(&str) -> SaslStep) {
     let broken = |reason: Reason, words: &str| match step("localhost") {
         SaslStep::ServerError(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
         other => panic!("our own fault, not the client's: {other:?}"),
     };
     let keytab = path_from_parent("KEYTAB");
-    let replays = path_from_parent("REPLAYS");
+    let replays = path_from_parent("REPLAYS").with_extension("seen");
     let away = keytab.with_extension("away");
     let kept = replays.with_extension("kept");
     std::fs::rename(&keytab, &away).unwrap();
@@ -366,7 +366,7 @@ fn unusable_server_files(step: impl Fn(&str) -> SaslStep) {
     logged_in(step("localhost"));
     std::fs::rename(&replays, &kept).unwrap();
     std::fs::create_dir(&replays).unwrap();
-    broken(Reason::KrbOther, "replay cache");
+    logged_in(step("localhost"));
     std::fs::remove_dir(&replays).unwrap();
     std::fs::rename(&kept, &replays).unwrap();
     logged_in(step("localhost"));

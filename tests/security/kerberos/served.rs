@@ -162,11 +162,10 @@ fn a_recorded_login_is_refused_with_a_library_that_lacks_file2() {
     }
     let mut spec = spec(&path_from_parent("KRB5_CONFIG"));
     spec.env.push(("LD_LIBRARY_PATH".to_owned(), libraries.path().display().to_string()));
+    let mut ldd = std::process::Command::new("ldd");
+    let linked = ldd.arg(ox::binary()).env("LD_LIBRARY_PATH", libraries.path()).output().unwrap().stdout;
+    assert!(String::from_utf8_lossy(&linked).contains("old-krb5"), "the server does not use the old library");
     replays_are_refused(&spec);
-    assert!(
-        path_from_parent("REALM_DIR").join("data/krb5.seen").exists(),
-        "the server did not use the old library"
-    );
 }
 
 fn replays_are_refused(spec: &Spec) {
