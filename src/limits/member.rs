@@ -24,6 +24,11 @@ pub(crate) const LEADER_ENDED_SESSIONS: usize = 65_536;
 /// for two thirds of it (the Java and C clients).
 pub(crate) const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
 
+/// The hold of a local session also ends when the member's last confirmed contact with the ensemble is as old
+/// as the session timeout divided by this value. A client that has had no reply since that contact may time
+/// out from then on, because its last reply can be another third of the timeout older.
+pub(crate) const LOCAL_HOLD_SHARE_OF_TIMEOUT: u32 = 3;
+
 /// Maximum bytes of transactions that a member receives and leaves unapplied while it keeps client
 /// connections open during a change of leader. A member that has missed more than this closes the
 /// connections.

@@ -100,7 +100,7 @@ impl Lease {
         Contact { confirmed, usual_age: Instant(self.open_until.load(Ordering::Relaxed)).since(confirmed) }
     }
 
-    fn confirmed(&self) -> Instant {
+    pub(crate) fn confirmed(&self) -> Instant {
         Instant(self.confirmed.load(Ordering::Relaxed))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Production code calls [`on`] at the place where each defect is injected. Without the cargo feature
 //! `mutants`, as in release builds and packages, [`on`] is the constant `false` and the compiler removes the
-//! defective code.
+//! defective code. Unit tests can always enable mutants.
 //!
 //! # Invariants
 //!
@@ -42,6 +42,20 @@ pub const ALL: &[(&str, &str)] = &[
     ("truncated-write-stays-matched", "a write whose transaction was truncated is not submitted again"),
     ("resubmitted-in-same-epoch", "a write is sent again to a leader that may still have it"),
     ("move-ignored", "a write is submitted again after its client has moved"),
+    ("hold-counts-from-waking", "a member that was paused holds local sessions that have long expired"),
+    ("overdue-hold-resumes", "a member that was paused during a hold resumes overdue connections"),
+    (
+        "relay-ignores-moves",
+        "a relay forwards a write although its client has moved within the relay's group",
+    ),
+    ("stale-write-examined", "a write of a session that has moved can have a result other than SessionMoved"),
+    ("longer-timeout-has-xid", "the record of a longer timeout can be mistaken for the result of a write"),
+    ("queued-reads-unlimited", "reads that are queued after a write escape flow control"),
+    ("stale-learner-serves", "a learner keeps its clients however far its tree lags"),
+    ("apply-backlog-unbounded", "a learner accepts proposals faster than it applies them, without limit"),
+    ("own-pause-is-lag", "a learner takes its own pause for slowness, and disconnects its clients"),
+    ("lagging-learner-counted", "a learner that lags counts as synchronized"),
+    ("local-lease-unlimited", "a learner answers local sessions however old its leader's packets are"),
     ("deaf-leader-stands-again", "a leader that cannot hear its followers is elected again"),
     ("moved-session-writes", "a session can still write through the member that it has left"),
     ("learner-read-overtakes", "a learner answers a read before an earlier write of its session"),
@@ -183,7 +197,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("digest-misloaded", "a snapshot is read with a wrong digest"),
 ];
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 mod switch {
     use std::cell::Cell;
     use std::sync::OnceLock;
@@ -215,21 +229,34 @@ mod switch {
     }
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub use switch::{everywhere, here};
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub(crate) use switch::{is_any_on, on};
 
 /// Returns whether the named mutant is enabled, which it never is without the `mutants` feature.
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
 pub const fn on(_: &str) -> bool {
     false
 }
 
 /// Returns whether any mutant is enabled, which is never the case without the `mutants` feature.
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
 pub const fn is_any_on() -> bool {
     false
+}
+
+/// Runs a unit test, which must pass as it is and fail with each of `mutants`.
+#[cfg(test)]
+pub(crate) fn assert_detects(mutants: &[&'static str], test: fn()) {
+    test();
+    for name in mutants {
+        assert!(ALL.iter().any(|(known, _)| known == name), "{name} is not in the table");
+        here(Some(name));
+        let outcome = std::panic::catch_unwind(test);
+        here(None);
+        assert!(outcome.is_err(), "the test does not detect {name}");
+    }
 }

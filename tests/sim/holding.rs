@@ -101,6 +101,29 @@ pub fn clients_move_before_an_election(plan: &mut Plan) {
     plan.shape.small_steps = false;
 }
 
+/// Clients leave observers whose packets to their relays are delayed, and may resume their sessions there.
+fn clients_move_to_a_relay(plan: &mut Plan) {
+    let mut faults = Vec::new();
+    for round in 0..6 {
+        let at = 3000 + 1200 * round as Time;
+        let directions = (0..3).map(|voter| (3 + round % 2, voter)).collect();
+        faults.push(at_ms(at, 450, FaultKind::Cut { directions, port: None }));
+        faults.push(at_ms(at + 100, 0, FaultKind::Disconnect));
+    }
+    busy(plan, faults);
+    plan.shape.voters = 3;
+    plan.shape.observers = 2;
+    plan.shape.relays = true;
+    plan.shape.clients = 8;
+    plan.shape.think_time = 30 * MS;
+    plan.shape.small_steps = false;
+}
+
+#[test]
+fn a_write_that_was_left_at_an_observer_is_refused() {
+    run_each(&[clients_move_to_a_relay]);
+}
+
 #[test]
 fn no_connection_is_closed_when_the_leader_changes() {
     run_each(&[changes_of_leader]);

@@ -23,12 +23,13 @@
 //!   once a later leader is established. A write is therefore never applied twice.
 //! * The requests of a connection are resubmitted in their original order, before any requests that arrived
 //!   during the hold.
+//! * No request is resubmitted after the deadline of its connection, even if the process was paused.
 //! * A connection is closed if the node cannot determine the outcome of one of its requests.
 
 use super::hold_state::{HoldStage, HoldState};
 use super::{Node, Parts};
 use crate::disk::Durable;
-use crate::limits::{HELD_HISTORY_BYTES, HOLD_SHARE_OF_TIMEOUT};
+use crate::limits::{HELD_HISTORY_BYTES, HOLD_SHARE_OF_TIMEOUT, LOCAL_HOLD_SHARE_OF_TIMEOUT};
 use crate::proto::OpCode;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
@@ -121,8 +122,16 @@ impl Node {
         // A held client gets no replies, not even to pings. Hold it for only a fraction of its session
         // timeout, so that it still has time to reach another server before the session expires.
         let deadline = |conn: &Arc<Conn>| {
-            let timeout = Duration::from_millis(conn.session()?.timeout_ms().into());
-            Some((now + longest.min(timeout / HOLD_SHARE_OF_TIMEOUT), conn.clone()))
+            let session = conn.session()?;
+            let timeout = Duration::from_millis(session.timeout_ms().into());
+            let mut at = now + longest.min(timeout / HOLD_SHARE_OF_TIMEOUT);
+            // The next leader's history shows whether a global session has moved or expired. Nothing records
+            // that the client of a local session has given up, so only time can rule that out. The time
+            // counts from the last contact, because this process may have been paused since then.
+            if session.is_local() && !mutant::on("hold-counts-from-waking") {
+                at = at.min(self.shared.lease.confirmed() + timeout / LOCAL_HOLD_SHARE_OF_TIMEOUT);
+            }
+            Some((at, conn.clone()))
         };
         let established = self.sessions.conns().filter(|conn| conn.phase() == ConnPhase::Established);
         let mut deadlines: Vec<_> = established.filter_map(deadline).collect();
@@ -287,7 +296,11 @@ pub(super) struct HeldClients {
 impl Node {
     /// Ends the hold, if there is one, because a role in `epoch` is about to serve. The caller must pass the
     /// result to [`Node::resume`] once that role has started.
-    pub(super) fn take_held(&mut self, epoch: u32) -> Option<HeldClients> {
+    pub(super) fn take_held(&mut self, epoch: u32, now: Now) -> Option<HeldClients> {
+        // After a pause, the packet that ends the hold can be handled before the timer that is overdue.
+        if !mutant::on("overdue-hold-resumes") {
+            self.close_overdue(now);
+        }
         let hold = self.hold.take()?;
         assert_eq!(hold.stage, HoldStage::CatchingUp, "a role would serve without the history of its leader");
         let learner = self.role.learner_mut().expect("a holding node has the state of a learner");

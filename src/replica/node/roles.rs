@@ -36,7 +36,7 @@ impl Node {
     /// The exception is a session that this node already knew to be inactive when it led the previous epoch
     /// ([`crate::session::SessionSilence`]).
     pub(crate) fn lead(&mut self, epoch: u32, now: Now) {
-        let held = self.take_held(epoch);
+        let held = self.take_held(epoch, now);
         if held.is_none() {
             self.begin_role(now);
         }
@@ -82,7 +82,7 @@ impl Node {
 
     /// Starts to serve clients, after the leader of `epoch` has declared this learner up to date.
     pub(crate) fn serve(&mut self, epoch: u32, now: Now) {
-        let held = self.take_held(epoch);
+        let held = self.take_held(epoch, now);
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve(epoch);
         // This member has now followed another leader, which may have heard from the sessions that were

@@ -18,8 +18,9 @@ use crate::replica::observe::Event;
 use crate::replica::request::TxnSource;
 use crate::replica::role::{LearnerLink, SessionOwner};
 use crate::txn::{Txn, kind};
-use crate::types::Id;
+use crate::types::{Id, mutant};
 use crate::zab::leader::SyncOrigin;
+use crate::zab::learner::MOVED_OP;
 
 impl Admitter {
     /// Handles a request that a learner has forwarded for one of its clients. Does nothing if this node is no
@@ -59,7 +60,8 @@ impl Admitter {
         // the request before it saw the close. The list of recently ended sessions distinguishes the two
         // cases.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
-        let moved = is_known && !leader.claim(session, SessionOwner::Learner(from.server));
+        let moved = request.op == MOVED_OP
+            || (is_known && !leader.claim(session, SessionOwner::Learner(from.server)));
         let has_ended = !is_known && leader.has_ended(session);
         // The leader never sees this client's connection. Report its identities when it may be creating an
         // ephemeral, so that the session can be attributed to a user.
@@ -69,6 +71,9 @@ impl Admitter {
         let sender = WriteSender::Learner { session, xid, identities };
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = match op {
+                // The client's new member may match this transaction to a newer request with the same xid.
+                // `SessionMoved` is the only harmless result, because it closes the connection without a reply.
+                _ if moved && !mutant::on("stale-write-examined") => Admitted::Refused(Code::SessionMoved),
                 None => Admitted::Refused(Code::Unimplemented),
                 Some(_) if has_ended => Admitted::Refused(Code::SessionExpired),
                 Some(OpCode::CloseSession) => Admitted::Refused(Code::SessionMoved),

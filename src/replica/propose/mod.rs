@@ -173,6 +173,23 @@ impl Admitter {
         }
     }
 
+    /// Proposes the `createSession` transaction that raises the logged timeout of an existing session.
+    pub(crate) fn propose_timeout(
+        &mut self,
+        cx: &mut Context<'_>,
+        applier: &mut Applier,
+        id: SessionId,
+        timeout: i32,
+    ) {
+        let xid = if mutant::on("longer-timeout-has-xid") { 0 } else { moves::NO_REQUEST };
+        let admitted = self.admit(cx, Requester::without_identity(id, xid), |admission| {
+            admission.admit_own(kind::CREATE_SESSION, Txn::CreateSession { timeout })
+        });
+        if let Some(record) = admitted {
+            propose(cx, applier, record, TxnSource::Remote, None);
+        }
+    }
+
     /// Proposes the deletion of an empty container or an expired TTL node, and returns its zxid. Returns
     /// `None` if the znode no longer qualifies because it has changed since the scan, or if the epoch has no
     /// zxid left.

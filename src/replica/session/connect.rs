@@ -226,7 +226,7 @@ fn record_move(
     let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
     let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
     if is_longer && !mutant::on("longer-timeout-unlogged") {
-        admitter.open_session(cx, applier, id, timeout, TxnSource::Remote);
+        admitter.propose_timeout(cx, applier, id, timeout);
     }
     admitter.propose_move(cx, applier, id, source);
 }

@@ -16,9 +16,10 @@ use crate::error::Code;
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{SessionId, Zxid};
 
-/// The xid in the transaction's header. The client protocol reserves this value for watch notifications, so a
-/// learner does not mistake the transaction for the result of a request.
-const NO_REQUEST: i32 = crate::proto::xid::NOTIFICATION;
+/// The xid of the transactions that the leader logs when a session is resumed. The client protocol reserves
+/// this value for watch notifications, so no learner mistakes them for the result of a request. A ZooKeeper
+/// learner compares only the session and the xid, and some clients number their requests from 0.
+pub(crate) const NO_REQUEST: i32 = crate::proto::xid::NOTIFICATION;
 
 /// Builds the transaction that records a move of `session`.
 pub(crate) fn record(session: SessionId, zxid: Zxid, wall_ms: i64) -> Record {

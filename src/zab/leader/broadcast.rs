@@ -17,6 +17,7 @@ use crate::peer::payload::encode_designated;
 use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
+use crate::zab::learner::{MOVED_MARK, MOVED_OP};
 use crate::zab::membership::designated_leader;
 use crate::zab::quorum::{Quorum, Quorums};
 use crate::zab::types::Proposal;
@@ -123,7 +124,10 @@ impl Leader {
                 self.forward_request(LeaderOutput::Revalidate { link, server, touch });
             }
             PacketKind::Request if self.stage == LeaderStage::Serving => {
-                let request = ForwardedRequest::decode(&data)?;
+                let mut request = ForwardedRequest::decode(&data)?;
+                if packet.zxid == MOVED_MARK {
+                    request.op = MOVED_OP;
+                }
                 self.forward_request(LeaderOutput::Request { link, server, request, auth: packet.auth });
             }
             PacketKind::Request => {

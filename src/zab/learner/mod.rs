@@ -26,6 +26,7 @@
 
 mod broadcast;
 mod io;
+mod owners;
 mod pings;
 mod reasons;
 mod register;
@@ -40,6 +41,7 @@ mod relay_tests;
 mod tests;
 
 pub use io::{LearnerInput, LearnerOutput};
+pub(crate) use owners::{MOVED_MARK, MOVED_OP};
 pub(crate) use reasons::{LeaveReason, RelayHangupReason};
 pub(crate) use relay::RelayConfig;
 
@@ -336,17 +338,17 @@ impl Learner {
 
     /// Forwards a client's request to the leader.
     pub(crate) fn request(&mut self, request: &ForwardedRequest, auth: Vec<Id>) {
-        if let Some(relay) = self.relay.as_mut().filter(|_| request.is_sync()) {
-            relay.record_own_sync();
-        }
+        let me = self.config.me;
+        let zxid =
+            self.relay.as_mut().map_or(owners::UNMARKED, |relay| relay.record_own_request(request, me));
         let data = Some(request.encode());
-        self.send(Packet { kind: PacketKind::Request, zxid: Zxid(-1), data, auth });
+        self.send(Packet { kind: PacketKind::Request, zxid, data, auth });
     }
 
     /// Asks the leader whether a session is still valid.
     pub(crate) fn revalidate(&mut self, touch: Touch) {
         if let Some(relay) = &mut self.relay {
-            relay.record_own_revalidation(touch.session);
+            relay.record_own_revalidation(touch.session, self.config.me);
         }
         self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
     }

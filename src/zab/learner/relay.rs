@@ -14,6 +14,7 @@
 //! * A reply from the leader goes to the sender of the oldest matching request. If that observer has
 //!   disconnected, the reply is dropped.
 
+use super::owners::{MOVED_MARK, SessionOwners};
 use super::reasons::{ObserverViolation, RelayHangupReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
@@ -56,6 +57,7 @@ pub(super) struct Relay {
     /// For each session, the senders of its pending revalidations, oldest first. An entry is an observer's
     /// link and the session timeout, or `None` for the relay itself.
     revalidations: BTreeMap<SessionId, VecDeque<Option<(LinkId, i32)>>>,
+    owners: SessionOwners,
     /// The sessions that observers have reported as active since the last report to the leader, with their
     /// timeouts.
     touches: BTreeMap<SessionId, i32>,
@@ -73,6 +75,7 @@ impl Relay {
             peers: LearnerPeers::default(),
             syncs: VecDeque::new(),
             revalidations: BTreeMap::new(),
+            owners: SessionOwners::default(),
             touches: BTreeMap::new(),
             responses: Responses::default(),
             next_ping: now,
@@ -80,13 +83,17 @@ impl Relay {
         }
     }
 
-    /// Records a `sync` of one of the relay's own clients.
-    pub(crate) fn record_own_sync(&mut self) {
-        self.syncs.push_back(None);
+    /// Records a request of one of the relay's own clients, and returns the zxid field for its packet.
+    pub(crate) fn record_own_request(&mut self, request: &ForwardedRequest, me: ServerId) -> Zxid {
+        if request.is_sync() {
+            self.syncs.push_back(None);
+        }
+        self.owners.mark(request, me)
     }
 
     /// Records a revalidation that the relay requested for one of its own clients.
-    pub(crate) fn record_own_revalidation(&mut self, session: SessionId) {
+    pub(crate) fn record_own_revalidation(&mut self, session: SessionId, me: ServerId) {
+        self.owners.resumed(session, me);
         self.revalidations.entry(session).or_default().push_back(None);
     }
 
@@ -105,6 +112,9 @@ impl Relay {
         let first = waiting.pop_front().flatten();
         if waiting.is_empty() {
             self.revalidations.remove(&word.session);
+            if !word.valid {
+                self.owners.ended(word.session);
+            }
         }
         let (link, timeout) = first?;
         if word.valid {
@@ -349,6 +359,7 @@ impl Learner {
     ) -> Result<(), RelayHangupReason> {
         let needs = self.next_answer();
         let Some(relay) = &mut self.relay else { return Ok(()) };
+        let Some(sender) = relay.peers.get(link).map(|peer| peer.server) else { return Ok(()) };
         let data = packet.data.clone().unwrap_or_default();
         match packet.kind {
             // This is the second ACK of NEWLEADER, which needs no action.
@@ -366,16 +377,21 @@ impl Learner {
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(ObserverViolation::Malformed)?;
+                relay.owners.resumed(touch.session, sender);
                 relay.revalidations.entry(touch.session).or_default().push_back(Some((link, touch.timeout)));
                 self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
             }
             PacketKind::Request => {
+                let request = ForwardedRequest::decode(&data).map_err(ObserverViolation::Malformed)?;
                 // A SYNC reply does not identify its request, so the relay has to remember the sender. A
                 // write needs no such record, because its reply is the commit, which all observers get.
-                if ForwardedRequest::decode(&data).map_err(ObserverViolation::Malformed)?.is_sync() {
+                if request.is_sync() {
                     relay.syncs.push_back(Some(link));
                 }
-                self.send(Packet { zxid: Zxid(-1), ..packet });
+                // The observer may itself be a relay, whose mark must reach the leader.
+                let zxid =
+                    if packet.zxid == MOVED_MARK { MOVED_MARK } else { relay.owners.mark(&request, sender) };
+                self.send(Packet { zxid, ..packet });
             }
             other => return Err(ObserverViolation::UnexpectedPacket { kind: other }.into()),
         }
@@ -384,7 +400,10 @@ impl Learner {
 
     /// Sends a committed transaction to every observer whose sync stream has begun.
     pub(super) fn inform_observers(&mut self, proposal: &Proposal, designated: Option<ServerId>) {
-        let Some(relay) = &self.relay else { return };
+        let Some(relay) = &mut self.relay else { return };
+        if let Some(session) = proposal.closed_session() {
+            relay.owners.ended(session);
+        }
         let packet = match designated {
             None => Packet::with(PacketKind::Inform, proposal.zxid, proposal.bytes.clone()),
             Some(leader) => {

@@ -11,12 +11,6 @@ fn three() -> (Cluster, i64, [i64; 2]) {
     (cluster, leader, followers)
 }
 
-/// Returns the xid and the error code of every frame that the client has received.
-fn received(client: &Client) -> Vec<(i32, i32)> {
-    let header = |frame: Vec<u8>| ReplyHeader::decode(&mut Reader::new(&frame)).unwrap();
-    frames(&client.conn).into_iter().map(header).map(|header| (header.xid, header.err)).collect()
-}
-
 fn watch(cluster: &mut Cluster, client: &mut Client, path: &str) -> Option<i32> {
     cluster.request(client, OpCode::Exists, &Asked::Exists { path: path.into(), watch: true })
 }
@@ -133,4 +127,42 @@ fn a_longer_timeout_of_a_resumed_session_outlives_the_leader() {
         let next = cluster.elect();
         assert_eq!(cluster.servers[&next].member.shared().store().sessions[&session.0], 20_000);
     }
+}
+
+/// Returns an ensemble with local sessions, whose leader is member 3, and a client of member 1.
+fn local_client() -> (Cluster, Client) {
+    let mut cluster = Cluster::new(3, |config| config.replica.local_sessions = true);
+    assert_eq!(cluster.elect(), 3);
+    let client = cluster.connect(1);
+    (cluster, client)
+}
+
+#[test]
+fn the_write_of_a_local_session_survives_a_short_pause_but_not_a_long_one() {
+    mutant::assert_detects(&["hold-counts-from-waking"], || {
+        for (pause, survives) in [(2, true), (40, false)] {
+            let (mut cluster, mut client) = local_client();
+            cluster.now.mono = cluster.now.mono + Duration::from_secs(pause);
+            cluster.kill(3);
+            assert_eq!(cluster.create(&mut client, "/old"), None);
+            let leader = cluster.elect();
+            assert_eq!(cluster.exists(leader, "/old"), survives);
+            assert_eq!(client.conn.phase() == ConnPhase::Established, survives);
+        }
+    });
+}
+
+#[test]
+fn a_pause_just_before_the_end_of_a_hold_does_not_extend_it() {
+    mutant::assert_detects(&["overdue-hold-resumes"], || {
+        let (mut cluster, mut client) = local_client();
+        cluster.kill(3);
+        cluster.delay_packets_of(Some(1));
+        assert_eq!(cluster.create(&mut client, "/old"), None);
+        cluster.advance(1000);
+        cluster.now.mono = cluster.now.mono + Duration::from_secs(40);
+        cluster.delay_packets_of(None);
+        assert!(!cluster.exists(cluster.leader().unwrap(), "/old"));
+        assert_eq!(client.conn.phase(), ConnPhase::Closed);
+    });
 }

@@ -4,6 +4,7 @@
 mod hold;
 mod last_copy;
 mod lease;
+mod moves;
 mod net;
 mod observers;
 mod reconfig;
@@ -14,7 +15,7 @@ use super::*;
 use crate::jute::Reader;
 use crate::proto::{ConnectRequest, ConnectResponse, CreateKind, OpCode, ReplyHeader, Request as Asked};
 use crate::replica::{Accepted, Conn, DiskDone, StorageState, Wake, accept};
-use crate::types::{Acl, ConnId, ServerId, ServerRole, SessionId, Zxid};
+use crate::types::{Acl, ConnId, ServerId, ServerRole, SessionId, Zxid, mutant};
 use net::Cluster;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,6 +116,12 @@ fn frames(conn: &Conn) -> Vec<Vec<u8>> {
         out.push(r.buffer().unwrap().unwrap().to_vec());
     }
     out
+}
+
+/// Returns the xid and the error code of every frame that the client has received.
+fn received(client: &Client) -> Vec<(i32, i32)> {
+    let header = |frame: Vec<u8>| ReplyHeader::decode(&mut Reader::new(&frame)).unwrap();
+    frames(&client.conn).into_iter().map(header).map(|header| (header.xid, header.err)).collect()
 }
 
 #[test]

@@ -70,6 +70,8 @@ pub(crate) struct Cluster {
     /// The warnings of all members, each with the id of the member that logged it.
     pub warnings: Vec<(i64, LastCopyWarning)>,
     cut_off: Vec<i64>,
+    /// The member whose quorum packets stay in transit.
+    delayed: Option<i64>,
     next_accepted: u64,
     adjust: fn(&mut MemberConfig),
 }
@@ -99,6 +101,7 @@ impl Cluster {
             reports: Vec::new(),
             warnings: Vec::new(),
             cut_off: Vec::new(),
+            delayed: None,
             next_accepted: 0,
             adjust,
         };
@@ -173,6 +176,23 @@ impl Cluster {
         let ends = self.servers.iter().flat_map(|(id, s)| s.ends.values().map(|end| (*id, end.other)));
         let cut: Vec<_> = ends.filter(|(id, other)| !self.reaches(*id, other.0)).collect();
         cut.into_iter().for_each(|(_, other)| self.break_end(other));
+    }
+
+    /// Keeps the quorum packets that a member sends in transit, and delivers those that were kept so far.
+    pub(crate) fn delay_packets_of(&mut self, id: Option<i64>) {
+        if let Some(before) = std::mem::replace(&mut self.delayed, id) {
+            let ends: Vec<_> = self.servers[&before].ends.values().map(|end| end.other).collect();
+            ends.into_iter().for_each(|(id, link)| self.receive(id, link));
+        }
+        self.settle();
+    }
+
+    /// Returns the header of every transaction in a member's log.
+    pub(crate) fn logged(&self, id: i64) -> Vec<crate::txn::TxnHeader> {
+        let end = *self.servers[&id].member.promises().last_zxid.get();
+        let mut log = LogIter::after(&self.disks[&id], &dirs(), Zxid::ZERO, end).unwrap();
+        let entries = std::iter::from_fn(|| log.next_entry().unwrap());
+        entries.map(|(_, bytes)| crate::txn::decode(&bytes::Bytes::from(bytes)).unwrap().header).collect()
     }
 
     fn reaches(&self, from: i64, to: i64) -> bool {
@@ -333,7 +353,9 @@ impl Cluster {
         };
         let Some(end) = self.servers.get_mut(&other.0).and_then(|s| s.ends.get_mut(&other.1)) else { return };
         end.bytes.extend_from_slice(&bytes);
-        self.receive(other.0, other.1);
+        if self.delayed != Some(id) {
+            self.receive(other.0, other.1);
+        }
         if stream {
             self.deliver(id, MemberInput::Sent { link });
         }
