@@ -35,7 +35,8 @@
 //! The connection stops processing frames and stops reading while [`Service::flow`] returns [`Flow::Hold`],
 //! or while at least [`OUTGOING_HIGH_WATER`] bytes of output are unsent. TCP flow control then slows the
 //! client down. Output can still grow, for example through watch events, so the connection is closed if the
-//! socket is full and more than [`OUTGOING_HARD`] bytes are waiting.
+//! socket is full and more than [`OUTGOING_HARD`] bytes are waiting. [`super::unread`] limits the total of
+//! all connections.
 //!
 //! # Fairness
 //!
@@ -172,6 +173,10 @@ pub(crate) struct Connection<S, V: Service> {
     /// Whether the service has deferred the first frame in `leftover`. If so, the task yields, and offers the
     /// frame again in a later poll.
     frame_deferred: bool,
+    /// Whether the connection has an entry in the [`Service::output_budget`].
+    is_charged: bool,
+    /// Whether the socket has accepted bytes since that entry was last updated.
+    has_written: bool,
     /// Whether [`Service::closed`] has been called, in which case `Drop` must not call it again.
     close_reported: bool,
     /// Lets other threads write replies to the socket without waking this task. Only plaintext TCP
@@ -224,6 +229,8 @@ where
             output_withheld: false,
             has_more_chunks: false,
             frame_deferred: false,
+            is_charged: false,
+            has_written: false,
             close_reported: false,
             direct_writer: None,
         }
@@ -248,6 +255,7 @@ where
             // socket, and the connection may keep reading until the backlog reaches the high-water mark.
             let sent = self.send(cx, scratch);
             self.service.note_unsent(self.registration.client(), self.write_buffer.len() - self.write_offset);
+            self.update_output_budget(sent.is_pending());
             let killed = self.registration.waker().killed();
             match sent {
                 Poll::Ready(Err(e)) => return Poll::Ready(CloseReason::Io(e)),
@@ -315,6 +323,21 @@ where
         // it. Reschedule the task, which lets the thread's other connections run first.
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// Charges the waiting output to the shared budget while the socket is full.
+    #[inline]
+    fn update_output_budget(&mut self, is_full: bool) {
+        let was_full = std::mem::replace(&mut self.is_charged, is_full);
+        let Some(budget) = self.service.output_budget() else { return };
+        if is_full {
+            let bytes = self.write_buffer.len() - self.write_offset
+                + self.service.unshared_output(self.registration.client());
+            let has_written = std::mem::take(&mut self.has_written);
+            budget.charge(self.registration.id(), self.registration.waker(), bytes, has_written);
+        } else if was_full {
+            budget.release(self.registration.id());
+        }
     }
 
     /// Returns the number of output bytes that the socket has not accepted yet, including those still queued
@@ -585,7 +608,10 @@ where
             match ready!(Pin::new(&mut self.stream).poll_write(cx, rest)) {
                 Err(e) => return Poll::Ready(Err(e)),
                 Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                Ok(n) => self.write_offset += n,
+                Ok(n) => {
+                    self.write_offset += n;
+                    self.has_written = true;
+                }
             }
         }
         self.write_offset = 0;
@@ -659,6 +685,9 @@ where
 
 impl<S, V: Service> Drop for Connection<S, V> {
     fn drop(&mut self) {
+        if let Some(budget) = self.service.output_budget().filter(|_| self.is_charged) {
+            budget.release(self.registration.id());
+        }
         // The task was dropped before it completed, for example because its runtime is shutting down.
         if !self.close_reported {
             self.registration.release();

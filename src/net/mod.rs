@@ -15,6 +15,7 @@
 //! | [`frame`] | splits a byte stream into length-prefixed frames |
 //! | [`throttle`] | limits the rate of connect requests |
 //! | [`budget`] | limits the memory used by large requests |
+//! | [`unread`] | limits the memory used by output that clients have not read |
 //! | [`sockets`] | listening sockets for a host with several addresses |
 //! | [`peering`] | TLS, SASL, listening and connecting for the election and quorum ports |
 //! | [`election`] | connections that carry leader election messages |
@@ -36,6 +37,7 @@ pub(crate) mod service;
 pub(crate) mod sockets;
 mod task;
 pub(crate) mod throttle;
+pub(crate) mod unread;
 pub(crate) mod waker;
 
 #[cfg(test)]
@@ -58,4 +60,5 @@ pub(crate) use service::{
     ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus, Service, WordAnswer,
 };
 pub(crate) use throttle::{BlueThrottle, ConnectKind};
+pub(crate) use unread::OutputBudget;
 pub(crate) use waker::{KillReason, TaskWaker};

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::TaskWaker;
+use super::{OutputBudget, TaskWaker};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::tls::X509Identity;
@@ -130,6 +130,8 @@ pub(crate) enum CloseReason {
         /// The number of bytes waiting to be sent.
         unsent: usize,
     },
+    /// The client has a large share of the output that exceeds the [`OutputBudget`].
+    UnreadOutput,
     /// The server closed the connection for the given reason.
     Ended(&'static str),
     /// The session moved to a newer connection.
@@ -153,6 +155,7 @@ impl CloseReason {
                 | CloseReason::Malformed(_)
                 | CloseReason::LargeRequests
                 | CloseReason::Throttled
+                | CloseReason::UnreadOutput
                 | CloseReason::SlowReader { .. }
         )
     }
@@ -165,6 +168,7 @@ impl CloseReason {
             CloseReason::Io(_)
                 | CloseReason::SlowReader { .. }
                 | CloseReason::Idle
+                | CloseReason::UnreadOutput
                 | CloseReason::Handshake(_)
         )
     }
@@ -198,6 +202,10 @@ impl fmt::Display for CloseReason {
                      to be sent"
                 )
             }
+            CloseReason::UnreadOutput => f.write_str(
+                "the client is not reading fast enough, and the unread replies and watch events of all \
+                 clients take too much memory",
+            ),
             CloseReason::Ended(why) => f.write_str(why),
             CloseReason::Replaced => f.write_str("the session moved to another connection"),
             CloseReason::Handshake(reason) => write!(f, "TLS refused: {reason}"),
@@ -281,6 +289,16 @@ pub(crate) trait Service: Send + Sync + 'static {
 
     /// Returns the number of output bytes queued for the client.
     fn outgoing_len(&self, client: &Self::Client) -> usize;
+
+    /// Returns the queued output bytes that closing the connection would free.
+    fn unshared_output(&self, client: &Self::Client) -> usize {
+        self.outgoing_len(client)
+    }
+
+    /// Returns the budget for output that waits for full sockets, if there is one.
+    fn output_budget(&self) -> Option<&Arc<OutputBudget>> {
+        None
+    }
 
     /// Reports how many of the bytes taken by [`Service::take_outgoing`] the socket has not accepted yet.
     fn note_unsent(&self, _client: &Self::Client, _bytes: usize) {}

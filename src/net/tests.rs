@@ -344,6 +344,25 @@ async fn a_client_that_never_reads_its_events_is_closed() {
 }
 
 #[tokio::test]
+async fn over_the_output_budget_a_stopped_client_is_closed_and_a_slow_one_is_not() {
+    let budget = OutputBudget::new(1 << 20);
+    let service = || Echo { output_budget: Some(Arc::clone(&budget)), ..Echo::default() };
+    let [mut stopped, mut slow] = [(); 2].map(|()| TestConnection::over(service(), 1000, None));
+    for rig in [&mut stopped, &mut slow] {
+        rig.client_stream.write_all(&[connect_frame(0), frame(b"many")].concat()).await.expect("written");
+        assert_eq!(rig.reply().await, b"welcome");
+    }
+    assert_eq!(slow.client_stream.read_u32().await.expect("a length"), 300 << 10);
+    for _ in 0..300 {
+        slow.client_stream.read_exact(&mut [0; 1024]).await.expect("still connected");
+        budget.check().iter().flatten().for_each(|waker| waker.kill(KillReason::UnreadOutput));
+    }
+    assert!(stopped.client_stream.write_all(b"more").await.is_err());
+    assert!(stopped.end().await.1.contains("not reading fast enough"));
+    assert!(budget.check().is_none(), "both backlogs are released");
+}
+
+#[tokio::test]
 async fn a_large_request_beyond_the_budget_closes_at_its_length() {
     let mut rig = TestConnection::over(Echo::default(), 1000, Some(LargeBudget::new(100, 500)));
     rig.client_stream.write_all(&connect_frame(0)).await.expect("written");

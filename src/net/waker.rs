@@ -29,6 +29,8 @@ pub(crate) enum KillReason {
     NotServing = 4,
     /// An administrator asked the server to shed connections.
     Shed = 5,
+    /// All clients together have left too much output unread.
+    UnreadOutput = 6,
 }
 
 impl From<KillReason> for CloseReason {
@@ -38,6 +40,7 @@ impl From<KillReason> for CloseReason {
             KillReason::Replaced => CloseReason::Replaced,
             KillReason::Shutdown => CloseReason::Shutdown,
             KillReason::NotServing => CloseReason::NotServing,
+            KillReason::UnreadOutput => CloseReason::UnreadOutput,
             KillReason::Shed => CloseReason::Ended("an administrator asked the server to shed connections"),
         }
     }
@@ -111,6 +114,7 @@ impl TaskWaker {
             2 => Some(KillReason::Replaced),
             3 => Some(KillReason::Shutdown),
             5 => Some(KillReason::Shed),
+            6 => Some(KillReason::UnreadOutput),
             _ => Some(KillReason::NotServing),
         }
     }

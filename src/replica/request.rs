@@ -35,6 +35,8 @@ pub struct Request {
     pub(super) refusal: Option<Code>,
     /// For `setWatches`: the paths that are not registered yet.
     pub(super) watches: Option<Box<RemainingWatches>>,
+    /// For a read: the size with which its reply counts in the connection's flow control.
+    pub(super) expected_reply: u32,
 }
 
 impl Request {
@@ -143,7 +145,17 @@ impl Origin {
             asked.set_result_recorded();
         }
         let Some((record, identities)) = request else { return Err(conn) };
-        Ok(Request { conn, xid, op: Some(op), record, identities, received, refusal: None, watches: None })
+        Ok(Request {
+            conn,
+            xid,
+            op: Some(op),
+            record,
+            identities,
+            received,
+            refusal: None,
+            watches: None,
+            expected_reply: 0,
+        })
     }
 }
 

@@ -1,8 +1,10 @@
 //! Sends requests that the core loop processes in several steps over a real connection.
 
 use oxkeeper::jute::Reader;
+use oxkeeper::jute::records::{read_stat, write_acls};
 use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper::types::Acl;
 use oxkeeper::types::Acl;
 
 use crate::support::ox;
@@ -65,5 +67,36 @@ fn a_client_that_pipelines_long_reads_gets_them_as_fast_as_it_reads() {
     for _ in 0..reads {
         let reply = client.reply().expect("a reply");
         assert_eq!((reply.err, reply.body.len() / data.len()), (0, parts));
+    }
+}
+
+#[test]
+fn large_reads_between_writes_all_arrive_and_see_only_the_earlier_writes() {
+    let server = ox::start(&Spec::new()).expect("a server that serves");
+    let mut client = Wire::connect(server.port(), 30_000).expect("a session");
+    let data = vec![7; 1_000_000];
+    assert_eq!(client.create("/a", &data, 0).expect("a reply"), 0);
+    let rounds = 2 * OUTGOING_HARD / data.len();
+    let mut out = Vec::new();
+    for round in 0..rounds {
+        client.put(&mut out, OpCode::Create, |w| {
+            w.string(Some(&format!("/a/{round}")));
+            w.buffer(None);
+            write_acls(w, &[Acl::open()]);
+            w.i32(0);
+        });
+        client.put(&mut out, OpCode::GetData, |w| {
+            w.string(Some("/a"));
+            w.bool(false);
+        });
+    }
+    client.send(&out).expect("sent");
+    // As above, the server must not use this time to produce all replies.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    for round in 0..rounds {
+        assert_eq!(client.reply().expect("a reply").err, 0);
+        let body = client.reply().expect("a reply").body;
+        let stat = read_stat(&mut Reader::new(&body[4 + data.len()..])).expect("a stat");
+        assert_eq!(stat.num_children as usize, round + 1);
     }
 }

@@ -29,6 +29,7 @@ pub(crate) struct Echo {
     pub events: Mutex<Vec<NetEvent>>,
     pub largest_outgoing: AtomicUsize,
     pub offers: AtomicUsize,
+    pub output_budget: Option<Arc<OutputBudget>>,
 }
 
 #[derive(Default)]
@@ -132,6 +133,10 @@ impl Service for Echo {
         let rest = client.rest.lock().len();
         rest + client.outgoing.lock().len()
     }
+    fn output_budget(&self) -> Option<&Arc<OutputBudget>> {
+        self.output_budget.as_ref()
+    }
+
     fn lend_buffer(&self, client: &EchoClient, buffer: &mut Vec<u8>) {
         let mut out = client.outgoing.lock();
         if out.is_empty() {

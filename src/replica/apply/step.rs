@@ -179,6 +179,7 @@ impl Applier {
         }
         let bytes = request.conn.outgoing_len().saturating_sub(queued);
         cx.meter.charge(1 + (bytes / BYTES_PER_UNIT) as u64);
+        request.conn.expected.answered(request.expected_reply);
         // Finish the request only after its reply is queued. Once nothing is in flight, the connection's
         // thread answers later reads itself, and their replies must follow this one.
         cx.finish_request(&request.conn);

@@ -146,11 +146,7 @@ fn request(
     // Everything else goes to the core. That includes reads with long replies, which the core builds in
     // steps.
     conn.set_long_read(long);
-    // Each part of a multi costs about as much as a whole request, so the size of a long multi is weighted
-    // more heavily in the limit on outstanding bytes.
-    let weight =
-        if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
-    shared.begin_request(conn, body.len() * weight);
+    let expected_reply = count_in_flight(shared, conn, served, body.len(), r.rest());
     Accepted::ToCore(Input::Request(Request {
         conn: conn.clone(),
         xid: header.xid,
@@ -160,7 +156,22 @@ fn request(
         received,
         refusal: over_limit.then(|| shared.config.error_codes.too_many_watches()),
         watches,
+        expected_reply,
     }))
+}
+
+/// Counts a request of `size` bytes towards the limits on requests in flight, and returns the expected size of
+/// its reply.
+#[inline]
+fn count_in_flight(shared: &Shared, conn: &Conn, op: Option<OpCode>, size: usize, record: &[u8]) -> u32 {
+    if conn.in_flight() == 0 {
+        conn.expected.reset();
+    }
+    // Each part of a multi costs about as much as a whole request, so the size of a long multi is weighted
+    // more heavily in the limit on outstanding bytes.
+    let weight = if op == Some(OpCode::Multi) && size >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
+    shared.begin_request(conn, size * weight);
+    op.map_or(0, |op| conn.expected.add(shared, conn.session_id(), op, record))
 }
 
 thread_local! {

@@ -23,6 +23,7 @@
 //! * Nothing more is queued after [`Conn::close_after_flush`].
 
 pub(crate) mod accept;
+mod expected;
 pub(crate) mod login;
 mod login_state;
 mod permissions;
@@ -38,6 +39,7 @@ use crate::session::Session;
 use crate::tree::ChildNames;
 use crate::types::{ConnId, Id, Instant, Now, SessionId, Zxid};
 use bytes::Bytes;
+use expected::ExpectedReplies;
 use login_state::LoginState;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::VecDeque;
@@ -261,6 +263,7 @@ pub struct Conn {
     has_large: AtomicBool,
     /// Whether the last request that was passed to the core is a read with a long reply.
     long_read: AtomicBool,
+    pub(super) expected: ExpectedReplies,
     /// Whether events that the client is not yet permitted to read are saved for later: see [`reconnect`].
     is_reconnecting: AtomicBool,
     /// The units of work spent on ACL checks on the connection's own thread since it last yielded: see
@@ -304,6 +307,7 @@ impl Conn {
             in_flight: AtomicU32::new(0),
             has_large: AtomicBool::new(false),
             long_read: AtomicBool::new(false),
+            expected: ExpectedReplies::default(),
             is_reconnecting: AtomicBool::new(false),
             acl_work: AtomicU32::new(0),
             lazy: Mutex::default(),
@@ -441,10 +445,10 @@ impl Conn {
         self.long_read.store(long, Ordering::Relaxed);
     }
 
-    /// Returns whether the core is building a long reply for this connection. No frames may be read from the
-    /// connection during that time.
+    /// Returns whether the core is building a long reply for this connection, or has queued reads whose
+    /// replies are long together. No frames may be read from the connection during that time.
     pub(crate) fn awaits_long_answer(&self) -> bool {
-        self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
+        (self.long_read.load(Ordering::Relaxed) || self.expected.is_full()) && self.in_flight() > 0
     }
 
     pub(super) fn begin_request(&self) {
@@ -522,8 +526,8 @@ impl Conn {
     /// Locks the queue, or returns `None` if the connection is closing.
     fn open_queue(&self) -> Option<MutexGuard<'_, OutgoingQueue>> {
         let mut q = self.queue.lock();
-        // The hard limit is enforced here rather than by the connection's task, because the core may answer
-        // all the reads that were waiting for a write before that task gets to run.
+        // The hard limit is enforced here rather than by the connection's task, because the core may queue
+        // any number of events before that task gets to run.
         if q.bytes.len() > OUTGOING_HARD {
             q.close = true;
             self.set_phase(ConnPhase::Closed);
@@ -554,6 +558,13 @@ impl Conn {
     /// Returns the number of bytes of long replies that the connection's task has not taken yet.
     pub(super) fn unsent_pieces(&self) -> usize {
         self.queue.lock().long.as_ref().map_or(0, |long| long.size)
+    }
+
+    /// Returns the queued bytes that closing this connection would free. A large listing does not count,
+    /// because all of its readers share it.
+    pub(crate) fn unshared_output(&self) -> usize {
+        let q = self.queue.lock();
+        q.bytes.len() + q.long.as_ref().filter(|long| long.names.is_none()).map_or(0, |long| long.size)
     }
 
     /// Marks the connection to be closed once the queued bytes have been sent. This does not wake its task.

@@ -232,3 +232,27 @@ fn large_requests_under_way_are_bounded_by_their_bytes() {
     assert!(!full(&w), "answered requests no longer count towards the limit");
     w.sync();
 }
+
+#[test]
+fn reads_after_a_write_are_accepted_only_while_their_replies_fit() {
+    crate::types::mutant::assert_detects(&["queued-reads-unlimited"], || {
+        let mut w = NodeHarness::plain();
+        let c = w.connect();
+        assert_eq!(w.create(&c, "/a", 0), 0);
+        let data = vec![7; 300_000];
+        let part = MultiOp { op: OpCode::GetData, request: get("/a", false) };
+        for (write, op, read, fitting) in [
+            (set("/a", &data), OpCode::GetData, get("/a", false), 4),
+            (set("/", b""), OpCode::GetData, get("/a", false), 4),
+            (set("/", b""), OpCode::MultiRead, Request::MultiRead(vec![part; 2]), 2),
+            (set("/", b""), OpCode::GetData, get("/", false), 100),
+        ] {
+            w.send(&c, 0, OpCode::SetData, &write);
+            let accepted = (1..=100).take_while(|xid| !c.awaits_long_answer() && w.send(&c, *xid, op, &read));
+            assert_eq!(accepted.count(), fitting);
+            w.run_until_idle();
+            assert_eq!(w.frames(&c).len(), 1 + fitting);
+            assert!(!c.awaits_long_answer());
+        }
+    });
+}

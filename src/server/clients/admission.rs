@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 
 use super::fair_share::FairShare;
 use crate::config::Settings;
-use crate::net::{BlueThrottle, ConnectKind, Flow, LargeBudget};
-use crate::os::{clock, entropy};
+use crate::net::{BlueThrottle, ConnectKind, Flow, LargeBudget, OutputBudget};
+use crate::os::{clock, entropy, memory};
 use crate::proto::ConnectRequest;
 use crate::replica::{Conn, ConnPhase};
 use crate::server::state::ServerState;
@@ -37,6 +37,7 @@ pub(crate) struct AdmissionControl {
     /// Whether new sessions are local sessions, which the connection throttle weighs differently.
     local_sessions: bool,
     large_request_budget: Option<Arc<LargeBudget>>,
+    output_budget: Arc<OutputBudget>,
     /// This server's share of `globalOutstandingLimit`.
     outstanding_limit: AtomicUsize,
     fair_share: FairShare,
@@ -51,6 +52,7 @@ impl AdmissionControl {
             large_request_budget: throttle
                 .large_request_threshold
                 .map(|threshold| Arc::new(LargeBudget::new(threshold, throttle.large_request_max_bytes))),
+            output_budget: OutputBudget::new(memory::limit().bytes),
             outstanding_limit: AtomicUsize::new(outstanding_limit(settings)),
             fair_share: FairShare::new(&settings.fair_share),
         }
@@ -66,6 +68,11 @@ impl AdmissionControl {
     #[inline]
     pub(crate) fn fair_share(&self) -> &FairShare {
         &self.fair_share
+    }
+
+    #[inline]
+    pub(crate) fn output_budget(&self) -> &Arc<OutputBudget> {
+        &self.output_budget
     }
 
     /// Returns the memory budget for large requests, if one is configured.
