@@ -101,6 +101,11 @@ own! {
          role as leader, follower or observer.";
     held_connections_closed Counter "Number of client connections that were kept open during an election (see `electionHoldMs`), but \
          had to be closed before this member resumed serving.";
+    apply_lag_ms Gauge "On a follower or observer, how long the oldest committed transaction has been waiting to be \
+         applied, in milliseconds.";
+    apply_backlog_bytes Gauge "On a follower or observer, the memory used by committed transactions that are not applied yet.";
+    lagging Gauge "1 while this member applies transactions too late to count as synchronized, 2 while it also refuses \
+         clients for that reason, otherwise 0.";
     output_held Counter "Number of times that this member held back replies and watch events for a client \
          because it could not confirm that it was still in contact with the ensemble.";
     site_generation Gauge "Number of site promotions so far. While the number is odd, the voters are the members listed in \

@@ -26,6 +26,8 @@ const MARKER: &[u8] = b"OXP1";
 const ROUND_MASK: i64 = (1 << 52) - 1;
 /// The flag by which a sender identifies itself as an Oxkeeper server that understands the extension.
 const NATIVE: i64 = 1 << 62;
+/// The flag by which a learner reports that its tree lags behind the commits that it has received.
+const LAGGING: i64 = 1 << 63;
 
 /// The position and the mask of the capacity in a pong's zxid. It is a floating-point number of MiB: a mantissa
 /// in the low `MANTISSA_BITS`, and a binary exponent. All zeros mean unknown, and all ones mean unlimited.
@@ -118,6 +120,15 @@ impl Pong {
             CAPACITY_MASK => Some(DataCapacity::UNLIMITED),
             code => Some(DataCapacity((code % (1 << MANTISSA_BITS)) << (20 + (code >> MANTISSA_BITS)))),
         }
+    }
+
+    /// Adds to the zxid of a pong whether the learner lags.
+    pub(crate) fn with_lag(zxid: Zxid, is_lagging: bool) -> Zxid {
+        Zxid(zxid.0 | if is_lagging { LAGGING } else { 0 })
+    }
+
+    pub(crate) fn is_lagging(zxid: Zxid) -> bool {
+        zxid.0 & LAGGING != 0
     }
 
     pub(crate) fn from_zxid(zxid: Zxid) -> Pong {

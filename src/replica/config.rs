@@ -7,7 +7,10 @@ use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::config::Settings;
-use crate::limits::{AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_AT_ONCE};
+use crate::limits::{
+    APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_AT_ONCE,
+    SHORTEST_LAG_LIMIT_MS,
+};
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, mutant};
@@ -59,6 +62,10 @@ pub struct ReplicaConfig {
     pub read_only_mode: bool,
     /// `linearizableSync`: a sync is answered only after a quorum has confirmed the leader.
     pub linearizable_sync: bool,
+    /// How far a learner may lag behind its leader and still serve clients.
+    pub max_lag: Duration,
+    /// The memory that a learner's unapplied commits may take before they delay further proposals, in bytes.
+    pub apply_backlog: usize,
     /// The maximum number of `digest` identities per connection.
     pub max_digest_identities: usize,
     /// The enabled authentication schemes and their settings.
@@ -109,6 +116,10 @@ impl ReplicaConfig {
         ReplicaConfig {
             server_id: 1,
             tick: Duration::from_millis(tick),
+            max_lag: Duration::from_millis(
+                (tick * u64::from(s.quorum.sync_limit)).max(SHORTEST_LAG_LIMIT_MS),
+            ),
+            apply_backlog: *APPLY_BACKLOG_BYTES.end(),
             epoch_end: s.quorum.epoch_end,
             min_session_timeout: s.session.min_session_timeout,
             max_session_timeout: s.session.max_session_timeout,

@@ -65,6 +65,8 @@ pub(super) struct Lease {
     /// Until this instant, output is allowed regardless of the session timeout. On a standalone server it is
     /// always `u64::MAX`.
     open_until: AtomicU64,
+    /// How long after the confirmed time a local session is served, in milliseconds.
+    local_ms: AtomicU64,
     /// The connections whose output is held back until the next renewal.
     waiting: Mutex<BTreeMap<ConnId, Arc<Conn>>>,
 }
@@ -75,6 +77,7 @@ impl Lease {
         Lease {
             confirmed: AtomicU64::new(0),
             open_until: AtomicU64::new(u64::MAX),
+            local_ms: AtomicU64::new(u64::MAX),
             waiting: Mutex::default(),
         }
     }
@@ -95,6 +98,12 @@ impl Lease {
         std::mem::take(&mut waiting)
     }
 
+    /// Sets how long after the confirmed time a local session is served. `None` means indefinitely.
+    pub(crate) fn limit_local_sessions(&self, length: Option<Duration>) {
+        let ms = length.and_then(|length| u64::try_from(length.as_millis()).ok());
+        self.local_ms.store(ms.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
     pub(crate) fn contact(&self) -> Contact {
         let confirmed = self.confirmed();
         Contact { confirmed, usual_age: Instant(self.open_until.load(Ordering::Relaxed)).since(confirmed) }
@@ -110,8 +119,13 @@ impl Lease {
         if now.0 <= self.open_until.load(Ordering::Relaxed) {
             return true;
         }
-        // A local session owns no ephemerals, and only this server can expire it.
-        let Some(session) = conn.session().filter(|session| !session.is_local()) else { return true };
+        let Some(session) = conn.session() else { return true };
+        // A local session owns no ephemerals, and only this server can expire it. Its lease only bounds the
+        // staleness of its reads on a learner whose link delivers the leader's packets later and later.
+        if session.is_local() {
+            let length = Duration::from_millis(self.local_ms.load(Ordering::Relaxed));
+            return now.since(self.confirmed()) <= length || mutant::on("local-lease-unlimited");
+        }
         let timeout = Duration::from_millis(session.timeout_ms().into());
         let length = if mutant::on("lease-too-long") { timeout * 2 / 3 } else { timeout / 4 };
         now <= self.confirmed() + length || mutant::on("cut-off-member-answers")

@@ -93,6 +93,6 @@ pub use observe::{Event, NoopObserver, Observe, SessionEvent};
 pub use read::listing::prepare;
 pub(crate) use recovery::{DigestDifference, Rebuild, RebuildError};
 pub(crate) use request::Request;
-pub(crate) use role::{LearnerLink, ToLeader};
+pub(crate) use role::{ApplyLag, LagLevel, LearnerLink, ToLeader};
 pub use shared::Shared;
 pub(crate) use snapshot::SnapshotTask;

@@ -53,6 +53,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("queued-reads-unlimited", "reads that are queued after a write escape flow control"),
     ("stale-learner-serves", "a learner keeps its clients however far its tree lags"),
     ("apply-backlog-unbounded", "a learner accepts proposals faster than it applies them, without limit"),
+    ("slow-disk-backlog-unbounded", "transactions pile up in front of a learner's slow disk"),
     ("own-pause-is-lag", "a learner takes its own pause for slowness, and disconnects its clients"),
     ("lagging-learner-counted", "a learner that lags counts as synchronized"),
     ("local-lease-unlimited", "a learner answers local sessions however old its leader's packets are"),

@@ -12,8 +12,10 @@
 use super::answers::PingAnswers;
 use super::responses::PingTimer;
 use crate::limits::LEADER_LINKS;
-use crate::types::{Instant, LinkId, ServerId, Zxid};
+use crate::peer::{PingRound, Pong};
+use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A learner's progress through the protocol. The variants are in protocol order, and the code compares them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -89,6 +91,8 @@ pub(super) struct LearnerPeer {
     pub sent: Zxid,
     pub answers: PingAnswers,
     pub ping_timer: PingTimer,
+    /// Whether the learner's last answer reported that its tree lags.
+    reports_lag: bool,
 }
 
 impl LearnerPeer {
@@ -112,7 +116,21 @@ impl LearnerPeer {
             sent: Zxid(i64::MIN),
             answers: PingAnswers::default(),
             ping_timer: PingTimer::default(),
+            reports_lag: false,
         }
+    }
+
+    /// Records the lag flag of a pong. Keep-alives and partial answers name no round, and have no such flag.
+    pub(crate) fn record_lag(&mut self, pong: Zxid) {
+        if Pong::from_zxid(pong).round > PingRound::NEWLEADER {
+            self.reports_lag = Pong::is_lagging(pong);
+        }
+    }
+
+    /// Whether the learner both receives and applies commits in time. Pings queue up with the commits, so a late
+    /// answer reveals a backlog on the link.
+    pub(crate) fn keeps_up(&self, limit: Duration, now: Instant) -> bool {
+        !(self.reports_lag || self.ping_timer.is_late(limit, now)) || mutant::on("lagging-learner-counted")
     }
 
     /// Whether new transactions are sent to the learner immediately.

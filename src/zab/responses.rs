@@ -28,6 +28,11 @@ impl PingTimer {
         self.in_flight.get_or_insert((round, now));
     }
 
+    /// Returns whether the learner has answered no timed ping that was sent within `limit`.
+    pub(crate) fn is_late(&self, limit: Duration, now: Instant) -> bool {
+        self.answered_ping_sent.is_some_and(|sent| now.since(sent) > limit)
+    }
+
     /// Records an answer to `round`. Returns a lower bound for the time at which the latest answered ping was
     /// sent.
     pub(crate) fn answered(&mut self, round: PingRound) -> Option<Instant> {

@@ -37,6 +37,8 @@ pub struct MemberConfig {
     pub disk_stall_timeout: Duration,
     /// The member ends its role if the transactions queued for a stalled disk use more than this many bytes.
     pub stalled_backlog_bytes: usize,
+    /// The same limit for a serving learner whose disk is slow, but has not stalled.
+    pub slow_backlog_bytes: usize,
     /// `connectToLearnerMasterLimit`: how many ticks a learner may take to connect. If it is 0, `initLimit`
     /// is used.
     pub connect_limit: u32,
@@ -107,6 +109,7 @@ impl MemberConfig {
             ping_interval: Duration::from_millis(PING_INTERVAL_MS),
             peer_silence: None,
             disk_stall_timeout: Duration::from_millis(DISK_STALL_TIMEOUT_MS),
+            slow_backlog_bytes: STALLED_BACKLOG_BYTES,
             stalled_backlog_bytes: STALLED_BACKLOG_BYTES,
             connect_limit: 10,
             finalize_wait: Duration::from_millis(200),

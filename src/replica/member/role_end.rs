@@ -26,7 +26,7 @@ pub enum RoleEnd {
          without this member"
     )]
     DiskStalled,
-    #[error("the local disk is not responding, and too many transactions are queued for it")]
+    #[error("the local disk is slow or not responding, and too many transactions are queued for it")]
     DiskBacklog,
     /// The disk has reported its state as failed. It reports the underlying error separately, which results
     /// in [`RoleEnd::DiskError`].

@@ -15,7 +15,7 @@ use crate::replica::request::{PendingTxn, TxnSource};
 use crate::replica::role::{LearnerLink, RoleState, ToLeader};
 use crate::replica::session::connect;
 use crate::session::LearnerReport;
-use crate::txn::{self, TxnError};
+use crate::txn::{self, Txn, TxnError};
 use crate::types::stages::StageTimes;
 use crate::types::{Id, LinkId, Now, ServerId, Zxid};
 use crate::zab::Proposal;
@@ -167,6 +167,7 @@ impl Node {
     /// Queues a proposal from the leader until it is committed. If this returns an error, the learner must
     /// disconnect from that leader.
     pub(crate) fn handle_proposal(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
+        self.make_room_for_proposal(proposal.bytes.len(), now);
         let Some(learner) = self.role.learner_mut() else { return Ok(()) };
         let zxid = proposal.zxid;
         // A long multi is not fully decoded here. The applier decodes its parts in steps, so that one large
@@ -185,6 +186,8 @@ impl Node {
         let source =
             if learner.match_proposal(&record.header) { TxnSource::Queued } else { TxnSource::Remote };
         self.proposer.set_last_proposed(zxid);
+        let parts = if let Txn::Multi(parts) = &record.txn { size_of_val(&parts[..]) } else { 0 };
+        learner.lag.record_proposal(proposal.bytes.len() + size_of::<PendingTxn>() + parts);
         // Nothing is applied while a hold waits for a leader, so proposals accumulate in memory.
         // `postpone_commit` abandons the hold if they grow too large.
         if let Some(hold) = &mut self.hold {

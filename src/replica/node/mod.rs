@@ -23,6 +23,7 @@
 mod ensemble;
 mod hold;
 mod hold_state;
+mod lag;
 mod roles;
 mod scheduler;
 
@@ -190,6 +191,9 @@ impl Node {
     fn commit(&mut self, upto: Zxid, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         applier.commit(&mut cx, upto);
+        if let Some(learner) = cx.role.learner_mut() {
+            learner.lag.record_commit(upto, applier.last(), now.mono);
+        }
     }
 
     /// Notifies the node of the condition of the disk, which determines whether writes are admitted.

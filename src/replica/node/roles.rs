@@ -85,6 +85,7 @@ impl Node {
         let held = self.take_held(epoch, now);
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve(epoch);
+        self.shared.lease.limit_local_sessions(Some(self.shared.config.max_lag));
         // This member has now followed another leader, which may have heard from the sessions that were
         // inactive.
         self.forget_silence();
@@ -136,6 +137,7 @@ impl Node {
         // Proposals that the I/O layer has not collected yet must not be logged or sent after the role has
         // ended.
         self.proposer.forget_appends();
+        self.shared.lease.limit_local_sessions(None);
         self.applier.stop_at(None);
         self.expiry = Expirer::new(&self.shared, now.mono);
         let empty = SessionTracker::new(self.shared.config.tick, now.mono);

@@ -103,6 +103,7 @@ impl Node {
             applier.step(&mut cx);
         }
         cx.proposer.clean_up();
+        self.check_lag(now);
     }
 
     /// Applies every committed transaction and answers every request that is ready, so that a role can end

@@ -11,6 +11,7 @@
 //! transaction that was proposed before the session moved to this server could be mistaken for a newer
 //! request with the same xid.
 
+use super::lag::{LagLevel, LagMeter};
 use crate::auth::Identities;
 use crate::error::Code;
 use crate::peer::{ForwardedRequest, Touch};
@@ -118,6 +119,7 @@ pub(crate) struct LearnerState {
     reported_ms: Option<u64>,
     to_leader: Vec<ToLeader>,
     spare: Vec<VecDeque<QueuedRequest>>,
+    pub lag: LagMeter,
 }
 
 impl LearnerState {
@@ -128,6 +130,11 @@ impl LearnerState {
     /// Returns whether the learner is in sync with its leader and accepts clients.
     pub(crate) fn is_serving(&self) -> bool {
         self.serving_epoch.is_some()
+    }
+
+    /// Returns whether the tree lags too far to be shown to clients.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.lag.get().level == LagLevel::Stale && !mutant::on("stale-learner-serves")
     }
 
     pub(crate) fn serving_epoch(&self) -> Option<u32> {

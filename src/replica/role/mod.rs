@@ -2,9 +2,11 @@
 //! when the role ends.
 
 mod forward;
+mod lag;
 mod leader;
 mod learner;
 
+pub(crate) use lag::{ApplyLag, LagLevel};
 pub(crate) use leader::{LeaderState, LearnerLink, SessionOwner};
 pub(crate) use learner::{LearnerState, QueuedRequest, ToLeader};
 

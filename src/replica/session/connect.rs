@@ -22,11 +22,13 @@ use crate::replica::context::Context;
 use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
 use crate::replica::request::{Origin, TxnSource};
-use crate::replica::role::{LearnerLink, RoleState, SessionOwner};
+use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
 use crate::session::{Session, password};
 use crate::types::{SessionId, Zxid, mutant};
 use std::sync::Arc;
 
+pub(crate) const TOO_STALE: &str =
+    "this server lags too far behind its leader; the client must try another server";
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
@@ -73,6 +75,8 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
     let reached = store.tree.last_zxid().max(epoch_start);
     if !serves {
         Some("this server has no leader or is not up to date yet; the client must try another server")
+    } else if cx.role.learner().is_some_and(LearnerState::is_stale) {
+        Some(TOO_STALE)
     } else if request.last_zxid_seen > reached.0 && !mutant::on("lagging-server-taken") {
         Some("the client has seen a later zxid than this server has; the client must try another server")
     } else if !cx.role.is_read_only() {

@@ -15,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::peer::PacketKind;
 use crate::replica::member::RoleChange;
+use crate::replica::{ApplyLag, LagLevel};
 use crate::storage::LogReader;
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
@@ -50,6 +51,7 @@ pub(crate) struct MemberMetrics {
     /// When the member last warned that there is no leader to repair it.
     repair_reminded: Option<Instant>,
     stall: Option<Stall>,
+    lag: ApplyLag,
 }
 
 impl MemberMetrics {
@@ -70,6 +72,7 @@ impl MemberMetrics {
             needs_repair: false,
             repair_reminded: None,
             stall: None,
+            lag: ApplyLag::default(),
         }
     }
 
@@ -196,6 +199,33 @@ impl MemberMetrics {
             self.repair_reminded = Some(now);
         }
         is_due
+    }
+
+    /// Updates the gauges of a learner's lag, and logs each change of its level.
+    pub(crate) fn update_lag(&mut self, lag: ApplyLag) {
+        let before = std::mem::replace(&mut self.lag, lag);
+        if lag == before {
+            return;
+        }
+        let lag_ms = u64::try_from(lag.age.as_millis()).unwrap_or(u64::MAX);
+        self.metrics.own.apply_lag_ms.set(lag_ms);
+        self.metrics.own.apply_backlog_bytes.set(lag.bytes as u64);
+        self.metrics.own.lagging.set(lag.level as u64);
+        match lag.level {
+            level if level == before.level => {}
+            LagLevel::InSync => info!("this member no longer lags behind a leader"),
+            LagLevel::Lagging => warn!(
+                lag_ms,
+                "this member applies transactions more slowly than the leader commits them: check its CPU \
+                 and the watches of its clients"
+            ),
+            LagLevel::Stale => warn!(
+                lag_ms,
+                bytes = lag.bytes,
+                "this member lags too far behind its leader, and serves no clients until it has caught up: \
+                 check its CPU and the watches of its clients"
+            ),
+        }
     }
 
     /// Updates the `disk_stalled` gauge. Logs a warning periodically during a stall, and one line when it

@@ -229,6 +229,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             // The repair has moved the damaged files aside.
             self.metrics.count_damaged_sets(&self.log);
         }
+        self.metrics.update_lag(member.node().apply_lag());
         self.metrics.update_disk_stall(member.is_disk_stalled());
         self.metrics.set_leader_refused(member.refuses_leader());
         if let Some(sites) = member.site_status() {

@@ -22,14 +22,14 @@ use crate::config::quorum::MemberKind;
 use crate::config::settings;
 use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
-use crate::limits::DISK_STALL_TIMEOUT_MS;
 use crate::limits::SUBMITTED_PACKETS;
+use crate::limits::{APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS};
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use crate::net::peering::{PeerAuth, PortError};
 use crate::net::quorum::{LinkEvent, Links, LinksConfig};
 use crate::os::disk::RealDisk;
-use crate::os::{clock, entropy};
+use crate::os::{clock, entropy, memory};
 use crate::replica::ReplicaConfig;
 use crate::replica::member::{Member, MemberConfig, MemberInput, MemberStart};
 use crate::server::ensemble::config_files::ConfigFiles;
@@ -91,6 +91,9 @@ pub(crate) fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) 
     // Add `flushDelay`, because it delays writes even on a healthy disk.
     let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
         + Duration::from_millis(settings.storage.flush_delay);
+    let share = usize::try_from(memory::limit().bytes / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
+    let apply_backlog = share.clamp(*APPLY_BACKLOG_BYTES.start(), *APPLY_BACKLOG_BYTES.end());
+    let replica = ReplicaConfig { apply_backlog, ..replica };
     MemberConfig {
         peer_silence: silence,
         disk_stall_timeout: disk_patience,

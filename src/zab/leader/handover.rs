@@ -72,9 +72,11 @@ impl Leader {
         });
         // Prefer a follower that has answered recently. The ACKs alone cannot reveal a follower that has gone
         // silent, because in an idle ensemble it has acknowledged just as much as the others.
+        // A follower that lags would have to apply its backlog before it could lead.
         let answers = |p: &LearnerPeer| now.since(p.last_heard) <= 3 * self.config.ping_interval;
-        let Some((to, server)) =
-            able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
+        let Some((to, server)) = able
+            .max_by_key(|(link, p)| (answers(p), self.keeps_up(*link), p.acked, p.server))
+            .map(|(link, p)| (link, p.server))
         else {
             return Err(match to {
                 Some(to) => HandOverRefusal::Ineligible { to },

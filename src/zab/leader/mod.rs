@@ -305,6 +305,13 @@ impl Leader {
         self.peers.active().map(|(link, p)| (link, p.server, p.observer, p.acked))
     }
 
+    /// Whether the learner on `link` counts as synchronized for operators. Its ACKs count in any case.
+    pub(crate) fn keeps_up(&self, link: LinkId) -> bool {
+        self.peers
+            .get(link)
+            .is_some_and(|peer| peer.keeps_up(self.config.tick * self.config.sync_limit, self.now))
+    }
+
     /// If the learner on `link` is synchronizing, returns whether it gets a snapshot, and how many learners
     /// are synchronizing in the same way.
     pub(crate) fn sync_status(&self, link: LinkId) -> Option<(bool, usize)> {

@@ -133,6 +133,7 @@ impl Leader {
         let Some(peer) = self.peers.get_mut(link).filter(|_| pong.round <= self.rounds.last) else { return };
         peer.answers.record(pong, self.rounds.upcoming());
         peer.answers.capacity = Pong::capacity(zxid).or(peer.answers.capacity);
+        peer.record_lag(zxid);
         if pong.is_native && !peer.observer {
             self.quorum_silence.get_or_insert(SilenceTimer::new(now));
         }

@@ -26,6 +26,8 @@ pub(super) struct Pings {
     confirmed: Option<Instant>,
     /// When the active sessions of this member are next reported to the leader.
     next_report: Instant,
+    /// Whether the answers report that this member lags.
+    is_lagging: bool,
 }
 
 impl Pings {
@@ -134,10 +136,16 @@ impl Learner {
         self.pong(zxid, touches);
     }
 
+    /// Sets whether the following answers ask an Oxkeeper leader not to count this learner as synchronized.
+    pub(crate) fn set_lagging(&mut self, is_lagging: bool) {
+        self.pings.is_lagging = is_lagging;
+    }
+
     /// Answers a ping with the sessions that have been active since the last report, split over as many
     /// packets as necessary.
     pub(crate) fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
         let is_native = self.has_native_leader();
+        let zxid = Pong::with_lag(zxid, is_native && self.pings.is_lagging);
         // A relay also reports the sessions of its observers and, to an Oxkeeper leader, which observers have
         // answered.
         let all = self.relay.as_mut().map(|relay| {

@@ -163,9 +163,11 @@ impl Learner {
         self.relay.iter().flat_map(|relay| relay.peers.iter().map(|(link, _)| link)).collect()
     }
 
-    /// The number of observers that have been sent UPTODATE.
+    /// The number of observers that have been sent UPTODATE and do not lag.
     pub(crate) fn synced_observers(&self) -> usize {
-        self.relay.as_ref().map_or(0, |relay| relay.peers.active().count())
+        let limit = self.config.tick * self.config.sync_limit;
+        let active = self.relay.iter().flat_map(|relay| relay.peers.active());
+        active.filter(|(_, peer)| peer.keeps_up(limit, self.last_heard)).count()
     }
 
     /// Updates the version of the active configuration and the text of the newest one, after a configuration
@@ -373,6 +375,7 @@ impl Learner {
                 relay.record_touches(&touches);
                 if let Some(peer) = relay.peers.get_mut(link).filter(|_| pong.round <= relay.round) {
                     peer.answers.record(pong, needs);
+                    peer.record_lag(packet.zxid);
                 }
             }
             PacketKind::Revalidate => {

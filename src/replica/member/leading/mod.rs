@@ -178,7 +178,9 @@ impl Leading {
         status.phase = self.leader.phase_name();
         status.learners = self.leader.links().len();
         status.pending_syncs = self.leader.pending_syncs();
-        for (_, server, is_observer, _) in self.leader.learners() {
+        for (_, server, is_observer, _) in
+            self.leader.learners().filter(|(link, ..)| self.leader.keeps_up(*link))
+        {
             if is_observer {
                 status.synced_observers += 1;
             } else if cx.membership.active().is_voter(server) {

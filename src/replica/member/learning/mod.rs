@@ -361,6 +361,7 @@ impl Learning {
         }
         if self.is_serving() {
             cx.node.renew_lease(self.contact(cx));
+            self.learner.set_lagging(cx.node.is_lagging());
         }
         // A divergence ends the role, unless the member is already abstaining. In that case it has asked for
         // a snapshot, and its tree is expected to be wrong until the snapshot is installed.

@@ -19,6 +19,9 @@ impl Member {
 
     pub(super) fn check_disk_stall(&mut self, now: Now) {
         self.disk_watchdog.timeout(now.mono);
+        if self.is_outpacing_its_disk() {
+            return self.end_role(RoleEnd::DiskBacklog, now);
+        }
         if !self.disk_watchdog.is_stalled() {
             return;
         }
@@ -32,6 +35,14 @@ impl Member {
         {
             self.end_role(RoleEnd::DiskStalled, now);
         }
+    }
+
+    /// Returns whether a serving learner has queued too much for a disk that works, but more slowly than those
+    /// of a quorum. It catches up from the leader's log when it rejoins.
+    fn is_outpacing_its_disk(&self) -> bool {
+        self.disk_watchdog.backlog() > self.cx.config.slow_backlog_bytes
+            && matches!(&self.phase, MemberPhase::Learning(learning) if learning.serving_under().is_some())
+            && !mutant::on("slow-disk-backlog-unbounded")
     }
 
     /// Returns whether a leader with a stalled disk should step down.

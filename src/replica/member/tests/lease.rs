@@ -93,11 +93,15 @@ fn under_a_leader_that_confirms_nothing_output_flows_for_at_least_a_tick() {
 }
 
 #[test]
-fn local_sessions_need_no_lease() {
-    let mut cluster = Cluster::new(3, |config| config.replica.local_sessions = true);
-    cluster.elect();
-    let client = cluster.connect(1);
-    assert!(cluster.may_send_after(&client, LEASE * 100));
+fn a_learner_answers_local_sessions_until_its_last_contact_is_too_old() {
+    mutant::assert_detects(&["local-lease-unlimited"], || {
+        let mut cluster = Cluster::new(3, |config| config.replica.local_sessions = true);
+        cluster.elect();
+        let client = cluster.connect(1);
+        let limit = cluster.servers[&1].member.shared().config().max_lag;
+        assert!(cluster.may_send_after(&client, limit - Duration::from_millis(500)));
+        assert!(!cluster.may_send_after(&client, limit));
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! in `net`.
 
 mod hold;
+mod lag;
 mod last_copy;
 mod lease;
 mod moves;
