@@ -435,7 +435,10 @@ impl Learning {
             LearnerOutput::Synced => cx.node.handle_sync_response(now),
             // Only the leader expires global sessions. The ping reply lists the sessions whose clients were
             // active on this member, so that the leader renews them.
-            LearnerOutput::WantTouches { zxid } => self.learner.pong(zxid, &cx.node.take_touches(now)),
+            LearnerOutput::WantTouches { zxid } => {
+                let capacity = cx.node.shared().config().memory.own();
+                self.learner.report(zxid, capacity, &cx.node.take_touches(now));
+            }
             LearnerOutput::ConfigSeen(ensemble) => {
                 if cx.propose_config(&ensemble) {
                     self.update_relayed_config(cx);
