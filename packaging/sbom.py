@@ -64,6 +64,9 @@ def component(package, sums):
     if package["name"] == "openssl-src":
         # The crate's version ends with OpenSSL's own, which is what scanners for advisories look for.
         entry["cpe"] = f"cpe:2.3:a:openssl:openssl:{package['version'].partition('+')[2]}:*:*:*:*:*:*:*"
+    if package["name"] == "tikv-jemalloc-sys":
+        # The crate declares only the licence of its bindings.
+        entry["licenses"] = [{"expression": "(MIT OR Apache-2.0) AND BSD-2-Clause"}]
     checksum = sums.get((package["name"], package["version"]))
     if checksum:
         entry["hashes"] = [{"alg": "SHA-256", "content": checksum}]
@@ -104,7 +107,7 @@ def licences(meta, edges, packages):
         name = f"{package['name']} {package['version']}"
         lines.append(f"{name}: {package['license'] or 'see its text'}")
         folder = pathlib.Path(package["manifest_path"]).parent
-        for path in [*sorted(folder.iterdir()), folder / "openssl/LICENSE.txt"]:
+        for path in [*sorted(folder.iterdir()), folder / "openssl/LICENSE.txt", folder / "jemalloc/COPYING"]:
             if path.is_file() and path.name.lower().startswith(LICENCE_NAMES):
                 texts.setdefault(path.read_text(errors="replace").strip(), []).append(f"{name}, {path.name}")
     out = ["Oxkeeper contains these libraries under these licences.", "", *lines]

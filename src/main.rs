@@ -1,5 +1,8 @@
 //! The entry point of the `oxkeeper` binary. All functionality is in the library.
 
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() -> ! {
     let code = oxkeeper::cli::main();
     // Exit without running exit handlers. The Kerberos library's handler destroys its locks, which aborts the

@@ -5,7 +5,7 @@
 
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
-use crate::limits::PROGRESS_EVERY;
+use crate::limits::{PROGRESS_EVERY, WINDOW_BYTES};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
@@ -85,7 +85,9 @@ pub(crate) enum LoadProgress {
 /// Rebuilds the tree and the sessions from a snapshot and the log, and retains the last few transactions.
 pub(super) struct DiskLoader<'a> {
     rebuild: Rebuild,
-    window: VecDeque<Record>,
+    window: VecDeque<Proposal>,
+    /// The total size of `window`, which is at most [`WINDOW_BYTES`].
+    window_bytes: usize,
     /// The maximum number of transactions in `window`.
     window_limit: usize,
     /// The zxid from which a snapshot received from a leader is exact, if that was recorded.
@@ -101,6 +103,7 @@ impl<'a> DiskLoader<'a> {
         DiskLoader {
             rebuild: Rebuild::new(tree),
             window: VecDeque::new(),
+            window_bytes: 0,
             window_limit: keep,
             exact: None,
             count: 0,
@@ -119,8 +122,7 @@ impl<'a> DiskLoader<'a> {
     }
 
     pub(super) fn finish(self) -> (RecoveredDatabase, Vec<Proposal>) {
-        let proposal = |r: &Record| Proposal { zxid: r.header.zxid, bytes: r.to_bytes().into() };
-        (self.rebuild.finish(), self.window.iter().map(proposal).collect())
+        (self.rebuild.finish(), self.window.into())
     }
 }
 
@@ -143,6 +145,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         // Recovery may try several snapshots, so anything left from an earlier attempt is discarded.
         self.rebuild.begin_snapshot();
         self.window.clear();
+        self.window_bytes = 0;
         self.count = 0;
     }
 
@@ -171,10 +174,15 @@ impl DatabaseLoader for DiskLoader<'_> {
         self.count_record(LoadProgress::Transactions);
         self.rebuild.apply(&record);
         if self.window_limit > 0 {
-            if self.window.len() == self.window_limit {
-                self.window.pop_front();
+            let mut bytes = record.to_bytes();
+            bytes.shrink_to_fit();
+            self.window_bytes += bytes.len();
+            self.window.push_back(Proposal { zxid: record.header.zxid, bytes: bytes.into() });
+            while (self.window.len() > self.window_limit || self.window_bytes > WINDOW_BYTES)
+                && let Some(oldest) = self.window.pop_front()
+            {
+                self.window_bytes -= oldest.bytes.len();
             }
-            self.window.push_back(record);
         }
         Ok(())
     }

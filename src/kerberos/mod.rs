@@ -13,7 +13,7 @@
 //! # Invariants
 //!
 //! * This is the only module of the crate that contains `unsafe` code. It is confined to `ffi`, `krb5_ffi`,
-//!   `leave`, `malloc` and `resolver`, and every block has a `SAFETY` comment.
+//!   `leave` and `resolver`, and every block has a `SAFETY` comment.
 //! * The environment of a running server is never modified. The names of keytabs and caches are passed to the
 //!   library as arguments.
 //! * Authentication fails closed: no error results in a client being accepted.
@@ -33,7 +33,6 @@ pub mod keytab;
 pub(crate) mod krb5_conf;
 pub(crate) mod krb5_ffi;
 mod leave;
-pub(crate) mod malloc;
 mod mechanism;
 mod names;
 pub(crate) mod pool;

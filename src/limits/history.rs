@@ -6,8 +6,8 @@ pub(crate) const LOG_INDEX_BYTES: u64 = 1 << 20;
 
 /// Minimum size, in bytes, of the buffers that hold the old data of znodes that change during a snapshot.
 ///
-/// A buffer of this size is mapped separately, and returned to the operating system when it is freed.
-pub(crate) const IMAGE_PIECE_BYTES: usize = super::MMAP_THRESHOLD_BYTES;
+/// A buffer of this size has pages of its own, which go back to the operating system when it is freed.
+pub(crate) const IMAGE_PIECE_BYTES: usize = 4 << 20;
 
 /// Maximum number of child IDs that a snapshot copies from one parent at a time while it holds the tree's
 /// lock.

@@ -3,7 +3,7 @@
 /// Maximum bytes of committed transactions kept in memory for lagging learners. Older transactions are read
 /// from the log on disk. This applies in addition to `commitLogCount`, because 500 transactions of the
 /// maximum size would take half a gigabyte.
-pub(crate) const WINDOW_BYTES: usize = 64 << 20;
+pub(crate) const WINDOW_BYTES: usize = 32 << 20;
 
 /// Maximum number of learners that a leader serves at a time. Further connections are closed. Real ensembles
 /// have a few dozen learners at most.

@@ -1,8 +1,8 @@
-//! Limits on the memory that znodes may take, and the pace at which freed memory is returned.
+//! Limits on the memory that znodes may take, and the intervals at which it is checked.
 
 /// Bytes of the memory limit that are left for everything except znodes, however small the limit is: the
 /// recent transactions (`WINDOW_BYTES`), the buffers of links and clients, and the stacks of threads.
-pub(crate) const MEMORY_RESERVE_BYTES: u64 = 128 << 20;
+pub(crate) const MEMORY_RESERVE_BYTES: u64 = 160 << 20;
 
 /// Further share of the memory limit that is left for what grows with a site: sessions, watches and replies.
 pub(crate) const MEMORY_RESERVE_PERCENT: u64 = 12;
@@ -23,7 +23,7 @@ pub(crate) const SMALL_ZNODE_BYTES: u64 = 2 << 10;
 /// election. Hadoop's elector has one ephemeral, and two znodes under its parent.
 pub(crate) const ELECTION_ZNODES: usize = 16;
 
-/// Interval at which the memory limit is read again and freed memory is returned, in milliseconds.
+/// Interval at which the memory limit and the use of memory are read, in milliseconds.
 pub(crate) const MEMORY_CHECK_MS: u64 = 2000;
 
 /// Interval at which a leader computes the capacity of its quorum, in milliseconds.
@@ -31,13 +31,3 @@ pub(crate) const CAPACITY_UPDATE_MS: u64 = 100;
 
 /// Minimum interval between two warnings of the same kind about memory, in milliseconds.
 pub(crate) const MEMORY_WARNING_MS: u64 = 60_000;
-
-/// Trimming the heap blocks allocations, so the pause after it is this many times as long as it took.
-pub(crate) const TRIM_PAUSE_FACTOR: u32 = 500;
-
-/// Maximum pause after trimming the heap, in milliseconds.
-pub(crate) const TRIM_PAUSE_MAX_MS: u64 = 20_000;
-
-/// Size from which an allocation is mapped separately, and unmapped when it is freed, in bytes. Requests and
-/// log batches are smaller, so they reuse memory without system calls.
-pub(crate) const MMAP_THRESHOLD_BYTES: usize = 4 << 20;

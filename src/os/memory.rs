@@ -43,7 +43,7 @@ pub(crate) fn limit() -> MemoryLimit {
 
 /// Returns the smaller of the resource limits, if one is set. They count mapped memory, even if it is not
 /// resident.
-pub(crate) fn resource_limit() -> Option<MemoryLimit> {
+fn resource_limit() -> Option<MemoryLimit> {
     [(Resource::Data, LimitSource::DataSegment), (Resource::As, LimitSource::AddressSpace)]
         .into_iter()
         .filter_map(|(resource, source)| Some(MemoryLimit { bytes: getrlimit(resource).current?, source }))

@@ -1,7 +1,7 @@
 //! Statistics about the process and its host: CPU time, memory, file descriptors and the user account.
 //!
 //! These values are only informational, so one that cannot be read is reported as unknown instead of causing
-//! an error. The packaged systemd unit hides everything in `/proc` except the process directories
+//! an error. A systemd unit may hide everything in `/proc` except the process directories
 //! (`ProcSubset=pid`), so values for the host are obtained through system calls.
 
 use std::fs;

@@ -40,7 +40,6 @@ use tracing::{error, info, warn};
 
 use crate::config::Settings;
 use crate::error::ExitCode;
-use crate::kerberos::malloc;
 use crate::os::notify::Notify;
 use crate::os::rlimit;
 use crate::os::signal::{ShutdownSignal, SignalRequest, Signals};
@@ -70,7 +69,6 @@ pub(crate) fn run(
     warnings::protect_secrets(&settings);
     let system = |e: std::io::Error| ServerFailure::new(ExitCode::Unexpected, format!("cannot start: {e}"));
     let open_files = rlimit::raise_open_files();
-    malloc::configure();
     let runtime = start::runtime().map_err(system)?;
     let inside = runtime.enter();
     let mut signals = Signals::new().map_err(system)?;

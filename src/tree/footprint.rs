@@ -6,6 +6,7 @@
 
 use super::Tree;
 use super::node::Node;
+use super::payload::SMALL_MAX;
 use crate::types::Acl;
 
 /// The memory of a znode without its name and data: the node, and its entries in the index and in its
@@ -23,7 +24,14 @@ const ACL_ENTRY_BYTES: usize = size_of::<Acl>() + 48;
 
 /// Returns the memory of a znode whose name and data together have `payload` bytes.
 pub(crate) fn znode_bytes(payload: usize) -> u64 {
-    ZNODE_BYTES + payload as u64
+    // A large payload has its own allocation. The allocator has four sizes per power of two, and at least
+    // one per page of up to 64 KiB.
+    let allocated = if payload > SMALL_MAX {
+        payload.next_multiple_of(1 << (payload.ilog2() - 2).min(16))
+    } else {
+        payload
+    };
+    ZNODE_BYTES + allocated as u64
 }
 
 pub(super) fn acl_bytes(acl: &[Acl]) -> u64 {

@@ -2,7 +2,7 @@
 //! the node changes, and kept until the snapshot has written the node.
 //!
 //! The data of pre-images is packed into large buffers, called pieces, of at least [`IMAGE_PIECE_BYTES`]. The
-//! allocator maps a buffer of that size directly from the operating system and unmaps it when it is freed. A
+//! allocator gives a buffer of that size its own pages, and returns them to the system when it is freed. A
 //! snapshot taken under heavy writes therefore does not fragment the heap that holds the tree.
 //!
 //! A piece is freed when its last pre-image is released, unless it is the piece currently being filled.

@@ -363,7 +363,7 @@ impl NodeStore {
         node.set_payload(location, name, data.map(<[u8]>::len));
         let parent = node.parent;
         let grown = len as i64 - old as i64;
-        self.footprint = self.footprint.wrapping_add_signed(grown);
+        self.footprint = self.footprint + znode_bytes(len) - znode_bytes(old);
         if id != ROOT {
             self.add_to_totals(parent, 0, grown, 1);
         }

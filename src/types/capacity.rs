@@ -32,6 +32,6 @@ mod tests {
     fn the_capacities_are_those_of_the_manual() {
         let capacities =
             [128, 256, 1024, 4096, 16_384].map(|limit| DataCapacity::within(limit << 20).0 >> 20);
-        assert_eq!(capacities, [15, 48, 386, 1738, 7144]);
+        assert_eq!(capacities, [15, 32, 370, 1722, 7128]);
     }
 }

@@ -85,7 +85,6 @@ const DIRECTIVES: &[(&str, u32)] = &[
 /// without them, which is harmless because they only tighten the sandbox.
 const NEWER_DIRECTIVES: &[(&str, u32)] = &[
     ("PrivateIPC", 248),
-    ("ProcSubset", 247),
     ("ProtectClock", 245),
     ("ProtectHostname", 242),
     ("ProtectKernelLogs", 244),

@@ -1,5 +1,5 @@
 //! The memory thread. It keeps the capacity for znodes in line with the memory limit, reports when it runs
-//! short, and returns freed memory to the operating system, even if the server is idle.
+//! short, and frees what deleted znodes leave behind, even if the server is idle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,17 +9,14 @@ use parking_lot::RwLockWriteGuard;
 use tracing::{info, warn};
 
 use crate::config::Settings;
-use crate::kerberos::malloc;
-use crate::limits::{
-    MEMORY_CHECK_MS, MEMORY_WARNING_MS, MEMORY_WARNING_PERCENT, TRIM_PAUSE_FACTOR, TRIM_PAUSE_MAX_MS,
-};
+use crate::limits::{MEMORY_CHECK_MS, MEMORY_WARNING_MS, MEMORY_WARNING_PERCENT};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::os::memory::MemoryLimits;
 use crate::replica::{MemoryGuard, Shared};
 use crate::server::state::ServerState;
 use crate::types::capacity::DataCapacity;
-use crate::types::{Frequency, Instant, IntervalLimiter};
+use crate::types::{Frequency, IntervalLimiter};
 
 const WARNINGS: Frequency = Frequency::once_every_ms(MEMORY_WARNING_MS);
 const REMEDY: &str = "find large subtrees with oxkeeper du and delete znodes, or add memory";
@@ -30,7 +27,6 @@ pub(crate) struct MemoryMonitor {
     limits: MemoryLimits,
     low_warnings: IntervalLimiter,
     refusal_warnings: IntervalLimiter,
-    next_trim: Instant,
 }
 
 impl MemoryMonitor {
@@ -47,8 +43,14 @@ impl MemoryMonitor {
             limits: MemoryLimits::discover(),
             low_warnings: IntervalLimiter::default(),
             refusal_warnings: IntervalLimiter::default(),
-            next_trim: clock::mono(),
         };
+        // Without its thread, the allocator returns freed pages only while the server is busy. The thread cannot
+        // start with the process, because `use_krb5_conf` must run before any second thread exists.
+        if let Err(e) = tikv_jemalloc_ctl::background_thread::write(true) {
+            warn!(
+                "cannot start the allocator's thread, so an idle server keeps the memory that it frees: {e}"
+            );
+        }
         guard.configure(settings.safety.data_capacity);
         monitor.update_capacity();
         let state = Arc::clone(state);
@@ -65,7 +67,6 @@ impl MemoryMonitor {
                 self.forget_deleted_namespaces(shared);
                 free_snapshot_leftovers(shared);
             }
-            self.trim();
         }
     }
 
@@ -109,15 +110,6 @@ impl MemoryMonitor {
         self.metrics.read_per_namespace.make_room(exists);
         self.metrics.write_per_namespace.make_room(exists);
         self.metrics.quota_exceeded_error_per_namespace.make_room(exists);
-    }
-
-    fn trim(&mut self) {
-        let begun = clock::mono();
-        if begun >= self.next_trim {
-            malloc::trim();
-            let pause = clock::mono().since(begun) * TRIM_PAUSE_FACTOR;
-            self.next_trim = begun + pause.min(Duration::from_millis(TRIM_PAUSE_MAX_MS));
-        }
     }
 }
 
