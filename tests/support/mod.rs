@@ -28,6 +28,7 @@ pub mod raw_client;
 pub mod rng;
 pub mod server;
 pub mod skip;
+pub mod small_disk;
 pub mod verdict;
 
 pub use server::{Kind, Server, Spec};

@@ -248,6 +248,25 @@ impl<S: Read + Write> Wire<S> {
         Ok(self.ask(OpCode::Create, |w| create_record(w, path, data, flags))?.err)
     }
 
+    /// Deletes a znode and returns the error code.
+    pub fn delete(&mut self, path: &str) -> io::Result<i32> {
+        Ok(self.request(OpCode::Delete, &Request::Delete { path: path.into(), version: -1 })?.err)
+    }
+
+    /// Creates znodes with `bytes` of data until the server has no space for more, and returns their paths.
+    pub fn fill(&mut self, bytes: usize) -> io::Result<Vec<String>> {
+        let mut paths = Vec::new();
+        while paths.len() * bytes < 512 << 20 {
+            let path = format!("/filler-{bytes}-{}", paths.len());
+            match self.create(&path, &vec![7; bytes], 0)? {
+                0 => paths.push(path),
+                -1 => return Ok(paths),
+                code => return Err(io::Error::other(format!("{path}: error {code}"))),
+            }
+        }
+        Err(io::Error::other("no write is refused"))
+    }
+
     /// Returns the data of a znode, or `None` if the request fails, for example because the znode does not
     /// exist.
     pub fn get(&mut self, path: &str) -> io::Result<Option<Vec<u8>>> {

@@ -15,6 +15,7 @@
 //! TLS.
 
 mod elections;
+mod exhaustion;
 mod field;
 mod hbase;
 mod kafka;

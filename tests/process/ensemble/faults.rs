@@ -13,6 +13,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::now;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Plan, Security};
+use crate::support::small_disk::SmallDisk;
 
 #[test]
 fn ensemble_kills_of_the_leader_lose_nothing() {
@@ -72,7 +73,7 @@ fn ensemble_a_full_disk_affects_only_its_member() {
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let home = Dir::new("small");
-    let disk = need!("ensemble: a full disk", SmallDisk::mount(home.path()));
+    let disk = need!("ensemble: a full disk", SmallDisk::mount(home.path(), 48));
     let plan = Plan { lines: vec!["preAllocSize=64".to_owned()], ..plan() };
     let mut group = crate::support::ensemble::Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
     // The member with the highest id is the first leader, so this fills the leader's disk.
@@ -192,47 +193,5 @@ impl Drop for SlowDisk {
         let pid = rustix::process::Pid::from_child(&self.0);
         let _ = rustix::process::kill_process(pid, Signal::TERM);
         let _ = self.0.wait();
-    }
-}
-
-/// A mounted tmpfs of 48 MiB.
-struct SmallDisk(std::path::PathBuf);
-
-impl SmallDisk {
-    fn mount(at: &std::path::Path) -> Result<SmallDisk, String> {
-        let mut command = Command::new("mount");
-        command.args(["-t", "tmpfs", "-o", "size=48m", "tmpfs"]).arg(at);
-        let output = command.output().map_err(|e| format!("mount: {e}"))?;
-        let said = || format!("mount: {}", String::from_utf8_lossy(&output.stderr).trim());
-        if output.status.success() { Ok(SmallDisk(at.to_path_buf())) } else { Err(said()) }
-    }
-
-    fn path(&self) -> &std::path::Path {
-        &self.0
-    }
-
-    /// Writes to a filler file until the file system is full.
-    fn fill(&self) {
-        use std::io::Write as _;
-        let mut file = std::fs::File::create(self.0.join("filler")).expect("a file");
-        while file.write_all(&[7; 4096]).is_ok() {}
-    }
-
-    fn clear(&self) {
-        std::fs::remove_file(self.0.join("filler")).expect("the filler");
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        // Retry, because a server that is still exiting keeps the file system busy.
-        for _ in 0..50 {
-            let done = Command::new("umount").arg(&self.0).output();
-            if done.is_ok_and(|o| o.status.success()) {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
-        eprintln!("still mounted: {}", self.0.display());
     }
 }

@@ -13,6 +13,7 @@ mod failover;
 mod faults;
 mod handover;
 mod last_copy;
+mod memory;
 mod network;
 mod operations;
 mod quarantine;

@@ -3,6 +3,7 @@
 //! A member keeps its id, ports and directory when its server kind changes, so a test can replace a server in
 //! place. `myid` and zoo.cfg are rewritten before each start.
 
+use std::ffi::OsStr;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -43,6 +44,8 @@ pub struct Member {
     pub host: String,
     /// zoo.cfg lines for this member only, in addition to those that all members share.
     pub lines: Vec<String>,
+    /// The member's resource limits as options of `prlimit`, such as `--nofile=256`.
+    pub resource_limits: Vec<String>,
     /// The member's network namespace, or `None` if it runs on the machine's loopback interface.
     pub namespace: Option<Namespace>,
     ip: IpAddr,
@@ -80,6 +83,7 @@ impl Member {
             observer,
             host,
             lines: Vec::new(),
+            resource_limits: Vec::new(),
             namespace,
             ip,
             client,
@@ -192,7 +196,7 @@ impl Member {
             (Kind::Oxkeeper, Some(binary)) => ox::serve_command_of(binary, &spec, config),
             (java, _) => java::serve_command(java, &spec, config)?,
         };
-        let command = self.in_namespace(command);
+        let command = self.in_namespace(self.with_resource_limits(command));
         self.verdict = (self.kind == Kind::Oxkeeper).then(|| Verdict::before(&command)).transpose()?;
         let log = self.home.path().join("log");
         self.process = Some(Process::start(command, &log).map_err(|e| format!("{:?}: {e}", self.kind))?);
@@ -203,10 +207,20 @@ impl Member {
     /// command, so the process id is the server's.
     fn in_namespace(&self, command: Command) -> Command {
         let Some(namespace) = &self.namespace else { return command };
-        let mut inside = Command::new("ip");
-        inside.args(["netns", "exec", &namespace.name]).arg(command.get_program()).args(command.get_args());
-        inside.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        inside
+        wrap("ip", &["netns", "exec", &namespace.name], &command)
+    }
+
+    fn with_resource_limits(&self, command: Command) -> Command {
+        if self.resource_limits.is_empty() {
+            command
+        } else {
+            wrap("prlimit", &self.resource_limits, &command)
+        }
+    }
+
+    /// Returns a value from `mntr`, which omits Oxkeeper's own metrics while they are zero.
+    pub fn metric(&self, name: &str) -> Option<u64> {
+        fourlw::value(&self.ask("mntr").ok()?, &format!("zk_{name}"))?.parse().ok()
     }
 
     /// Sends a four-letter word and returns the response.
@@ -311,4 +325,12 @@ impl Member {
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
+}
+
+/// Returns a command that runs `command` through `program`.
+fn wrap(program: &str, options: &[impl AsRef<OsStr>], command: &Command) -> Command {
+    let mut outer = Command::new(program);
+    outer.args(options).arg(command.get_program()).args(command.get_args());
+    outer.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    outer
 }

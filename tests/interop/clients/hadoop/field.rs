@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::actor::{Actor, LIMIT};
 use crate::support::dirs::Dir;
+use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::REALM;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::{Kind, cache, ox, ports, process};
@@ -101,6 +102,16 @@ impl<'a> Testbed<'a> {
     /// Fails if a prerequisite is missing on this machine, or if the ensemble does not start serving. In the
     /// second case the error contains the servers' logs.
     pub fn start(kind: Kind, way: ClientMode, tools: &'a Tools) -> Result<Testbed<'a>, String> {
+        Testbed::start_with(kind, way, tools, |_| {})
+    }
+
+    /// Like [`Testbed::start`], and lets `adjust` change each member before it is started.
+    pub fn start_with(
+        kind: Kind,
+        way: ClientMode,
+        tools: &'a Tools,
+        adjust: impl Fn(&mut Member),
+    ) -> Result<Testbed<'a>, String> {
         let lines = ["kerberos.removeHostFromPrincipal=true", "kerberos.removeRealmFromPrincipal=true"];
         let mut plan = Plan::of(&[kind; 3]).secured(Security::FULL);
         plan.lines = lines.map(str::to_owned).to_vec();
@@ -112,6 +123,7 @@ impl<'a> Testbed<'a> {
             let port = ports::free();
             let lines = if way.tls { tls_lines(&group, port) } else { Vec::new() };
             group.member(id).lines = lines;
+            adjust(group.member(id));
             secure.push(port);
             group.launch(id)?;
         }
