@@ -55,8 +55,8 @@ impl OutputBudget {
         })
     }
 
-    /// Sets the backlog of a connection. `has_written` is whether its socket has accepted bytes since the last
-    /// call.
+    /// Sets the backlog of a connection. `has_written` is whether its socket has accepted bytes since the
+    /// last call.
     pub(super) fn charge(
         self: &Arc<Self>,
         id: ConnId,
@@ -126,8 +126,8 @@ impl OutputBudget {
 mod tests {
     use super::*;
 
-    /// Returns which clients are closed under a budget of 10 MiB and a ceiling of 20 MiB. Each client is given as
-    /// its backlog in MiB and whether it reads.
+    /// Returns which clients are closed under a budget of 10 MiB and a ceiling of 20 MiB. Each client is
+    /// given as its backlog in MiB and whether it reads.
     fn closed(clients: &[(usize, bool)], checks: u32) -> Vec<usize> {
         let budget = OutputBudget::new(160 << 20);
         let wakers: Vec<Arc<TaskWaker>> = clients.iter().map(|_| Arc::default()).collect();

@@ -127,8 +127,8 @@ impl LearnerPeer {
         }
     }
 
-    /// Whether the learner both receives and applies commits in time. Pings queue up with the commits, so a late
-    /// answer reveals a backlog on the link.
+    /// Whether the learner both receives and applies commits in time. Pings queue up with the commits, so a
+    /// late answer reveals a backlog on the link.
     pub(crate) fn keeps_up(&self, limit: Duration, now: Instant) -> bool {
         !(self.reports_lag || self.ping_timer.is_late(limit, now)) || mutant::on("lagging-learner-counted")
     }

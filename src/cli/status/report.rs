@@ -31,7 +31,8 @@ const DISABLING: [(&str, &str); 5] = [
 
 /// Metrics that, while above zero, need an operator's attention although the member still counts towards a
 /// quorum.
-const WARNING: [(&str, &str); 3] = [
+const WARNING: [(&str, &str); 4] = [
+    ("oxkeeper_lagging", "it applies transactions too slowly; check its CPU and its clients' watches"),
     ("oxkeeper_memory_low", "its memory for znodes is nearly full; delete znodes or add memory"),
     ("oxkeeper_audit_unwritable", "its audit log cannot be written"),
     (

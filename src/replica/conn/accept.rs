@@ -160,8 +160,8 @@ fn request(
     }))
 }
 
-/// Counts a request of `size` bytes towards the limits on requests in flight, and returns the expected size of
-/// its reply.
+/// Counts a request of `size` bytes towards the limits on requests in flight, and returns the expected size
+/// of its reply.
 #[inline]
 fn count_in_flight(shared: &Shared, conn: &Conn, op: Option<OpCode>, size: usize, record: &[u8]) -> u32 {
     if conn.in_flight() == 0 {

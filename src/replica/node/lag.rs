@@ -1,11 +1,11 @@
 //! Bounds the staleness and the memory of a learner that applies more slowly than its leader commits.
 //!
-//! The learner does not slow the leader down, because one member must not set the pace of the ensemble. Nor does
-//! it leave, because the quorum may need its log. It disconnects its clients instead. That ends the stale reads,
-//! and removes their watches, which are the usual cause.
+//! The learner does not slow the leader down, because one member must not set the pace of the ensemble. Nor
+//! does it leave, because the quorum may need its log. It disconnects its clients instead. That ends the
+//! stale reads, and removes their watches, which are the usual cause.
 //!
-//! If the backlog takes too much memory, each proposal has to wait for some steps of applying. The rest of the
-//! backlog then stays with the leader, which limits the queue of each link.
+//! If the backlog takes too much memory, each proposal has to wait for some steps of applying. The rest of
+//! the backlog then stays with the leader, which limits the queue of each link.
 
 use super::{Node, Parts};
 use crate::limits::PROPOSAL_BYTES_PER_STEP;

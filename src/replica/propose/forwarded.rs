@@ -72,7 +72,8 @@ impl Admitter {
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = match op {
                 // The client's new member may match this transaction to a newer request with the same xid.
-                // `SessionMoved` is the only harmless result, because it closes the connection without a reply.
+                // `SessionMoved` is the only harmless result, because it closes the connection without a
+                // reply.
                 _ if moved && !mutant::on("stale-write-examined") => Admitted::Refused(Code::SessionMoved),
                 None => Admitted::Refused(Code::Unimplemented),
                 Some(_) if has_ended => Admitted::Refused(Code::SessionExpired),

@@ -3,7 +3,7 @@
 //! | path | status 200 | status 503 |
 //! |---|---|---|
 //! | `/livez` | the process is running | the server has stopped serving permanently |
-//! | `/readyz` | the server accepts reads and writes | the server is not serving, is about to stop, or is read-only |
+//! | `/readyz` | the server accepts reads and writes | the server is not serving, is about to stop, lags too far, or is read-only |
 //! | `/leaderz` | the server is ready, and is the leader or standalone | the server is not ready or not the leader |
 //!
 //! # Invariants
@@ -11,12 +11,14 @@
 //! * A probe never blocks, and is not queued behind other HTTP requests.
 //! * A probe needs no authentication, so its response contains nothing but a short status text.
 
+use crate::metrics::Metrics;
 use crate::net::http::{Reply, StatusCode};
+use crate::replica::LagLevel;
 use crate::server::state::ServerState;
 use crate::types::ServerRole;
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
-pub(crate) fn probe(path: &str, state: &ServerState) -> Option<Reply> {
+pub(crate) fn probe(path: &str, state: &ServerState, metrics: &Metrics) -> Option<Reply> {
     let mode = state.serving().filter(|_| !state.is_draining()).map(|_| {
         state.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     });
@@ -26,6 +28,7 @@ pub(crate) fn probe(path: &str, state: &ServerState) -> Option<Reply> {
         "/readyz" => match mode {
             None => (false, "not serving"),
             Some(ServerRole::ReadOnly) => (false, "read-only"),
+            Some(_) if metrics.own.lagging.get() == LagLevel::Stale as u64 => (false, "lagging"),
             Some(mode) => (true, mode.as_str()),
         },
         "/leaderz" => match mode {

@@ -94,6 +94,11 @@ fn problems_from_metrics(metrics: &Metrics) -> impl Iterator<Item = (&'static st
             "find the largest subtrees on the Usage page and delete znodes, or add memory",
         ),
         (
+            own.lagging.get(),
+            "this member applies transactions more slowly than the leader commits them",
+            "check its CPU and the watches of its clients",
+        ),
+        (
             own.disk_stalled.get(),
             "the disk is not responding",
             "check the devices that hold dataDir and dataLogDir",

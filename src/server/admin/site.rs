@@ -466,7 +466,7 @@ impl HttpHandler for AdminSite {
         if *method != Method::GET && *method != Method::HEAD {
             return None;
         }
-        super::probes::probe(path, self.context.state())
+        super::probes::probe(path, self.context.state(), self.context.metrics())
     }
 
     fn plaintext_accepted(&self) {
