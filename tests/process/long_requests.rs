@@ -5,7 +5,6 @@ use oxkeeper::jute::records::{read_stat, write_acls};
 use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::Acl;
-use oxkeeper::types::Acl;
 
 use crate::support::ox;
 use crate::support::raw_client::Wire;
