@@ -5,9 +5,11 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 use std::time::Duration;
 
+use rustix::thread::{CapabilitySet, capabilities};
+
 use crate::need;
 use crate::support::dirs::Dir;
-use crate::support::platform::NOBODY;
+use crate::support::platform::{NOBODY, give_to_server};
 use crate::support::raw_client::Wire;
 use crate::support::{Server, Spec, ox, ports, process};
 
@@ -51,6 +53,18 @@ fn a_restore_gives_only_the_data_to_the_service() {
     for file in restored.chain([data.join("oxkeeper/copied")]) {
         assert_eq!(file.metadata().unwrap().uid(), NOBODY, "{file:?}");
     }
+}
+
+#[test]
+fn root_can_restore_a_volume_that_its_owner_cannot_reach() {
+    let (_server, private) = need!("restore into a volume", backed_up_server());
+    let permitted = capabilities(None).unwrap().permitted.contains(CapabilitySet::DAC_READ_SEARCH);
+    need!("restore into a volume", permitted.then_some(()).ok_or("needs CAP_DAC_READ_SEARCH".to_owned()));
+    let volume = private.path().join("volume");
+    fs::create_dir(&volume).unwrap();
+    give_to_server(&volume);
+    run(&["restore", "--from", text(&private.path().join("backup")), "--data-dir", text(&volume)]).unwrap();
+    assert_eq!(volume.join("version-2").metadata().unwrap().uid(), NOBODY);
 }
 
 #[test]

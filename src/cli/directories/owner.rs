@@ -1,8 +1,8 @@
 //! Lets a command that root runs change the data directories with the permissions of their owner.
 //!
 //! The service can replace any entry of its directories with a link, so root must not write there with its own
-//! privileges. As the owner, a command can do nothing that the service could not do, and the files that it
-//! creates belong to the service.
+//! privileges. As the owner, a command can change only files that the service may write, and the files that
+//! it creates belong to the service.
 //!
 //! The identity changes for the calling thread, and for the threads that it starts afterwards.
 
@@ -16,7 +16,9 @@ use std::process::Command;
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, fchown, fstat, openat, statat};
 use rustix::process::{Gid, Uid, getegid, geteuid, getgid, getgroups, getuid};
-use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+use rustix::thread::{
+    CapabilitySet, capabilities, set_capabilities, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
+};
 
 use crate::storage::{Dirs, StorageError};
 
@@ -55,7 +57,7 @@ pub(crate) fn act_as_owner(dirs: &Dirs) -> Result<Option<OwnerGuard>, StorageErr
         // If a file that the command needs stays inaccessible, the command reports that.
         let _ = give_entries_to_owner(directory);
     }
-    switch_to(&owner).map(Some).map_err(|e| {
+    switch_to(&owner, directories).map(Some).map_err(|e| {
         let directory = dirs.data().display();
         StorageError::directory(
             format!("cannot switch to the owner of {directory}: {e}"),
@@ -72,10 +74,13 @@ pub(crate) fn as_invoking_user<T>(access: impl FnOnce() -> io::Result<T>) -> io:
         return access();
     }
     let group = getegid();
+    let sets = capabilities(None)?;
     set_thread_res_uid(None, getuid(), None)?;
     let result = set_thread_res_gid(None, getgid(), None).map_err(io::Error::from).and_then(|()| access());
     set_thread_res_gid(None, group, None)?;
     set_thread_res_uid(None, owner, None)?;
+    // Changing the user has cleared the effective capabilities.
+    set_capabilities(None, sets)?;
     result
 }
 
@@ -90,7 +95,7 @@ fn unprivileged_owner(directory: &Path) -> Option<Metadata> {
     nearest.into_iter().chain(links).find(|entry| entry.uid() != 0)
 }
 
-fn switch_to(owner: &Metadata) -> io::Result<OwnerGuard> {
+fn switch_to(owner: &Metadata, directories: [&Path; 2]) -> io::Result<OwnerGuard> {
     let guard = OwnerGuard { gid: getegid(), groups: getgroups()? };
     let groups = groups_of(owner.uid());
     let of_directory = Gid::from_raw(owner.gid());
@@ -98,6 +103,14 @@ fn switch_to(owner: &Metadata) -> io::Result<OwnerGuard> {
     set_thread_groups(&groups)?;
     set_thread_res_gid(None, gid, None)?;
     set_thread_res_uid(None, Uid::from_raw(owner.uid()), None)?;
+    // On its host, a container's volume is below a directory that only root may enter. This capability lets
+    // the command reach it, and grants no permission to write.
+    let is_hidden = |path: &Path| path.metadata().is_err_and(|e| e.kind() == io::ErrorKind::PermissionDenied);
+    if directories.into_iter().any(is_hidden) {
+        let mut sets = capabilities(None)?;
+        sets.effective = sets.permitted & CapabilitySet::DAC_READ_SEARCH;
+        set_capabilities(None, sets)?;
+    }
     Ok(guard)
 }
 
