@@ -94,6 +94,7 @@ lacking_for_tests() {
         has shellcheck                           || want shellcheck
         [ -x /usr/share/zookeeper/bin/zkCli.sh ] || want zookeeper
         [ -x /usr/lib/zookeeper/bin/cli_mt ]     || want zookeeper-bin
+        [ -d /usr/include/zookeeper ]            || want libzookeeper-mt-dev
         has cmake                                || want cmake
         has g++                                  || want g++
         [ -e /usr/include/sasl/sasl.h ]          || want libsasl2-dev
