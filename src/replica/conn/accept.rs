@@ -171,7 +171,7 @@ fn count_in_flight(shared: &Shared, conn: &Conn, op: Option<OpCode>, size: usize
     // more heavily in the limit on outstanding bytes.
     let weight = if op == Some(OpCode::Multi) && size >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
     shared.begin_request(conn, size * weight);
-    op.map_or(0, |op| conn.expected.add(shared, conn.session_id(), op, record))
+    op.map_or(0, |op| conn.expected.add(|| shared.store(), conn.session_id(), op, record))
 }
 
 thread_local! {

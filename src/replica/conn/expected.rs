@@ -10,9 +10,10 @@
 
 use crate::limits::{EXPECTED_REPLY_BYTES, REPLY_ITEM_BYTES};
 use crate::proto::{MultiCursor, OpCode, Request};
-use crate::replica::shared::Shared;
+use crate::replica::store::Store;
 use crate::tree::{NodeView, Tree};
 use crate::types::{SessionId, mutant};
+use parking_lot::RwLockReadGuard;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 #[derive(Default)]
@@ -33,14 +34,21 @@ impl ExpectedReplies {
     }
 
     /// Counts a request that goes to the core. Returns the value to pass to [`ExpectedReplies::answered`].
+    /// Only reads lock the store.
     #[inline]
-    pub(super) fn add(&self, shared: &Shared, session: SessionId, op: OpCode, record: &[u8]) -> u32 {
+    pub(super) fn add<'s>(
+        &self,
+        store: impl FnOnce() -> RwLockReadGuard<'s, Store>,
+        session: SessionId,
+        op: OpCode,
+        record: &[u8],
+    ) -> u32 {
         let estimate = match op {
             OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAcl => {
-                Request::of_record(op, record).map_or(0, |read| self.estimate(&shared.store().tree, &read))
+                Request::of_record(op, record).map_or(0, |read| self.estimate(&store().tree, &read))
             }
-            OpCode::MultiRead => self.estimate_parts(&shared.store().tree, record),
-            OpCode::GetEphemerals => capped(shared.store().tree.ephemerals_of(session.0) * REPLY_ITEM_BYTES),
+            OpCode::MultiRead => self.estimate_parts(&store().tree, record),
+            OpCode::GetEphemerals => capped(store().tree.ephemerals_of(session.0) * REPLY_ITEM_BYTES),
             // The other replies are short, or proportional to their requests, which have their own limit.
             _ => {
                 if op.is_ordered() && capped(record.len()) > self.largest_write.load(Relaxed) {
