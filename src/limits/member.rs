@@ -34,10 +34,10 @@ pub(crate) const LOCAL_HOLD_SHARE_OF_TIMEOUT: u32 = 3;
 /// connections.
 pub(crate) const HELD_HISTORY_BYTES: usize = 128 << 20;
 
-/// Memory of a learner's committed but unapplied transactions, in bytes, above which it receives proposals only
-/// as fast as it applies them. At twice as much, it disconnects its clients. The limit is the process's memory
-/// limit divided by [`APPLY_BACKLOG_SHARE`], within this range. The lower end fits the writes that an ensemble
-/// can have in flight.
+/// Memory of a learner's committed but unapplied transactions, in bytes, above which it receives proposals
+/// only as fast as it applies them. At twice as much, it disconnects its clients. The limit is the process's
+/// memory limit divided by [`APPLY_BACKLOG_SHARE`], within this range. The lower end fits the writes that an
+/// ensemble can have in flight.
 pub(crate) const APPLY_BACKLOG_BYTES: std::ops::RangeInclusive<usize> = (16 << 20)..=(128 << 20);
 pub(crate) const APPLY_BACKLOG_SHARE: u64 = 32;
 
@@ -45,12 +45,12 @@ pub(crate) const APPLY_BACKLOG_SHARE: u64 = 32;
 /// watchers, a step applies several times as much.
 pub(crate) const PROPOSAL_BYTES_PER_STEP: usize = 4 << 10;
 
-/// A learner may lag by `syncLimit`, but at least by this many milliseconds, so that a short `tickTime` does not
-/// turn a burst of writes into disconnects.
+/// A learner may lag by `syncLimit`, but at least by this many milliseconds, so that a short `tickTime` does
+/// not turn a burst of writes into disconnects.
 pub(crate) const SHORTEST_LAG_LIMIT_MS: u64 = 5000;
 
-/// The longest gap between two steps that counts fully as lag, in milliseconds. A learner with a backlog never
-/// sleeps, so a longer gap is a pause of its process.
+/// The longest gap between two steps that counts fully as lag, in milliseconds. A learner with a backlog
+/// never sleeps, so a longer gap is a pause of its process.
 pub(crate) const LAG_GAP_MS: u64 = 500;
 
 /// Maximum bytes of packets that a learner buffers while its disk installs a snapshot or truncates the log.

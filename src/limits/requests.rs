@@ -29,8 +29,8 @@ pub(crate) const OUTSTANDING_BYTES: usize = 4 << 20;
 /// from that connection. A client that alternates writes and large reads gets this much per commit.
 pub(crate) const EXPECTED_REPLY_BYTES: u32 = 1 << 20;
 
-/// The size in bytes that is assumed for a stat with its header, for an ACL entry, and for an ephemeral's path
-/// when the size of a reply is estimated.
+/// The size in bytes that is assumed for a stat with its header, for an ACL entry, and for an ephemeral's
+/// path when the size of a reply is estimated.
 pub(crate) const REPLY_ITEM_BYTES: usize = 128;
 
 /// The output that waits for full sockets may take the memory limit divided by this value, and at most
@@ -55,6 +55,10 @@ pub(crate) const UNREAD_OUTPUT_CHECK_MS: u64 = 100;
 /// Number of those checks without progress after which a client has stopped reading. Three seconds outlast
 /// several TCP retransmissions and most pauses for garbage collection.
 pub(crate) const STOPPED_READER_CHECKS: u32 = 30;
+
+/// Number of those checks between two attempts to write to a full socket. The last attempt comes shortly
+/// before [`STOPPED_READER_CHECKS`].
+pub(crate) const WRITE_RETRY_CHECKS: u32 = 7;
 
 /// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path
 /// that reaches the limit is the last one listed; the remaining ephemerals are deleted without being listed.

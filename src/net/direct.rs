@@ -18,7 +18,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use parking_lot::{Mutex, MutexGuard};
 use rustix::net::Shutdown;
@@ -26,6 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
+use super::eager::write_unready;
 use super::service::Service;
 
 /// A [`DirectWriter`] with its service type erased, so that the waker can store it.
@@ -138,7 +139,9 @@ impl AsyncWrite for PlainStream {
         // shared reference.
         let socket: &TcpStream = (*self.write).as_ref();
         loop {
-            ready!(socket.poll_write_ready(cx))?;
+            if socket.poll_write_ready(cx)?.is_pending() {
+                return write_unready(socket, buf);
+            }
             match socket.try_write(buf) {
                 // The readiness was stale and `try_write` has cleared it. Poll again to register the waker.
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}

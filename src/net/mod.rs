@@ -25,6 +25,7 @@
 pub(crate) mod budget;
 pub(crate) mod connection;
 mod direct;
+mod eager;
 pub mod election;
 pub mod frame;
 pub mod http;

@@ -20,6 +20,7 @@ use tokio_rustls::server::TlsStream;
 use tracing::debug;
 
 use super::connection::Connection;
+use super::eager::EagerStream;
 use super::listener::ListenerContext;
 use super::registry::Registration;
 use super::service::{CloseReason, NetEvent, Service};
@@ -53,7 +54,7 @@ pub(crate) enum PortSecurity {
 /// A stream that is ready to carry frames.
 enum NegotiatedStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>, Option<X509Identity>),
+    Tls(Box<TlsStream<EagerStream>>, Option<X509Identity>),
 }
 
 /// The reason why a connection ended before it could carry frames.
@@ -106,7 +107,8 @@ async fn negotiate<V: Service>(
     };
     match (tls, from) {
         (Some(tls), Some(from)) => {
-            let (stream, identity) = tls.accept(stream, from).await.map_err(NegotiationFailure::Refused)?;
+            let (stream, identity) =
+                tls.accept(EagerStream(stream), from).await.map_err(NegotiationFailure::Refused)?;
             Ok(NegotiatedStream::Tls(Box::new(stream), identity))
         }
         _ => {

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::waker::{KillReason, TaskWaker};
 use crate::limits::{
     FLOW_CONTROLLED_BYTES, STOPPED_READER_CHECKS, UNREAD_OUTPUT_BYTES, UNREAD_OUTPUT_CEILING_SHARE,
-    UNREAD_OUTPUT_CHECK_MS, UNREAD_OUTPUT_IGNORED, UNREAD_OUTPUT_SHARE,
+    UNREAD_OUTPUT_CHECK_MS, UNREAD_OUTPUT_IGNORED, UNREAD_OUTPUT_SHARE, WRITE_RETRY_CHECKS,
 };
 use crate::types::ConnId;
 
@@ -102,6 +102,10 @@ impl OutputBudget {
         let mut candidates = Vec::new();
         for backlog in state.backlogs.values_mut() {
             backlog.idle_checks = backlog.idle_checks.saturating_add(1);
+            if backlog.idle_checks.is_multiple_of(WRITE_RETRY_CHECKS) {
+                // Only another attempt to write reveals slow progress: see `super::eager`.
+                backlog.waker.wake();
+            }
             if backlog.waker.killed().is_some() {
                 total -= backlog.bytes;
             } else if backlog.idle_checks >= STOPPED_READER_CHECKS && backlog.bytes > UNREAD_OUTPUT_IGNORED {
