@@ -254,6 +254,25 @@ mod tests {
     }
 
     #[test]
+    fn a_snapshot_continues_after_the_memory_of_its_current_parent_is_freed() {
+        let paths: Vec<String> = (0..500).flat_map(|n| [format!("/{n}"), format!("/{n}/a")]).collect();
+        let all: Vec<&str> = [""].into_iter().chain(paths.iter().map(String::as_str)).collect();
+        for written in [256, 512, 768] {
+            let mut tree = load(&all).unwrap();
+            let mut cursor = tree.begin_snapshot();
+            while cursor.nodes() < written {
+                tree.snapshot_chunk(&mut cursor, 1, &mut Vec::new());
+            }
+            for path in paths.iter().rev() {
+                tree.delete(path.into(), Zxid(6), &mut Default::default()).unwrap();
+            }
+            while tree.snapshot_chunk(&mut cursor, 1000, &mut Vec::new()) {}
+            assert_eq!(cursor.nodes(), 1001);
+            assert_eq!(tree.footprint(), load(&[""]).unwrap().footprint());
+        }
+    }
+
+    #[test]
     fn owners_are_found_again() {
         let mut builder = TreeBuilder::new(TreeConfig { extended_types: true, ..TreeConfig::default() });
         builder.node(&node("")).unwrap();

@@ -16,7 +16,7 @@ const VALUE: usize = 450_000;
 
 fn start(adjust: impl Fn(&mut Member)) -> Group {
     // An election on an overloaded machine would disconnect the clients, which do not reconnect.
-    let lines = ["preAllocSize=1024", "peerSilenceMs=0", "syncLimit=120", "initLimit=120"];
+    let lines = ["preAllocSize=1024", "peerSilenceMs=0", "syncLimit=120"];
     let plan = Plan { lines: lines.map(str::to_owned).into(), ..Plan::of(&[Kind::Oxkeeper; 3]) };
     let mut group = Group::new(&plan).unwrap();
     group.members.iter_mut().for_each(adjust);

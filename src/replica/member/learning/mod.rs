@@ -428,7 +428,11 @@ impl Learning {
                 );
             }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
-            LearnerOutput::Serve { .. } => self.up_to_date(cx, now),
+            LearnerOutput::Serve { .. } => {
+                // Nothing is discarded after synchronization, so the copy would only take memory.
+                self.initial_window.clear();
+                self.up_to_date(cx, now);
+            }
             LearnerOutput::Revalidated(revalidation) => {
                 cx.node.handle_revalidation_response(revalidation, now)
             }
