@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-COMMIT=6af762f6d5c76ee3846f24a36f97b885c0192392
+COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 binary=$releases/oxkeeper-$COMMIT
 

@@ -9,7 +9,7 @@
 //! | layer | modules |
 //! |---|---|
 //! | L0 | [`types`], [`limits`], [`error`] |
-//! | L1 | [`disk`], [`jute`], [`proto`], [`peer`], [`txn`], [`config`] |
+//! | L1 | [`disk`], [`jute`], [`lineage`], [`proto`], [`peer`], [`txn`], [`config`] |
 //! | L2 | [`tree`], [`watch`], [`session`], [`auth`], [`zab`], [`replica`] |
 //! | L3 | [`storage`], [`driver`] |
 //! | | **I/O begins here** |
@@ -38,6 +38,7 @@ pub mod types;
 pub mod config;
 pub mod disk;
 pub mod jute;
+pub mod lineage;
 pub mod peer;
 pub mod proto;
 pub mod txn;

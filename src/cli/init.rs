@@ -22,6 +22,7 @@ use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
+use crate::storage::names::RESTORING;
 use crate::storage::recover::{history_metadata_files, lock_dirs};
 
 use super::configuration::OnDisk;
@@ -135,6 +136,7 @@ fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
 fn prepare(directory: &Path) -> io::Result<()> {
     ignore_not_found(fs::remove_file(directory.join("myid")))?;
     ignore_not_found(fs::remove_dir_all(directory.join("version-2")))?;
+    ignore_not_found(fs::remove_dir_all(directory.join(RESTORING)))?;
     fs::create_dir_all(directory.join("version-2"))?;
     File::open(directory)?.sync_all()
 }

@@ -41,6 +41,7 @@ pub(crate) mod purge;
 #[cfg(test)]
 mod released;
 pub(crate) mod rescue;
+mod resolve;
 pub(crate) mod restore;
 pub(crate) mod serve;
 pub(crate) mod setup;
@@ -107,6 +108,7 @@ enum Command {
   oxkeeper purge /var/lib/oxkeeper -n 5")]
     Purge(RawArgs),
     Rescue(rescue::RescueArgs),
+    Resolve(resolve::ResolveArgs),
     Restore(Box<restore::RestoreArgs>),
     Serve(serve::ServeArgs),
     Setup(setup::SetupArgs),
@@ -156,6 +158,7 @@ impl Command {
             Command::Promote(args) => promote::run(args),
             Command::Purge(raw) => purge::run(&raw.words),
             Command::Rescue(args) => rescue::run(args),
+            Command::Resolve(args) => resolve::run(args),
             Command::Restore(args) => restore::run(args),
             Command::Serve(args) => serve::run(args),
             Command::Setup(args) => setup::run(args),

@@ -6,9 +6,11 @@
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
 use crate::limits::{PROGRESS_EVERY, WINDOW_BYTES};
+use crate::lineage::{Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
-use crate::replica::{DigestDifference, Rebuild, RebuildError, RecoveredDatabase};
+use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
+use crate::storage::lineage_files::read_lineage;
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
@@ -42,6 +44,9 @@ pub struct LoadedDatabase<D: Disk> {
     pub notices: Vec<Notice>,
     /// The places where a recorded digest does not match the rebuilt tree.
     pub differences: Vec<DigestDifference>,
+    /// Set if the tree still differs from the last digest in the log.
+    pub divergence: Option<Divergence>,
+    pub lineage: LineageTracker,
 }
 
 /// The state of an ensemble member that was recovered at startup.
@@ -66,6 +71,7 @@ impl<D: Disk> MemberFiles<D> {
             (Database::Missing, Some(_)) => Integrity::Damaged,
             (Database::Missing, None) => Integrity::Missing,
             (Database::Present, _) if self.start.doubtful => Integrity::Doubtful,
+            (Database::Present, _) if self.start.divergence.is_some() => Integrity::Diverged,
             (Database::Present, _) => Integrity::Intact,
         }
     }
@@ -88,6 +94,8 @@ pub(super) struct DiskLoader<'a> {
     window: VecDeque<Proposal>,
     /// The total size of `window`, which is at most [`WINDOW_BYTES`].
     window_bytes: usize,
+    stored_lineage: Lineage,
+    lineage: LineageTracker,
     /// The maximum number of transactions in `window`.
     window_limit: usize,
     /// The zxid from which a snapshot received from a leader is exact, if that was recorded.
@@ -102,6 +110,8 @@ impl<'a> DiskLoader<'a> {
     pub(super) fn new(tree: TreeConfig, keep: usize) -> DiskLoader<'a> {
         DiskLoader {
             rebuild: Rebuild::new(tree),
+            stored_lineage: Lineage::default(),
+            lineage: LineageTracker::default(),
             window: VecDeque::new(),
             window_bytes: 0,
             window_limit: keep,
@@ -119,6 +129,10 @@ impl<'a> DiskLoader<'a> {
         {
             notify(progress(self.count));
         }
+    }
+
+    pub(super) fn ends_in_mismatch(&self) -> bool {
+        self.rebuild.divergence().is_some()
     }
 
     pub(super) fn finish(self) -> (RecoveredDatabase, Vec<Proposal>) {
@@ -155,6 +169,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         let exact = self.exact.filter(|exact| exact.snapshot == info.zxid).map(|exact| exact.digest);
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
+        self.lineage = LineageTracker::at_snapshot(self.stored_lineage.clone(), info.zxid);
         self.count = 0;
         if let Some(notify) = &mut self.on_progress {
             notify(LoadProgress::Loaded);
@@ -173,6 +188,8 @@ impl DatabaseLoader for DiskLoader<'_> {
     fn txn(&mut self, record: Record) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Transactions);
         self.rebuild.apply(&record);
+        let header = &record.header;
+        self.lineage.append(header.zxid, Fingerprint::new(header.client_id, header.cxid, header.time));
         if self.window_limit > 0 {
             let mut bytes = record.to_bytes();
             bytes.shrink_to_fit();
@@ -270,6 +287,8 @@ fn start_damaged_member<D: Disk>(
         replayed: 0,
         notices: Vec::new(),
         differences: Vec::new(),
+        divergence: None,
+        lineage: LineageTracker::default(),
     };
     let promises = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
     Ok(MemberFiles { start, epochs, promises, window, damage: Some(damage) })
@@ -304,7 +323,15 @@ fn load_database<D: Disk>(
     mut load: DiskLoader<'_>,
 ) -> Result<DatabaseWithWindow<D>> {
     load.exact = ExactFrom::load(disk, dirs);
+    load.stored_lineage = read_lineage(disk, &dirs.snap());
     let found = recover(disk, dirs, rules, &mut load)?;
+    // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
+    let lineage = if read_lineage(disk, &dirs.snap()) == load.stored_lineage {
+        std::mem::take(&mut load.lineage)
+    } else {
+        LineageTracker::at_snapshot(Lineage::default(), found.last)
+    };
+    let divergence = load.rebuild.divergence().cloned();
     let differences = load.rebuild.differences().to_vec();
     let (recovered, window) = load.finish();
     let start = LoadedDatabase {
@@ -317,6 +344,8 @@ fn load_database<D: Disk>(
         replayed: found.replayed,
         notices: found.notices,
         differences,
+        divergence,
+        lineage,
     };
     Ok(DatabaseWithWindow { start, window })
 }

@@ -23,13 +23,15 @@
 
 use super::branch::HistoryLock;
 use super::exact::ExactFrom;
+use super::lineage::LineageWriter;
 use super::load::DiskLoader;
 use super::policy::SnapshotPolicy;
 use super::receive::StagedSnapshot;
 use super::search::LogSearch;
 use super::worker::{AppendOutcome, LogWorker};
 use crate::disk::{Disk, Durable};
-use crate::replica::{DiskDone, DiskOp, StorageState};
+use crate::lineage::LineageTracker;
+use crate::replica::{DiskDone, DiskOp, StorageState, TreeSource};
 use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
@@ -83,6 +85,7 @@ pub struct MemberWorker<D: Disk> {
     /// Sends long-running work to another thread. If this is `None`, the work runs on the calling thread.
     background: Option<Box<dyn Fn(BackgroundWork<D>) + Send>>,
     history_lock: HistoryLock,
+    lineage: LineageWriter,
     /// The operations that have not been executed yet, oldest first.
     waiting: VecDeque<DiskOp>,
     /// A complete snapshot that is waiting to be installed, and the link on which it arrived.
@@ -115,11 +118,22 @@ impl<D: Disk> MemberWorker<D> {
         policy: SnapshotPolicy,
         rules: MemberWorkerConfig,
     ) -> MemberWorker<D> {
-        MemberWorker { epochs: Some(epochs), ..MemberWorker::standalone(storage, last, policy, rules) }
+        MemberWorker { epochs: Some(epochs), ..MemberWorker::without_epochs(storage, last, policy, rules) }
     }
 
     /// Creates the worker for a standalone server, which has no epoch files.
-    pub(crate) fn standalone(
+    pub fn standalone(
+        storage: Storage<D>,
+        recovered: &LineageTracker,
+        last: Durable<Zxid>,
+        policy: SnapshotPolicy,
+        rules: MemberWorkerConfig,
+    ) -> MemberWorker<D> {
+        let lineage = LineageWriter::standalone(recovered.lineage().clone());
+        MemberWorker { lineage, ..MemberWorker::without_epochs(storage, last, policy, rules) }
+    }
+
+    fn without_epochs(
         storage: Storage<D>,
         last: Durable<Zxid>,
         policy: SnapshotPolicy,
@@ -137,6 +151,7 @@ impl<D: Disk> MemberWorker<D> {
             rules,
             background: None,
             history_lock: branch,
+            lineage: LineageWriter::default(),
             waiting: VecDeque::new(),
             staged: None,
             installed: None,
@@ -214,6 +229,11 @@ impl<D: Disk> MemberWorker<D> {
                     self.committed = None;
                     self.waiting.push_back(op);
                 }
+                // A refusal must be recorded even if the operations of its role are dropped.
+                DiskOp::SaveConflict(conflict) => {
+                    self.lineage.set_conflict(conflict);
+                    self.flush_lineage();
+                }
                 op => self.waiting.push_back(op),
             }
         }
@@ -265,21 +285,10 @@ impl<D: Disk> MemberWorker<D> {
             }
             match op {
                 None => break,
-                Some(DiskOp::Append(first)) => {
-                    // Group commit: all consecutive appends share one write and one sync. The group ends at
-                    // any other operation, which preserves the order.
-                    group.push(first);
-                    while matches!(self.waiting.front(), Some(DiskOp::Append(_))) {
-                        let Some(DiskOp::Append(next)) = self.waiting.pop_front() else { break };
-                        group.push(next);
-                    }
-                    // The last transaction before `currentEpoch` is the one from which an installed snapshot
-                    // is exact (see `store_exact_from`).
-                    if let Some((_, last)) = &mut self.installed {
-                        *last = group.last().cloned();
-                    }
-                    let completion = self.worker.append(&mut group);
-                    done.push(self.report_logged(completion));
+                Some(DiskOp::Append(first)) => done.push(self.append_group(first, &mut group)),
+                Some(DiskOp::SaveLineage(lineage)) => {
+                    self.lineage.set_lineage(*lineage);
+                    self.flush_lineage();
                 }
                 Some(DiskOp::Find { link, zxid }) => done.extend(self.find(link, zxid)),
                 Some(op) => match self.execute(&op) {
@@ -303,6 +312,35 @@ impl<D: Disk> MemberWorker<D> {
             self.is_failure_reported = true;
             done.push(DiskDone::Failed(e.to_string()));
             self.waiting.clear();
+        }
+    }
+
+    /// Appends `first` and the appends that directly follow it in the queue, with one write and one sync. The
+    /// group ends at any other operation, which preserves the order. `group` is an empty buffer.
+    fn append_group(&mut self, first: Proposal, group: &mut Vec<Proposal>) -> DiskDone {
+        if self.lineage.before_append(&first) {
+            self.flush_lineage();
+        }
+        group.push(first);
+        while matches!(self.waiting.front(), Some(DiskOp::Append(_))) {
+            let Some(DiskOp::Append(next)) = self.waiting.pop_front() else { break };
+            group.push(next);
+        }
+        // The last transaction before `currentEpoch` is the one from which an installed snapshot is exact
+        // (see `store_exact_from`).
+        if let Some((_, last)) = &mut self.installed {
+            *last = group.last().cloned();
+        }
+        let completion = self.worker.append(group);
+        self.report_logged(completion)
+    }
+
+    fn flush_lineage(&mut self) {
+        if self.worker.failure().is_none()
+            && let Err(e) = self.lineage.flush(self.worker.storage())
+            && !e.is_shortage()
+        {
+            self.worker.fail(e);
         }
     }
 
@@ -332,10 +370,14 @@ impl<D: Disk> MemberWorker<D> {
         DiskDone::Logged { durable: None, state, snapshot_due: false, written: (0, 0), waiting }
     }
 
-    /// Executes one operation other than an append, a search or a record of the committed zxid.
+    /// Executes one operation that has a completion of its own, other than a search.
     fn execute(&mut self, op: &DiskOp) -> Result<DiskDone> {
         match *op {
-            DiskOp::Append(_) | DiskOp::Find { .. } | DiskOp::Committed(_) => Err(StorageError::bug(
+            DiskOp::Append(_)
+            | DiskOp::Find { .. }
+            | DiskOp::Committed(_)
+            | DiskOp::SaveLineage(_)
+            | DiskOp::SaveConflict(_) => Err(StorageError::bug(
                 "this disk operation must be handled by the queue, not executed on its own",
             )),
             DiskOp::SetAcceptedEpoch(epoch) => {
@@ -422,9 +464,10 @@ impl<D: Disk> MemberWorker<D> {
                 format!("the log was truncated to {}, but reloading it ended at {}", last.get(), found.last);
             return Err(StorageError::bug(text));
         }
+        let source = if load.ends_in_mismatch() { TreeSource::MismatchingFiles } else { TreeSource::Files };
         let (recovered, window) = load.finish();
         self.last = last;
-        Ok(DiskDone::Reloaded { last, recovered: Box::new(recovered), window })
+        Ok(DiskDone::Reloaded { last, recovered: Box::new(recovered), window, source })
     }
 
     /// Replaces all local data with the staged snapshot from `link`.
@@ -446,10 +489,16 @@ impl<D: Disk> MemberWorker<D> {
         let last = last.map_err(StorageError::into_fatal)?;
         held.mark_files_replaced();
         self.last = last;
+        self.lineage.snapshot_installed(zxid, self.epochs.is_none());
         self.installed = self.epochs.is_some().then_some((zxid, None));
         // The tree was built while the snapshot was being received, so the file does not have to be read
         // back.
-        Ok(DiskDone::Reloaded { last, recovered: Box::new(recovered), window: Vec::new() })
+        Ok(DiskDone::Reloaded {
+            last,
+            recovered: Box::new(recovered),
+            window: Vec::new(),
+            source: TreeSource::Snapshot,
+        })
     }
 
     /// Records the zxid from which an installed snapshot is exact. This is called when NEWLEADER has arrived,
@@ -470,6 +519,7 @@ impl<D: Disk> MemberWorker<D> {
     /// Writes the committed zxid, and the marks that record how far the log is synced. This is called about
     /// once a second, and at shutdown.
     pub fn refresh(&mut self) {
+        self.flush_lineage();
         if self.worker.failure().is_some() {
             return;
         }
@@ -481,7 +531,7 @@ impl<D: Disk> MemberWorker<D> {
         match self.worker.storage_mut().refresh(self.committed) {
             Ok(()) => self.recorded = self.committed.take().unwrap_or(self.recorded),
             // `committed` stays set, so the next call tries again.
-            Err(e) if e.is_full() => {}
+            Err(e) if e.is_shortage() => {}
             Err(e) => self.worker.fail(e),
         }
     }

@@ -17,6 +17,7 @@
 
 mod branch;
 mod exact;
+mod lineage;
 mod load;
 mod member;
 mod policy;

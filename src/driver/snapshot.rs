@@ -10,15 +10,18 @@
 use super::branch::HistoryLock;
 use crate::disk::{Disk, Durable};
 use crate::replica::{Shared, SnapshotTask};
+use crate::storage::lineage_files::sync_lineage;
 use crate::storage::{Result, SnapshotFile, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::txn::DIGEST_VERSION;
 use crate::types::Zxid;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A snapshot that is being written.
 pub struct SnapshotJob<D: Disk> {
     shared: Arc<Shared>,
+    disk: D,
+    dir: PathBuf,
     history_lock: HistoryLock,
     /// The version of the history when the job started.
     history_version: u64,
@@ -61,6 +64,8 @@ impl<D: Disk> SnapshotJob<D> {
                 let writer = Some(writer);
                 Ok(Some(SnapshotJob {
                     shared,
+                    disk: disk.clone(),
+                    dir: dir.to_owned(),
                     history_lock: branch,
                     history_version: number,
                     task,
@@ -102,6 +107,8 @@ impl<D: Disk> SnapshotJob<D> {
     pub fn finish(mut self) -> Result<Durable<SnapshotFile>> {
         let complete = self.task.as_ref().is_some_and(SnapshotTask::is_complete);
         self.close_view();
+        // Recovery will no longer replay the transactions from which it could derive the earlier spans.
+        sync_lineage(&self.disk, &self.dir)?;
         let branch = self.history_lock.clone();
         // The lock is held until the file has been renamed, so that the history cannot be replaced between
         // the check and the rename.

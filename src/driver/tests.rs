@@ -140,8 +140,13 @@ fn a_standalone_server_records_its_whole_log_as_committed() {
     let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).unwrap();
     assert_eq!(found.start.storage.committed(), Zxid::ZERO);
     let policy = SnapshotPolicy::new(&Default::default(), 1);
-    let mut worker =
-        MemberWorker::standalone(found.start.storage, found.promises.last_zxid, policy, member_rules());
+    let mut worker = MemberWorker::standalone(
+        found.start.storage,
+        &found.start.lineage,
+        found.promises.last_zxid,
+        policy,
+        member_rules(),
+    );
     worker.handle(&mut appends(epoch(3, 3..=4)));
     worker.refresh();
     assert_eq!(worker.storage().committed(), Zxid::new(3, 4));
@@ -154,7 +159,7 @@ fn a_truncation_returns_the_database_at_that_zxid() {
     let branch = rig.worker.history_lock();
     let mut done = rig.submit([DiskOp::Truncate(Zxid::new(1, 6))]);
     match done.pop() {
-        Some(DiskDone::Reloaded { last, recovered, window }) => {
+        Some(DiskDone::Reloaded { last, recovered, window, .. }) => {
             assert_eq!(*last.get(), Zxid::new(1, 6));
             assert_eq!(
                 (recovered.tree.last_zxid(), recovered.tree.node_count()),
@@ -228,7 +233,7 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
         rig.worker.stage(LinkId(link), receiver.finish().unwrap());
     }
     match rig.submit([DiskOp::Install { link: LinkId(4) }]).pop() {
-        Some(DiskDone::Reloaded { last, recovered, window }) => {
+        Some(DiskDone::Reloaded { last, recovered, window, .. }) => {
             assert_eq!(*last.get(), zxid);
             assert_eq!((recovered.tree.last_zxid(), recovered.tree.node_count()), (zxid, EMPTY + 20));
             assert!(window.is_empty());

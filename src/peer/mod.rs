@@ -12,6 +12,7 @@ pub mod auth_packet;
 pub mod codec;
 mod error;
 mod heartbeat;
+mod history;
 mod initial;
 mod notification;
 mod packet;

@@ -6,6 +6,7 @@
 //! state (4)   leader (8)   zxid (8)   round (8)                    28 bytes: before 3.4
 //! epoch (8)   version (4), ignored if the message ends here        40 bytes: 3.4
 //! length (4) and text of the configuration                         version 2: since 3.5
+//! summary of the sender's history                                  Oxkeeper only
 //! ```
 //!
 //! # Invariants
@@ -17,7 +18,9 @@
 use super::BadPacket;
 use crate::jute::{JuteError, Reader, Writer};
 use crate::limits::PEER_NOTIFICATION_BYTES;
+use crate::lineage::HistorySummary;
 use crate::types::{ServerId, Zxid};
+use std::sync::Arc;
 
 /// The role of a member (ZooKeeper's `QuorumPeer.ServerState`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -76,9 +79,16 @@ pub struct Notification {
     pub peer_epoch: i64,
     /// The text of the sender's configuration, or `None` if its format does not include one.
     pub config: Option<String>,
+    /// The sender's own history, whichever candidate it votes for. It is sent only after a configuration.
+    pub history: Option<Arc<HistorySummary>>,
 }
 
 impl Notification {
+    /// Returns whether the sender takes part in an election without supporting any candidate.
+    pub(crate) fn abstains(&self) -> bool {
+        self.state == PeerState::Looking && self.zxid == Zxid(-1)
+    }
+
     /// Appends the encoded notification to `out`. It uses version 2 if there is a configuration and version 1
     /// otherwise, because ZooKeeper cannot handle an empty configuration.
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -92,6 +102,9 @@ impl Notification {
             Some(config) => {
                 w.i32(2);
                 w.buffer(Some(config.as_bytes()));
+                if let Some(history) = &self.history {
+                    history.encode(out);
+                }
             }
             None => w.i32(1),
         }
@@ -133,6 +146,7 @@ impl Notification {
             // arithmetic, as in Java, so a zxid of -1 gives an epoch of -1.
             peer_epoch: zxid.0 >> 32,
             config: None,
+            history: None,
         };
         if bytes.len() > LEN_BEFORE_3_4 {
             note.peer_epoch = r.i64()?;
@@ -141,6 +155,7 @@ impl Notification {
         if version > 1 {
             let text = r.buffer()?.ok_or(JuteError::Null("config"))?;
             note.config = Some(String::from_utf8_lossy(text).into_owned());
+            note.history = HistorySummary::read(&mut r).map(Arc::new);
         }
         Ok((state, note))
     }
@@ -159,6 +174,7 @@ mod tests {
             election_epoch: 7,
             peer_epoch: 6,
             config: config.map(str::to_owned),
+            history: None,
         }
     }
 
@@ -210,7 +226,7 @@ mod tests {
         #[test]
         fn notifications_round_trip(state in 0i32..4, a: i64, b: i64, c: i64, d: i64, config in proptest::option::of("\\PC{0,60}")) {
             let state = PeerState::from_number(state).unwrap();
-            let sent = Notification { state, leader: ServerId(a), zxid: Zxid(b), election_epoch: c, peer_epoch: d, config };
+            let sent = Notification { state, leader: ServerId(a), zxid: Zxid(b), election_epoch: c, peer_epoch: d, config, history: None };
             let mut bytes = Vec::new();
             sent.encode(&mut bytes);
             prop_assert_eq!(Notification::decode(&bytes), Ok(Some(sent)));

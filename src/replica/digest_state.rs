@@ -81,7 +81,9 @@ pub(super) struct DigestState {
     /// Whether a misprediction (see `digest_check`) has been logged. Only the first one is logged, because
     /// ordinary client writes can cause any number of them.
     misprediction_reported: bool,
-    /// Whether the tree has been replaced because of an earlier divergence.
+    /// Whether an earlier tree of this process has diverged.
+    diverged_before: bool,
+    /// Whether the tree is a leader's snapshot that was fetched after a divergence.
     resynced: bool,
     /// Set when the tree has diverged.
     evidence: Option<Box<Divergence>>,
@@ -137,8 +139,13 @@ impl DigestState {
 
     /// Resets the state after the tree was replaced by one that may be fuzzy.
     pub(crate) fn mark_replaced(&mut self) {
-        let relearned = self.resynced || self.evidence.is_some();
-        *self = DigestState { fuzzy: true, resynced: relearned, ..DigestState::default() };
+        let diverged_before = self.diverged_before || self.evidence.is_some();
+        *self = DigestState { fuzzy: true, diverged_before, ..DigestState::default() };
+    }
+
+    /// Records that the new tree came from the leader, and not from the local files.
+    pub(crate) fn mark_received(&mut self) {
+        self.resynced = self.diverged_before;
     }
 
     /// Records that the tree is no longer fuzzy once `committed` has been applied. That transaction may still

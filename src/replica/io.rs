@@ -9,6 +9,7 @@
 use super::digest_state::Divergence;
 use super::input::{RecoveredDatabase, StorageState};
 use crate::disk::Durable;
+use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
@@ -40,6 +41,11 @@ pub enum DiskOp {
     /// Notes that the log is committed up to this zxid. The zxid is written later, without a sync, and the
     /// operation has no result.
     Committed(Zxid),
+    /// Stores the lineage, before the transaction that begins its last span. The operation has no result.
+    SaveLineage(Box<Lineage>),
+    /// Records a conflict with another member's history, or that there is none. The operation does not wait
+    /// for earlier ones, and has no result.
+    SaveConflict(Option<Box<Conflict>>),
     /// Removes every transaction after this zxid, and reloads the database.
     Truncate(Zxid),
     /// Replaces all data with the snapshot that was received on this link.
@@ -55,6 +61,17 @@ pub enum DiskOp {
     /// Reports where the log ends, after a role has ended. Appends that are still waiting for disk space are
     /// discarded, together with all operations between them and this one.
     Settle,
+}
+
+/// What a reloaded tree was built from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TreeSource {
+    /// The local snapshot and log.
+    Files,
+    /// The local snapshot and log, but the result does not match the last digest in the log.
+    MismatchingFiles,
+    /// A snapshot that was received and installed.
+    Snapshot,
 }
 
 /// The result of a [`DiskOp`].
@@ -86,6 +103,7 @@ pub enum DiskDone {
         recovered: Box<RecoveredDatabase>,
         /// The last transactions of the log, oldest first. Empty after a snapshot was installed.
         window: Vec<Proposal>,
+        source: TreeSource,
     },
     /// The result of a [`DiskOp::Truncate`] that changed nothing, because the history up to the requested
     /// zxid cannot be rebuilt from the files on disk. ZooKeeper exits with status 13 in this case.

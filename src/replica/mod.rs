@@ -83,7 +83,7 @@ pub(crate) use conn::{AfterSend, ConnPhase};
 pub use conn::{Conn, Wake};
 pub(crate) use digest_state::Divergence;
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
-pub use io::{DiskDone, DiskOp};
+pub use io::{DiskDone, DiskOp, TreeSource};
 pub(crate) use lease::Contact;
 pub(crate) use memory_guard::MemoryGuard;
 pub use node::Node;

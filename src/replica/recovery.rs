@@ -14,6 +14,7 @@
 //! digest.
 
 use super::digest_check::{DigestCheck, DigestVerdict};
+use super::digest_state::Divergence;
 use super::input::RecoveredDatabase;
 use crate::tree::{Changes, LoadError, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -55,6 +56,9 @@ pub(crate) struct Rebuild {
     /// Whether the only mismatch so far is the one at the trailer. That mismatch is discarded if a later
     /// digest matches.
     only_trailer_differs: bool,
+    /// The first mismatch since the digests last matched.
+    divergence: Option<Divergence>,
+    last_match: Option<Zxid>,
     transactions: u64,
 }
 
@@ -70,6 +74,8 @@ impl Rebuild {
             check: DigestCheck::default(),
             differences: Vec::new(),
             only_trailer_differs: false,
+            divergence: None,
+            last_match: None,
             transactions: 0,
         }
     }
@@ -161,11 +167,22 @@ impl Rebuild {
             Some((recorded, DigestVerdict::Different)) => {
                 self.record_difference(zxid, recorded, computed);
                 self.only_trailer_differs = false;
+                let last_match = self.last_match;
+                self.divergence.get_or_insert_with(|| Divergence {
+                    zxid,
+                    recorded,
+                    computed,
+                    last_match,
+                    transaction: record.to_bytes(),
+                });
             }
-            // The whole tree matches, so the mismatch at the trailer was a false alarm.
-            Some((_, DigestVerdict::Equal)) if self.only_trailer_differs => {
-                self.differences.clear();
-                self.only_trailer_differs = false;
+            Some((_, DigestVerdict::Equal)) => {
+                self.divergence = None;
+                self.last_match = Some(zxid);
+                // The whole tree matches, so a mismatch at the trailer was a false alarm.
+                if std::mem::take(&mut self.only_trailer_differs) {
+                    self.differences.clear();
+                }
             }
             _ => {}
         }
@@ -200,6 +217,11 @@ impl Rebuild {
     /// Returns the first few digest mismatches.
     pub(crate) fn differences(&self) -> &[DigestDifference] {
         &self.differences
+    }
+
+    /// Returns the evidence if the tree still differs from the last digest that was compared.
+    pub(crate) fn divergence(&self) -> Option<&Divergence> {
+        self.divergence.as_ref()
     }
 
     /// Returns the rebuilt state.

@@ -183,6 +183,11 @@ impl StorageError {
         matches!(self.kind, StorageErrorKind::Damage | StorageErrorKind::Epochs)
     }
 
+    /// Returns whether disk space or descriptors have run out, which can pass.
+    pub(crate) fn is_shortage(&self) -> bool {
+        matches!(self.kind, StorageErrorKind::Full | StorageErrorKind::Descriptors)
+    }
+
     /// Returns whether the disk is full, in which case the operation may be retried.
     pub fn is_full(&self) -> bool {
         self.kind == StorageErrorKind::Full

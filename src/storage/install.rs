@@ -10,11 +10,11 @@
 //!   recovery uses the new snapshot, even if files of the old history still exist.
 //! * No log record of the old history is ever replayed on top of the new snapshot.
 
-use super::error::{Result, StorageError};
+use super::error::Result;
 use super::mark::MarkFiles;
-use super::names::{self, Dirs};
+use super::names::Dirs;
 use super::snapshot::{SnapshotWriter, ZxidDigest};
-use super::{committed, log_witness, set_aside};
+use super::{committed, log_witness, replaced, set_aside};
 use crate::disk::{Disk, Durable};
 use crate::types::Zxid;
 
@@ -27,7 +27,7 @@ pub struct SnapshotTrailers {
     pub last_zxid: Option<Zxid>,
 }
 
-/// Finishes the snapshot in `writer` and removes the history that it replaces.
+/// Finishes the snapshot in `writer` and sets aside the history that it replaces.
 pub(super) fn install<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -36,6 +36,7 @@ pub(super) fn install<D: Disk>(
     tail: SnapshotTrailers,
 ) -> Result<Durable<Zxid>> {
     let zxid = writer.zxid();
+    replaced::keep_namesake(disk, dirs, zxid)?;
     // The recorded commit point describes the old history, so it must not survive the switch.
     committed::remove_if_after(disk, dirs, Zxid::ZERO)?;
     // Record the pending installation in the marks. Recovery discards the old history only if it finds both
@@ -46,9 +47,9 @@ pub(super) fn install<D: Disk>(
     marks.write(true)?;
     marks.write(true)?;
     // This syncs and renames the snapshot, which is the commit point of the installation. After a crash
-    // between here and the next update of the marks, recovery removes the old files itself.
+    // between here and the next update of the marks, recovery moves the old files itself.
     let durable = writer.finish(tail.digest, tail.last_zxid)?;
-    remove_replaced_history(disk, dirs, zxid)?;
+    replaced::set_aside(disk, dirs, zxid)?;
     // The old files are durably gone. Clear `installing` before anything is appended. Otherwise the next
     // recovery would discard the new log segments as well.
     marks.change(|m| {
@@ -62,27 +63,4 @@ pub(super) fn install<D: Disk>(
     // If this member was repairing itself after damage, it now has a database again.
     set_aside::remove_marker(disk, dirs)?;
     Ok(durable.map(|_| zxid))
-}
-
-/// Removes the history that the snapshot at `zxid` replaces: all logs, and all snapshots with a greater zxid.
-///
-/// The removals may reach the disk in any order. Recovery calls this function again if an installation was
-/// interrupted.
-pub(super) fn remove_replaced_history<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
-    let snap = dirs.snap();
-    let log = dirs.log();
-    for s in names::snapshots(disk, &snap)?.iter().filter(|s| s.zxid > zxid) {
-        remove(disk, &s.path)?;
-    }
-    for l in names::logs(disk, &log)? {
-        remove(disk, &l.path)?;
-    }
-    for dir in [snap, log] {
-        let _names = disk.sync_dir(&dir).map_err(|e| StorageError::io("cannot sync", &dir, &e))?;
-    }
-    Ok(())
-}
-
-fn remove<D: Disk>(disk: &D, path: &std::path::Path) -> Result<()> {
-    disk.remove(path).map_err(|e| StorageError::io("cannot remove", path, &e))
 }

@@ -36,6 +36,11 @@ impl Dirs {
         self.data_log.join("version-2")
     }
 
+    /// Returns the snapshot directory and, if it is a different one, the log directory.
+    pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> + use<> {
+        [self.snap()].into_iter().chain(self.are_separate().then(|| self.log()))
+    }
+
     /// Returns the directory that holds Oxkeeper's own files, such as the durable marks and the reserve file.
     pub fn oxkeeper(&self) -> PathBuf {
         self.data_log.join("oxkeeper")
@@ -77,6 +82,10 @@ pub(crate) fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
     };
     format!("snapshot.{:x}{extension}", zxid.0)
 }
+
+/// The directory that holds restored files while they are exchanged with `version-2`. As long as it exists in
+/// `dataDir` or `dataLogDir`, the two may belong to different histories.
+pub const RESTORING: &str = "version-2.restoring";
 
 /// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
 pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";

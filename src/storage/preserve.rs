@@ -87,7 +87,7 @@ fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
 
 /// Removes a copy. Files that an operator has placed next to the copy's `version-2` directory are kept, and
 /// so is the directory that contains them.
-fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
+pub(super) fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
     let readme = root.join("README");
     if disk.exists(&readme)? {
@@ -140,7 +140,7 @@ fn remove_files_in<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
     disk.list(folder)?.iter().try_for_each(|entry| disk.remove(&folder.join(&entry.name)))
 }
 
-fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
+pub(super) fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
     let from = disk.open_read(file)?;
     let mut to = disk.create_new(&folder.join(file.file_name().unwrap_or_default()))?;
     let mut buffer = vec![0; STORAGE_READ_BUFFER];

@@ -10,6 +10,7 @@ use super::error::{Notice, Result, StorageError};
 use super::names::{self, Dirs};
 use super::snapshot::find_valid;
 use crate::disk::Disk;
+use crate::types::Zxid;
 use std::path::PathBuf;
 
 /// The minimum number of snapshots to keep, as in ZooKeeper.
@@ -26,14 +27,18 @@ pub(crate) struct Outdated {
 /// anything.
 pub(crate) fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated> {
     let kept = find_valid(disk, &dirs.snap(), keep.max(MIN_KEPT))?;
-    let Some(oldest) = kept.last() else { return Ok(Outdated::default()) };
+    kept.last().map_or(Ok(Outdated::default()), |oldest| older_than(disk, dirs, oldest.zxid))
+}
+
+/// Lists the files that are not needed to recover from the snapshot at `oldest`.
+pub(super) fn older_than<D: Disk>(disk: &D, dirs: &Dirs, oldest: Zxid) -> Result<Outdated> {
     let logs = names::logs(disk, &dirs.log())?;
     // The last segment that starts at or before the oldest kept snapshot may extend past that snapshot, so it
     // is still needed.
-    let needed = names::logs_after(&logs, oldest.zxid).first().map(|l| l.first);
-    let old_logs = logs.iter().filter(|l| l.first < oldest.zxid && needed.is_some_and(|n| l.first < n));
+    let needed = names::logs_after(&logs, oldest).first().map(|l| l.first);
+    let old_logs = logs.iter().filter(|l| l.first < oldest && needed.is_some_and(|n| l.first < n));
     let snapshots = names::snapshots(disk, &dirs.snap())?;
-    let old_snapshots = snapshots.iter().filter(|s| s.zxid < oldest.zxid);
+    let old_snapshots = snapshots.iter().filter(|s| s.zxid < oldest);
     Ok(Outdated {
         snapshots: old_snapshots.map(|s| s.path.clone()).collect(),
         logs: old_logs.map(|l| l.path.clone()).collect(),

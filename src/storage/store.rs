@@ -20,8 +20,9 @@ use super::names::{self, Dirs};
 use super::recover::{DatabaseLoader, Examined, StorageRules, examine_and_index};
 use super::snapshot::SnapshotWriter;
 use super::space::{DiskHealth, SpaceMonitor};
-use super::{committed, cut, install, preserve, purge, set_aside, truncate};
+use super::{committed, cut, install, lineage_files, preserve, purge, replaced, set_aside, truncate};
 use crate::disk::{Disk, Durable, Synced};
+use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
@@ -51,6 +52,8 @@ pub struct Storage<D: Disk> {
     since_check: u64,
     damaged: Option<DamagedFiles>,
     database: Database,
+    /// The size of the files that installed snapshots have replaced, or `None` if it has to be measured.
+    replaced: Option<replaced::KeptBytes>,
 }
 
 /// Damaged files, which stay untouched until a leader is available to replace them.
@@ -86,6 +89,7 @@ impl<D: Disk> Storage<D> {
             since_check: 0,
             damaged: None,
             database,
+            replaced: None,
         }
     }
 
@@ -211,16 +215,36 @@ impl<D: Disk> Storage<D> {
         if self.damaged.is_some() {
             return Ok(());
         }
-        self.guarded(|s| {
-            if s.rules.log.force_sync && s.log.live_file_size() > 0 && !mutant::on("marks-lag") {
-                s.log.marks().refresh()?;
-            }
-            let Some(zxid) = committed else { return Ok(()) };
-            // A quorum can commit a transaction before the local log has it, so cap the value at the end of
-            // the local log.
-            committed::write(&s.disk, &s.dirs, zxid.min(s.last()))
-                .map_err(|e| StorageError::io("cannot write", &s.dirs.oxkeeper().join(committed::NAME), &e))
-        })
+        if self.rules.log.force_sync && self.log.live_file_size() > 0 && !mutant::on("marks-lag") {
+            self.guarded(|s| s.log.marks().refresh())?;
+        }
+        let Some(zxid) = committed else { return Ok(()) };
+        // A quorum can commit a transaction before the local log has it, so cap the value at the end of the
+        // local log.
+        committed::write(&self.disk, &self.dirs, zxid.min(self.last()))
+            .map_err(|e| StorageError::io("cannot write", &self.dirs.oxkeeper().join(committed::NAME), &e))
+    }
+
+    /// Stores the lineage of the log. It is synced only if `is_durable` is set.
+    pub(crate) fn write_lineage(&self, lineage: &Lineage, is_durable: bool) -> Result<()> {
+        match self.damaged {
+            Some(_) => Ok(()),
+            None if is_durable => lineage_files::replace_lineage(&self.disk, &self.dirs.snap(), lineage),
+            None => lineage_files::write_lineage(&self.disk, &self.dirs.snap(), lineage),
+        }
+    }
+
+    /// Durably records a conflict with another member's history, or that there is none.
+    pub(crate) fn write_conflict(&self, conflict: Option<&Conflict>) -> Result<()> {
+        match self.damaged {
+            Some(_) => Ok(()),
+            None => lineage_files::write_conflict(&self.disk, &self.dirs.snap(), conflict),
+        }
+    }
+
+    /// Returns the conflict that was last recorded.
+    pub fn conflict(&self) -> Option<Conflict> {
+        lineage_files::read_conflict(&self.disk, &self.dirs.snap())
     }
 
     /// Returns the fatal error, if one has occurred.
@@ -231,6 +255,10 @@ impl<D: Disk> Storage<D> {
     /// Checks free disk space and returns the new state. Call this periodically, in particular while the disk
     /// is full.
     pub fn check_space(&mut self) -> DiskHealth {
+        let min_free = self.rules.room.good_from + self.rules.room.reserve;
+        if self.replaced.is_none_or(|kept| kept.is_excessive(&self.disk, &self.dirs, min_free)) {
+            self.replaced = Some(replaced::trim(&self.disk, &self.dirs, min_free));
+        }
         self.space.check();
         self.since_check = 0;
         self.health()
@@ -361,6 +389,7 @@ impl<D: Disk> Storage<D> {
             s.log.roll();
             let durable = install::install(&s.disk, &s.dirs, s.log.marks(), writer, tail)?;
             s.database = Database::Present;
+            s.replaced = None;
             s.index.retain(|_| false);
             s.log.restart(*durable.get());
             Ok(durable)

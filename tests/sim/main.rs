@@ -27,6 +27,7 @@ mod holding;
 mod images;
 mod lagging;
 mod last_copy;
+mod mistakes;
 mod model;
 #[cfg(feature = "mutants")]
 mod mutant_search;

@@ -301,6 +301,17 @@ impl Plan {
         }
     }
 
+    /// Returns the plan that the search over many seeds runs. Unlike [`Plan::of`], on which scripted scenarios
+    /// build, it includes operators' mistakes.
+    pub fn searched(seed: u64) -> Plan {
+        let mut plan = Plan::of(seed);
+        plan.shape.guards_data = seed % 4 >= 2;
+        if seed % 11 == 10 {
+            crate::mistakes::any(&mut plan);
+        }
+        plan
+    }
+
     /// Returns the scripted fault schedule, or draws one from the seed if there is none.
     pub fn schedule(&self) -> Vec<Fault> {
         let draw = || crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);

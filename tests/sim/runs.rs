@@ -90,7 +90,7 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
             if begun > 0 && begun.is_multiple_of(PROGRESS_INTERVAL) {
                 println!("{begun} of {} seeds", seeds.end - seeds.start);
             }
-            let plan = Plan::of(seed);
+            let plan = Plan::searched(seed);
             match run(&plan) {
                 Ok(summary) if is_enough(&summary) => {
                     total.lock().expect("no panic holds it").add(&summary);
@@ -124,7 +124,7 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
 fn replay() {
     let asked = env_number("OXKEEPER_SIM_SEED");
     let seed = asked.unwrap_or(1) as u64;
-    let plan = Plan { print: asked.is_some(), ..Plan::of(seed) };
+    let plan = Plan { print: asked.is_some(), ..Plan::searched(seed) };
     #[cfg(feature = "mutants")]
     if let Ok(defect) = std::env::var("OXKEEPER_SIM_MUTANT") {
         oxkeeper::types::mutant::everywhere(defect);

@@ -17,6 +17,7 @@ use crate::holding::{
     changes_of_leader, clients_move_before_an_election, followers_rejoin, minority_with_longer_log,
 };
 use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
+use crate::mistakes::{self, Mistake};
 use crate::plan::Plan;
 use crate::silence;
 use crate::sites::{failed_promotion, lone_survivor, two_sites};
@@ -307,6 +308,42 @@ pub const ALL: &[Scenario] = &[
         .shaped(last_copy_sleeps_unawaited),
     row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2"], 0)
         .shaped(abandoned_last_copy),
+    row("a standalone server's transactions look like the ensemble's", "standalone-unmarked", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
+    row("histories are compared only by zxid", "spans-ignored", &["I1", "I2", "I8", "I14"], 4)
+        .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
+    row(
+        "an earlier release's standalone start goes unnoticed",
+        "last-hash-ignored",
+        &["I1", "I2", "I8", "I14"],
+        0,
+    )
+    .shaped(|plan| mistakes::with(plan, Mistake::UnmarkedStandalone)),
+    row(
+        "a directory from a much later epoch of another ensemble is trusted",
+        "ensemble-id-ignored",
+        &["I1", "I2", "I8", "I14"],
+        0,
+    )
+    .shaped(|plan| mistakes::with(plan, Mistake::LateForeignDirectory)),
+    row("a higher epoch wins although it lacks commits", "commits-uncompared", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::EnsembleOfOne)),
+    row("a member stands for election after a standalone start", "standalone-tail-trusted", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
+    row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 12)
+        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+    row("a member stands against a majority with another history", "outnumbered-member-votes", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+    row("a member stands after it has refused a leader", "refusing-member-votes", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+    row("a restart ends a refusal", "refusal-forgotten", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+    row("a member stands with a tree that mismatches its log", "wrong-tree-trusted", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::WrongSnapshot)),
+    row("a snapshot deletes the files that it replaces", "replaced-files-deleted", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::WrongSnapshot)),
+    row("a half-restored member starts", "half-restore-started", &["I14"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::InterruptedRestore)),
     row("nobody is elected when only a minority has data", "last-copy-unelected", &["I15"], 0)
         .shaped(emptied_majority),
     row(

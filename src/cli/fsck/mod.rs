@@ -21,7 +21,7 @@ use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::error::WithoutRemedy;
 use crate::storage::names::{self, Dirs, SnapshotFile};
-use crate::storage::recover::{StorageRules, examine, lock_dirs};
+use crate::storage::recover::{StorageRules, check_restore_finished, examine, lock_dirs};
 use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::types::Zxid;
 use clap::Args;
@@ -107,6 +107,7 @@ fn check<D: Disk>(
     out: &mut dyn Write,
     progress: &mut Progress,
 ) -> std::result::Result<bool, FsckError> {
+    check_restore_finished(disk, dirs)?;
     for dir in [dirs.snap(), dirs.log()] {
         if !disk.exists(&dir).map_err(|e| StorageError::io("cannot access", &dir, &e))? {
             let what = format!("{} does not exist", dir.display());

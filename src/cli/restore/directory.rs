@@ -1,9 +1,10 @@
-//! Steps shared by both ways of restoring a data directory (from an archive, and `--accept-older`): choosing
-//! and writing a new epoch, and moving the records of the old history aside.
+//! Steps shared by the commands that replace a history: choosing and writing a new epoch, and moving the
+//! records of the old history aside.
 
 use crate::cli::fault::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
+use crate::storage::lineage_files::{read_lineage, replace_lineage, write_conflict};
 use crate::storage::names::Dirs;
 use crate::storage::recover::history_metadata_files;
 use rustix::fs::{FlockOperation, flock};
@@ -21,7 +22,7 @@ pub(crate) fn refuse_if_in_use(dirs: &Dirs) -> Result<(), CommandError> {
         .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK));
     if is_locked {
         return Err(CommandError::Refused(format!(
-            "another oxkeeper process is using {}; stop the server before you restore; nothing was changed",
+            "another oxkeeper process is using {}; stop the server first; nothing was changed",
             dirs.data_log().display()
         )));
     }
@@ -47,13 +48,17 @@ pub(crate) fn next_epoch(
     }
 }
 
-/// Writes both epoch files into `folder`, durably.
-pub(crate) fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), CommandError> {
+/// Durably gives the history in `folder` a new epoch, and marks it as the operator's choice. Once a quorum
+/// has this history, a member that was left out gives up its own instead of refusing the leader.
+pub(crate) fn begin_chosen_epoch(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), CommandError> {
+    let mut lineage = read_lineage(disk, folder);
+    lineage.mark_chosen(epoch);
+    replace_lineage(disk, folder, &lineage)?;
     for path in EPOCH_FILES.map(|name| folder.join(name)) {
         let written = disk.replace(&path, epoch.to_string().as_bytes());
         let _durable = written.map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
-    Ok(())
+    Ok(write_conflict(disk, folder, None)?)
 }
 
 /// Renames the files that describe the old history, such as the marks that record how far the logs were

@@ -8,10 +8,11 @@
 //! * The entire archive is read and verified before anything is written.
 //! * An existing data directory is never overwritten. With `--force` its contents are moved aside.
 
-mod directory;
+pub(super) mod directory;
 mod older;
 mod point;
 mod sequence;
+pub(super) mod staging;
 mod subtree;
 mod whole;
 

@@ -13,7 +13,7 @@
 //!   be repeated.
 
 use super::RestoreArgs;
-use super::directory::{move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs};
+use super::directory::{begin_chosen_epoch, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix};
 use crate::cli::directories::owner::act_as_owner;
 use crate::cli::fault::CommandError;
 use crate::os::disk::RealDisk;
@@ -44,7 +44,7 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
     let epoch = next_epoch(&dirs, [logged, args.epoch])?;
     if !args.dry_run {
         if let Some(epoch) = epoch {
-            write_epochs(&disk, &dirs.snap(), epoch)?;
+            begin_chosen_epoch(&disk, &dirs.snap(), epoch)?;
         }
         // The witness file states that `dataLogDir` contains the marks that record how far the logs were
         // synced. The marks are about to be moved aside. If the witness file remained, the server would

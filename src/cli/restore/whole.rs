@@ -12,8 +12,9 @@
 //!   with the old data.
 
 use super::RestoreArgs;
-use super::directory::{move_records_aside, next_epoch, refuse_if_in_use, unused_suffix, write_epochs};
+use super::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
 use super::point::RestorePoint;
+use super::staging::{Staging, create_directory};
 use crate::cli::archive::Archive;
 use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::cli::archive::manifest::FileSums;
@@ -26,13 +27,8 @@ use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::names::Dirs;
 use crate::storage::recover::lock_dirs;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-
-/// Name of the staging directory, which replaces `version-2` when it is complete.
-const STAGING: &str = "version-2.restoring";
 
 /// Restores the state at `point` into the data directories given by `args`.
 pub(crate) fn restore(
@@ -77,12 +73,13 @@ pub(crate) fn restore(
     }
     // Taking the lock fails if an Oxkeeper server is running on these directories.
     lock_dirs(disk, &dirs)?;
-    write_staging(disk, archive, point, &dirs, epochs, progress)?;
+    let staging = Staging::create(&dirs)?;
+    write_staging(disk, archive, point, &staging, epochs, progress)?;
     if let Some((path, text)) = myid {
         let _durable =
             disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
-    let aside = exchange(&dirs)?;
+    let aside = staging.exchange()?;
     print_summary("restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
         println!("the previous data was moved to {}", dirs.data().join(aside).display());
@@ -171,41 +168,24 @@ fn restored_epoch(
     next_epoch(dirs, [source.current_epoch, source.accepted_epoch, args.epoch, logged, at])
 }
 
-fn create_directory(dir: &Path) -> Result<(), CommandError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
-    made.map_err(|e| CommandError::io("cannot create", dir, &e))
-}
-
 /// Writes the snapshot, the logs and the epoch files into the staging directories, and syncs all of them.
 fn write_staging(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
     point: &RestorePoint<'_>,
-    dirs: &Dirs,
+    staging: &Staging<'_>,
     epochs: Option<u32>,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
-    let snap = dirs.data().join(STAGING);
-    let log = dirs.data_log().join(STAGING);
-    // Remove anything that an interrupted restore left in the staging directories.
-    for dir in [&snap, &log] {
-        match fs::remove_dir_all(dir) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                return Err(CommandError::io("cannot remove", dir, &e));
-            }
-            _ => create_directory(dir)?,
-        }
-    }
+    let snap = staging.snap();
+    let log = staging.log();
     copy_member(disk, archive, &point.snapshot.file, point.snapshot.file.size, &snap, progress)?;
     for (i, l) in point.logs.iter().enumerate() {
         let len = if i + 1 == point.logs.len() { point.last_log_len } else { l.file.size };
         copy_member(disk, archive, &l.file, len, &log, progress)?;
     }
     if let Some(epoch) = epochs {
-        write_epochs(disk, &snap, epoch)?;
-    }
-    for dir in [snap.as_path(), &log, dirs.data(), dirs.data_log()] {
-        let _names = disk.sync_dir(dir).map_err(|e| CommandError::io("cannot sync", dir, &e))?;
+        begin_chosen_epoch(disk, &snap, epoch)?;
     }
     Ok(())
 }
@@ -241,54 +221,4 @@ fn copy_member(
         return Err(CommandError::archive(&member.name, 0, "the file changed while it was being read"));
     }
     file.finish()
-}
-
-/// Replaces the `version-2` directories with the staging directories, and returns the new name of the old
-/// ones.
-///
-/// The snapshot directory is replaced first. If the log directory is separate, there is a moment in which the
-/// restored snapshot is in place but the log directory still holds the old logs. Their transactions continue
-/// up to the end of the old history.
-fn exchange(dirs: &Dirs) -> Result<String, CommandError> {
-    let aside = unused_suffix(dirs);
-    move_records_aside(dirs, &aside)?;
-    let mut folders = vec![dirs.data()];
-    if dirs.are_separate() {
-        folders.push(dirs.data_log());
-    }
-    for folder in folders {
-        let staging = folder.join(STAGING);
-        let real = folder.join("version-2");
-        let moved = |e: std::io::Error| CommandError::io("cannot move the restored data to", &real, &e);
-        if !real.exists() {
-            fs::rename(&staging, &real).map_err(moved)?;
-        } else {
-            swap(&staging, &real).map_err(moved)?;
-            // After the swap, `staging` holds the old data. Removing it succeeds only if it is empty, in
-            // which case there is nothing to keep.
-            if fs::remove_dir(&staging).is_err() {
-                let to = folder.join(format!("version-2.{aside}"));
-                fs::rename(&staging, &to)
-                    .map_err(|e| CommandError::io("cannot move the previous data to", &to, &e))?;
-            }
-        }
-        fs::File::open(folder)
-            .and_then(|f| f.sync_all())
-            .map_err(|e| CommandError::io("cannot sync", folder, &e))?;
-    }
-    Ok(format!("version-2.{aside}"))
-}
-
-/// Exchanges two directories atomically, or with three renames if the file system does not support that.
-fn swap(staging: &Path, real: &Path) -> std::io::Result<()> {
-    use rustix::io::Errno;
-    match renameat_with(CWD, staging, CWD, real, RenameFlags::EXCHANGE) {
-        Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => {
-            let between = staging.with_extension("exchanged");
-            fs::rename(real, &between)?;
-            fs::rename(staging, real)?;
-            fs::rename(&between, staging)
-        }
-        other => other.map_err(std::io::Error::from),
-    }
 }

@@ -86,7 +86,15 @@ impl Node {
 fn note(round: i64) -> Notification {
     let state = PeerState::Looking;
     let config = Some("version=0".to_owned());
-    Notification { state, leader: ServerId(1), zxid: Zxid(7), election_epoch: round, peer_epoch: 0, config }
+    Notification {
+        state,
+        leader: ServerId(1),
+        zxid: Zxid(7),
+        election_epoch: round,
+        peer_epoch: 0,
+        config,
+        history: None,
+    }
 }
 
 /// Connects to `node` and sends an initial message with server id `id` and election port `own`.

@@ -2,7 +2,8 @@
 
 use crate::config::quorum::Ensemble;
 use crate::limits::{DISK_STALL_TIMEOUT_MS, PING_INTERVAL_MS, STALLED_BACKLOG_BYTES};
-use crate::replica::{RecoveredDatabase, ReplicaConfig};
+use crate::lineage::{Conflict, LineageTracker};
+use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
 use crate::zab::{DurableState, ElectionConfig, Membership, Proposal};
@@ -164,6 +165,8 @@ pub enum Integrity {
     /// Recovery cut off the end of the log, and this member may already have acknowledged the removed
     /// records.
     Doubtful,
+    /// The log is complete, but the tree that results from it does not match its digests.
+    Diverged,
     /// There is no database, and the member must not create an empty one.
     Missing,
     /// The files are unusable. They have not been moved aside yet.
@@ -179,6 +182,11 @@ pub struct MemberStart {
     pub integrity: Integrity,
     /// The log is known to be committed at least up to this zxid.
     pub committed: Zxid,
+    /// The evidence for [`Integrity::Diverged`].
+    pub divergence: Option<Divergence>,
+    pub lineage: LineageTracker,
+    /// The conflict with another member's history that was last recorded.
+    pub conflict: Option<Conflict>,
     /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
     pub promises: DurableState,
     /// The last transactions of the log, oldest first. There are at most `commitLogCount` of them.

@@ -5,7 +5,7 @@
 
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
-use super::last_copy::{CommittedBound, HistoryState};
+use super::last_copy::{CommittedBound, HistoryState, VoterHistories};
 use super::links::MemberOutbox;
 use super::random::Random;
 use super::reasons::RoleChangeReason;
@@ -13,9 +13,10 @@ use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
-use crate::replica::Node;
-use crate::types::{ServerId, ServerRole, Zxid, mutant};
-use crate::zab::{DurableState, Election, Membership};
+use crate::lineage::{Conflict, Fingerprint, HistorySummary, LineageTracker};
+use crate::replica::{DiskOp, Node};
+use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
+use crate::zab::{DurableState, Election, Membership, Proposal};
 
 /// The state that all phases share. The member passes it to the current phase with every call.
 ///
@@ -36,6 +37,9 @@ pub(super) struct MemberContext {
     pub history: HistoryState,
     /// Tracks the committed part of the log, which no leader may remove.
     pub committed: CommittedBound,
+    /// Describes the log, including the appends that are not durable yet.
+    pub lineage: LineageTracker,
+    pub voters: VoterHistories,
     pub transfer: TransferRequest,
     pub random: Random,
     pub outbox: MemberOutbox,
@@ -124,5 +128,55 @@ impl MemberContext {
     pub(crate) fn update_config_znode(&mut self) {
         let active = self.membership.active();
         self.node.install_config(active.text(), Zxid(active.version()));
+    }
+}
+
+/// The local history, and its comparison with those of other members.
+impl MemberContext {
+    /// Submits a transaction to the local log.
+    pub(crate) fn append(&mut self, proposal: Proposal) {
+        if self.lineage.append(proposal.zxid, Fingerprint::of_encoded(&proposal.bytes)) {
+            self.save_lineage();
+        }
+        self.outbox.disk(DiskOp::Append(proposal));
+    }
+
+    pub(crate) fn save_lineage(&mut self) {
+        self.outbox.disk(DiskOp::SaveLineage(Box::new(self.lineage.lineage().clone())));
+    }
+
+    pub(crate) fn summary(&self) -> HistorySummary {
+        HistorySummary {
+            epoch: *self.promises.current_epoch.get(),
+            committed: self.committed.upto(),
+            last_hash: self.lineage.last_hash(),
+            has_diverged: matches!(self.history, HistoryState::Diverged),
+            lineage: self.lineage.lineage().clone(),
+        }
+    }
+
+    /// Returns whether committed transactions must survive between this member's epoch and `epoch`. They
+    /// need not if a site was promoted in between.
+    pub(crate) fn must_keep_commits(&self, epoch: u32) -> bool {
+        let epochs = [epoch, *self.promises.current_epoch.get()];
+        self.second_site.get().is_none_or(|sites| epochs.map(Generation::of) == [sites.generation(); 2])
+    }
+
+    /// Compares the local history with those that the other voters have reported.
+    pub(crate) fn review_voters(&mut self, now: Instant) {
+        let own = self.summary();
+        let mut voters = std::mem::take(&mut self.voters);
+        let conflicts_with = |theirs: &HistorySummary| {
+            let loses_commits =
+                (theirs.would_erase(&own) || own.would_erase(theirs)) && !mutant::on("commits-uncompared");
+            self.lineage.contradicts(theirs) || (loses_commits && self.must_keep_commits(theirs.epoch))
+        };
+        voters.review(self.config.me, &own, &self.membership.quorums(), conflicts_with, now);
+        self.voters = voters;
+    }
+
+    pub(crate) fn record_conflict(&mut self, conflict: Option<Conflict>) {
+        self.outbox.disk(DiskOp::SaveConflict(conflict.clone().map(Box::new)));
+        self.voters.set_conflict(conflict);
     }
 }

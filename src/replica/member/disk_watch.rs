@@ -80,9 +80,11 @@ impl DiskWatchdog {
             | DiskOp::CopyIfPossible(_)
             | DiskOp::SaveTail(_)
             | DiskOp::SaveDivergence(_) => PendingDiskOp::Long,
-            // `Committed` has no completion, and `Find` runs on another thread, so neither shows whether the
-            // disk queue is making progress.
-            DiskOp::Committed(_) | DiskOp::Find { .. } => return,
+            // `Find` runs on another thread, and the others have no completion, so none of them shows whether
+            // the disk queue is making progress.
+            DiskOp::SaveLineage(_) | DiskOp::SaveConflict(_) | DiskOp::Committed(_) | DiskOp::Find { .. } => {
+                return;
+            }
         };
         // The time during which the disk was idle must not count towards a stall.
         if self.pending.is_empty() {

@@ -47,6 +47,11 @@ pub enum RoleEnd {
     /// The member that this one elected is voting for another candidate, so it will not become the leader.
     #[error("{elected} was elected as the leader, but is itself voting for {supports}")]
     WrongLeader { elected: ServerId, supports: ServerId },
+    #[error("{0} was elected as the leader, but has withdrawn from the election")]
+    LeaderAbstains(ServerId),
+    /// Unlike after [`RoleEnd::Refused`], the member votes again, because no quorum has accepted that history.
+    #[error("{0} was elected as the leader, but lacks transactions that this member has")]
+    LeaderPassedOver(ServerId),
     /// The connection closed before this learner started to serve clients. A leader that rejects a learner
     /// closes the connection without giving a reason, so the message refers the operator to the leader's log.
     #[error(
@@ -87,6 +92,8 @@ impl RoleEnd {
             | RoleEnd::Reconfigured
             | RoleEnd::Unreachable(_)
             | RoleEnd::WrongLeader { .. }
+            | RoleEnd::LeaderAbstains(_)
+            | RoleEnd::LeaderPassedOver(_)
             | RoleEnd::JoinFailed { .. }
             | RoleEnd::LinkLost { .. }
             | RoleEnd::MasterSilent(_)

@@ -186,6 +186,12 @@ impl Node {
         self.applier.digests_mut().mark_replaced();
     }
 
+    /// Like [`Node::replace_database`], for a snapshot from the leader.
+    pub(crate) fn install_snapshot(&mut self, recovered: RecoveredDatabase, now: Now) {
+        self.replace_database(recovered, now);
+        self.applier.digests_mut().mark_received();
+    }
+
     /// Replaces the database of a standalone server with a restored one that is already on disk. Every
     /// connection is closed, and the restored sessions get a full timeout, as they do at startup.
     pub(crate) fn restore_database(&mut self, recovered: RecoveredDatabase, now: Now) {

@@ -380,6 +380,14 @@ fn a_diverged_replica_serves_no_client_until_its_state_is_replaced() {
     let tree = Tree::new(w.shared.config().tree);
     w.node.replace_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     w.node.serve(1, w.now);
+    w.node.handle_proposal(&lies, w.now).unwrap();
+    w.node.handle_committed(lies.zxid, w.now);
+    assert!(w.node.divergence().is_some(), "a tree from the local files is not the leader's");
+    w.node.start_looking(w.now);
+    w.node.start_learning(w.now);
+    let tree = Tree::new(w.shared.config().tree);
+    w.node.install_snapshot(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
+    w.node.serve(1, w.now);
     assert!(w.node.divergence().is_none());
     assert_eq!(w.send_connect(0, vec![], false).phase(), ConnPhase::Connecting);
     // The new state also differs before it has matched any digest, so another snapshot would not help. The
@@ -388,7 +396,7 @@ fn a_diverged_replica_serves_no_client_until_its_state_is_replaced() {
     w.node.handle_proposal(&again, w.now).unwrap();
     w.node.handle_committed(again.zxid, w.now);
     assert!(w.node.divergence().is_none());
-    assert!(w.notes.0.lock().iter().filter(|n| n.starts_with("DigestMismatch")).count() == 2);
+    assert!(w.notes.0.lock().iter().filter(|n| n.starts_with("DigestMismatch")).count() == 3);
 }
 
 #[test]

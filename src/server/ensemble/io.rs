@@ -73,7 +73,9 @@ impl<D: Disk + Sync> MemberIo<D> {
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
             MemberOutput::Transferred(outcome) => self.status.finish_transfer(outcome),
             MemberOutput::Promoted(report) => self.status.finish_promotion(report),
-            MemberOutput::Warning(warning @ LastCopyWarning::Refused(_)) => error!("{warning}"),
+            MemberOutput::Warning(warning @ (LastCopyWarning::Refused(_) | LastCopyWarning::Rival(_))) => {
+                error!("{warning}")
+            }
             MemberOutput::Warning(warning) => warn!("{warning}"),
             MemberOutput::Disk(_) => {}
             output => self.send_to_peers(output),

@@ -308,6 +308,9 @@ impl Starting {
             metrics.startup_snap_load_time.record_ns((loaded.0).saturating_sub(begun.0));
             metrics.startup_txns_load_time.record_ns((ended.0).saturating_sub(loaded.0));
             metrics.startup_txns_loaded.record(i64::try_from(start.replayed).unwrap_or(i64::MAX));
+            if start.divergence.is_some() {
+                metrics.digest_mismatches_count.inc();
+            }
             log_recovery(start, millis);
             damage.into_iter().for_each(report_damage);
             Ok(found)
@@ -328,7 +331,7 @@ impl Starting {
         let replica = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
         let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
-        let worker = MemberWorker::standalone(start.storage, start.durable, policy, rules);
+        let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let node = Node::new(replica, start.recovered, clock::now(), self.observer());
         let restorer = Restorer {
@@ -351,11 +354,21 @@ impl Starting {
         let integrity = files.integrity();
         let MemberFiles { start, epochs, promises, window, damage: _ } = files;
         let committed = start.storage.committed();
+        let conflict = start.storage.conflict();
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
         let worker = MemberWorker::new(start.storage, epochs, promises.last_zxid, policy, rules);
         let handles = Handles::new(worker, &self)?;
-        let begin = MemberStart { recovered: start.recovered, integrity, committed, promises, window };
+        let begin = MemberStart {
+            recovered: start.recovered,
+            divergence: start.divergence,
+            lineage: start.lineage,
+            conflict,
+            integrity,
+            committed,
+            promises,
+            window,
+        };
         let machine = ensemble::setup::member(&mut self, begin, &handles)?;
         let status = Arc::clone(&machine.io.status);
         let me = status.me;

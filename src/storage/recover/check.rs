@@ -8,14 +8,29 @@ use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log_witness;
 use crate::storage::names::{self, Dirs};
+use crate::types::mutant;
 use std::path::Path;
 
 /// Checks both data directories, and creates missing ones if that is allowed. This corresponds to the
 /// constructor of ZooKeeper's `FileTxnSnapLog`.
 pub(crate) fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules) -> Result<()> {
+    check_restore_finished(disk, dirs)?;
     prepare(disk, &dirs.log(), "dataLogDir", rules.datadir_autocreate)?;
     prepare(disk, &dirs.snap(), "dataDir", rules.datadir_autocreate)?;
     check_contents(disk, dirs)
+}
+
+/// Fails if a command was interrupted while it replaced the data. The server might otherwise combine the new
+/// epoch with the old logs, win the election, and undo the restore on every member.
+pub(crate) fn check_restore_finished<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
+    let markers = [dirs.data(), dirs.data_log()].map(|dir| dir.join(names::RESTORING));
+    match markers.iter().find(|marker| disk.exists(marker).unwrap_or(false)) {
+        Some(marker) if !mutant::on("half-restore-started") => Err(StorageError::directory(
+            format!("{} exists, so the replacement of this server's data was interrupted", marker.display()),
+            "run the interrupted oxkeeper restore or oxkeeper resolve again, with --force; nothing was changed",
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Fails if `dataLogDir` contains snapshots or `dataDir` contains logs, unless they are the same directory. A
@@ -33,6 +48,7 @@ fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
 /// `alone` is true for a standalone server. A member of an ensemble can fetch lost data from its leader, so
 /// missing snapshots or a lost `dataLogDir` are not errors for it.
 pub(crate) fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone: bool) -> Result<()> {
+    check_restore_finished(disk, dirs)?;
     let log = dirs.log();
     let snap = dirs.snap();
     let exists = |dir: &Path| disk.exists(dir).unwrap_or(false);

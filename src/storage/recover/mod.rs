@@ -17,11 +17,10 @@ mod older;
 mod repair;
 mod replay;
 
-pub(crate) use check::{check_dirs, lock_dirs, precheck_dirs};
+pub(crate) use check::{check_dirs, check_restore_finished, lock_dirs, precheck_dirs};
 pub(crate) use older::{OlderState, find_older_state, history_metadata_files};
 
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
-use super::install::remove_replaced_history;
 use super::log::index::LogIndex;
 use super::log::read::SegmentReader;
 use super::log::write::LogRules;
@@ -32,7 +31,7 @@ use super::snapshot::{
 };
 use super::space::SpaceThresholds;
 use super::store::{Database, Storage};
-use super::{committed, cut, log_witness, set_aside};
+use super::{committed, cut, log_witness, replaced, set_aside};
 use crate::config::settings::{self, Compression};
 use crate::disk::{Disk, Durable};
 use crate::limits::SNAPSHOT_CANDIDATES;
@@ -286,10 +285,10 @@ fn finish_recovery<D: Disk>(
     let (mut set, synced) =
         repair::repair_files(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
     set.doubtful = doubtful;
-    // Remove the old history while the marks on disk still record the installation, so that after a crash
-    // here the next recovery repeats the removal.
+    // Move the old history while the marks on disk still record the installation, so that after a crash
+    // here the next recovery repeats the move.
     if let Some(z) = x.installed {
-        remove_replaced_history(disk, dirs, z)?;
+        replaced::set_aside(disk, dirs, z)?;
     }
     if asked_to_install {
         // Clear `installing` in both copies of the marks, even if the installation never reached its rename.

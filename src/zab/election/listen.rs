@@ -46,14 +46,25 @@ impl Election {
                 }
                 self.count_vote(from, note, now);
             }
-            ElectionState::Settled { state, vote } => {
-                let state = *state;
-                let vote = *vote;
-                // Report the existing leader, so that the sender can join it.
-                if theirs_looks && !mutant::on("settled-silent") {
-                    self.notify(from, state, vote);
-                }
+            // Report the existing leader, so that the sender can join it.
+            ElectionState::Settled { .. } if theirs_looks && !mutant::on("settled-silent") => {
+                self.announce_role(from)
             }
+            ElectionState::Settled { .. } => {}
+        }
+    }
+
+    /// Sends this member's role and leader to `to`, if it has a role.
+    pub(crate) fn announce_role(&mut self, to: ServerId) {
+        if let ElectionState::Settled { state, vote } = self.state {
+            self.notify(to, state, vote);
+        }
+    }
+
+    /// Sends this member's vote to `to`, if it is taking part in a round.
+    pub(crate) fn repeat_vote(&mut self, to: ServerId) {
+        if let ElectionState::Looking(round) = &self.state {
+            self.notify(to, PeerState::Looking, round.proposed.vote(self.logical_clock));
         }
     }
 
@@ -108,6 +119,7 @@ impl Election {
             election_epoch: vote.election_epoch,
             peer_epoch: vote.peer_epoch,
             config: Some(self.quorums.active().text().to_string()),
+            history: None,
         };
         self.out.push_back(ElectionOutput::Send { to, note });
     }

@@ -219,6 +219,7 @@ impl Election {
             election_epoch: self.logical_clock,
             peer_epoch: proposed.epoch,
             config: Some(self.quorums.active().text().to_string()),
+            history: None,
         };
         for to in self.quorums.voters() {
             if to != self.config.me {

@@ -228,6 +228,15 @@ impl Election {
         }
     }
 
+    /// Drops the votes for `candidate` that are waiting for the next round. Returns whether this member is
+    /// voting for that candidate, which only a new round can undo.
+    pub(crate) fn forget_votes_for(&mut self, candidate: ServerId) -> bool {
+        if let ElectionState::Idle(heard) = &mut self.state {
+            heard.retain(|_, (note, _)| note.leader != candidate);
+        }
+        matches!(&self.state, ElectionState::Looking(round) if round.proposed.leader == candidate)
+    }
+
     /// The upper limit of the resend interval.
     ///
     /// The limit is lower for a non-voter, because a non-voter is not notified when an election ends, and

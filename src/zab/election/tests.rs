@@ -32,6 +32,7 @@ fn note(leader: i64, round: i64) -> Notification {
         election_epoch: round,
         peer_epoch: 1,
         config: None,
+        history: None,
     }
 }
 

@@ -165,7 +165,8 @@ impl Leader {
         let current =
             decode_number(packet.data.as_deref().unwrap_or_default()).map_err(LearnerViolation::Malformed)?;
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
-        (peer.stage, peer.last_zxid) = (At::EpochAcked, packet.zxid);
+        peer.stage = At::EpochAcked;
+        peer.last_zxid = if packet.has_snapshot_request() { Zxid(-1) } else { packet.zxid };
         let server = peer.server;
         // A quorum has already accepted the epoch, so the initial history of this epoch is fixed. Anything
         // that a late learner has beyond that history was never committed, and synchronization removes it.

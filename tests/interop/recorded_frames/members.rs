@@ -127,7 +127,8 @@ impl ScriptedMember {
         let leader = ServerId(2);
         let zxid = Zxid(0);
         let config = Some(self.text.clone());
-        let note = Notification { state, leader, zxid, election_epoch: round, peer_epoch: 0, config };
+        let note =
+            Notification { state, leader, zxid, election_epoch: round, peer_epoch: 0, config, history: None };
         self.election.send(ServerId(to), &note);
     }
 

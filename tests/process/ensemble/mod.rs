@@ -9,6 +9,7 @@
 
 mod addresses;
 mod command_line;
+mod conflicts;
 mod failover;
 mod faults;
 mod handover;

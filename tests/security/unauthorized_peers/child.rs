@@ -199,6 +199,7 @@ fn notification() -> Vec<u8> {
         election_epoch: 1,
         peer_epoch: 0,
         config: Some("version=0".to_owned()),
+        history: None,
     };
     let mut body = Vec::new();
     note.encode(&mut body);

@@ -16,6 +16,7 @@ pub use draw::draw;
 pub use shrink::shrink;
 
 use crate::heap::{SECOND, Time};
+use crate::mistakes::Mistake;
 use crate::net::{MemberIndex, Port};
 use std::fmt;
 
@@ -45,6 +46,12 @@ pub enum FaultKind {
     CrashLeader,
     /// All machines lose power at the same instant.
     PowerCut,
+    /// All processes are killed, and restart at about the same time.
+    RestartAll,
+    /// A copy of a member's disk is taken, for [`Mistake::OldCopy`].
+    CopyDisk { who: MemberIndex },
+    /// An operator changes the files of a stopped member, and corrects that when the fault ends.
+    Mistake { who: MemberIndex, mistake: Mistake },
     /// A process is paused.
     Pause { who: MemberIndex },
     /// The current leader is paused.

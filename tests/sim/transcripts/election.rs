@@ -130,6 +130,7 @@ impl ElectionHarness {
             election_epoch: vote.election_epoch,
             peer_epoch: vote.peer_epoch,
             config,
+            history: None,
         }
     }
 

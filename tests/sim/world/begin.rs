@@ -9,7 +9,9 @@ use super::World;
 use crate::history;
 use bytes::Bytes;
 use oxkeeper::disk::Disk;
-use oxkeeper::storage::SnapshotWriter;
+use oxkeeper::disk::mem::MemDisk;
+use oxkeeper::storage::{Dirs, SnapshotWriter, StorageRules};
+use oxkeeper::tree::Tree;
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::Zxid;
 
@@ -30,29 +32,27 @@ impl World {
             panic!("{what}");
         }
         for who in 0..members {
-            self.write_snapshot(who, zxid);
+            write_snapshot(&self.machines[who].disk, &self.dirs, &mut self.history.tree, zxid);
             let page = &mut self.book.members[who];
             (page.log, page.durable) = (log.clone(), zxid.0);
         }
     }
+}
 
-    fn write_snapshot(&mut self, who: usize, zxid: Zxid) {
-        let disk = &self.machines[who].disk;
-        let dir = self.dirs.snap();
-        disk.create_dir_all(&dir).expect("a disk in memory");
-        for folder in dir.ancestors() {
-            let _durable = disk.sync_dir(folder).expect("a disk in memory");
-        }
-        let tree = &mut self.history.tree;
-        let mut cursor = tree.begin_snapshot();
-        let mut head = Vec::new();
-        let mut nodes = Vec::new();
-        cursor.encode_head(&[], &mut head);
-        while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut nodes) {}
-        tree.end_snapshot(cursor);
-        let writer = SnapshotWriter::begin(disk, &dir, zxid, &head, self.rules.compression);
-        let mut writer = writer.expect("a disk in memory");
-        writer.chunk(&nodes).expect("a disk in memory");
-        let _durable = writer.finish(None, None).expect("a disk in memory");
+pub(super) fn write_snapshot(disk: &MemDisk, dirs: &Dirs, tree: &mut Tree, zxid: Zxid) {
+    let dir = dirs.snap();
+    disk.create_dir_all(&dir).expect("a disk in memory");
+    for folder in dir.ancestors() {
+        let _durable = disk.sync_dir(folder).expect("a disk in memory");
     }
+    let mut cursor = tree.begin_snapshot();
+    let mut head = Vec::new();
+    let mut nodes = Vec::new();
+    cursor.encode_head(&[], &mut head);
+    while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut nodes) {}
+    tree.end_snapshot(cursor);
+    let writer = SnapshotWriter::begin(disk, &dir, zxid, &head, StorageRules::default().compression);
+    let mut writer = writer.expect("a disk in memory");
+    writer.chunk(&nodes).expect("a disk in memory");
+    let _durable = writer.finish(None, None).expect("a disk in memory");
 }

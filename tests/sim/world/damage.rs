@@ -103,11 +103,19 @@ impl World {
     }
 
     /// Handles a warning from a member. A member may refuse its leader only if it has the last copy of a
-    /// history that the others have abandoned.
+    /// history that the others have abandoned, or if an operator has made a mistake on it. Histories conflict
+    /// only in those cases, or after a member has lost the end of its log.
     pub(super) fn handle_warning(&mut self, who: MemberIndex, warning: &LastCopyWarning) {
         self.trace(|| format!("{} warns: {warning}", id(who)));
-        if matches!(warning, LastCopyWarning::Refused(_)) && !self.note_refusal(who) {
-            self.report_stuck(Some(format!("{} refuses its leader: {warning}", id(who))));
+        let is_unfounded = match warning {
+            LastCopyWarning::Refused(_) => !self.note_refusal(who) && !self.note_stray_refusal(who),
+            LastCopyWarning::Rival(_) => {
+                self.last_copy.is_none() && self.disk_copy.is_none() && self.summary.flips == 0
+            }
+            _ => false,
+        };
+        if is_unfounded {
+            self.report_stuck(Some(format!("{} reports a conflict: {warning}", id(who))));
         }
     }
 

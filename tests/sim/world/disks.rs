@@ -130,6 +130,7 @@ impl World {
             self.book.members[who].disk_failed_at.get_or_insert(self.heap.now());
         }
         for d in &done {
+            self.check_stray_disk(who, d);
             self.record_completion(who, d);
         }
         let life = self.machines[who].life;

@@ -48,6 +48,9 @@ impl World {
                 }
             }
             FaultKind::PowerCut => (0..self.machines.len()).for_each(|who| self.crash(who, true, lasts)),
+            FaultKind::RestartAll => self.restart_all(lasts),
+            FaultKind::CopyDisk { who } => self.copy_disk(who),
+            FaultKind::Mistake { who, mistake } => self.make_mistake(who, mistake),
             FaultKind::Pause { who } => self.pause(who, lasts),
             FaultKind::PauseLeader => {
                 if let Some(who) = self.book.leader() {
@@ -127,6 +130,7 @@ impl World {
                     self.release(to, from);
                 }
             }
+            FaultKind::Mistake { who, .. } => self.correct_mistake(who),
             FaultKind::WipeMajority => self.heal(),
             FaultKind::Slow { from, to, .. } => self.net.slow(from, to, 0),
             FaultKind::DiskFull { who } => self.machines[who].disk.set_capacity(None),
@@ -146,6 +150,13 @@ impl World {
         if self.machines[who].process.is_some() {
             self.kill(who, power);
             self.heap.after(lasts + MS, Event::Start { who });
+        }
+    }
+
+    fn restart_all(&mut self, within: Time) {
+        for who in 0..self.machines.len() {
+            let wait = self.rng.below(within);
+            self.crash(who, false, wait);
         }
     }
 

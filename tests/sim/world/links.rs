@@ -32,10 +32,15 @@ impl World {
         let mut bytes = Vec::new();
         note.encode(&mut bytes);
         bytes.hash(&mut self.hash);
-        if to >= self.machines.len() {
+        if self.machines.get(to).is_none_or(|machine| machine.clone_of.is_some()) {
             return;
         }
-        if self.plan.shape.dials {
+        // Two machines with one id take the connection from each other, so either may get the notification.
+        if let Some(clone) = self.machines.iter().position(|machine| machine.clone_of == Some(to))
+            && self.rng.below(2) == 0
+        {
+            self.carry_note(from, clone, bytes);
+        } else if self.plan.shape.dials {
             self.post(from, to, |channel| channel.post(bytes.into(), note.state));
         } else if self.net.connects(from, to, Port::Election) {
             self.carry_note(from, to, bytes);
@@ -77,6 +82,8 @@ impl World {
         match Notification::decode(bytes) {
             Ok(Some(note)) => {
                 self.trace(|| format!("{} hears {}: {note:?}", id(to), id(from)));
+                self.note_heard(from, to);
+                let from = self.machines[from].clone_of.unwrap_or(from);
                 self.send_input(to, MemberInput::Notification { from: id(from), note });
             }
             other => panic!("a notification of our own does not decode: {other:?}"),
@@ -84,6 +91,7 @@ impl World {
     }
 
     pub(super) fn peer_lost(&mut self, at: MemberIndex, peer: MemberIndex) {
+        self.forget_heard();
         self.send_input(at, MemberInput::PeerLost(id(peer)));
     }
 

@@ -13,6 +13,7 @@ use crate::book::{id, who as who_of};
 use crate::check::Observation;
 use crate::heap::{MS, Time};
 use crate::history;
+use crate::mistakes::Mistake;
 use crate::net::{MemberIndex, Port};
 use crate::plan::Disruption;
 use bytes::BytesMut;
@@ -34,6 +35,8 @@ use std::time::Duration;
 /// The machine on which a member runs. It holds the state that survives a restart of the process.
 pub struct Machine {
     pub disk: MemDisk,
+    /// The member whose id this machine uses instead of its own.
+    pub clone_of: Option<MemberIndex>,
     /// The incarnation number of the current or most recent process. It is incremented at every start.
     pub life: u32,
     pub process: Option<Process>,
@@ -106,6 +109,7 @@ impl Machine {
     pub fn new(ensemble: Ensemble, seed: u64) -> Machine {
         Machine {
             disk: MemDisk::new(),
+            clone_of: None,
             life: 0,
             process: None,
             is_off: false,
@@ -205,6 +209,7 @@ impl World {
         let found = start_member(&disk, &self.dirs, &rules, self.replica.tree, window);
         let found = match found {
             Ok(found) => found,
+            Err(_) if self.mistake_on(who) == Some(Mistake::InterruptedRestore) => return,
             Err(_) if self.machines[who].disk_is_meant_to_fail() => return self.handle_failed_start(who),
             Err(e) => {
                 panic!("I14: {} fails to start, although no injected disk error explains it: {e}", id(who))
@@ -253,10 +258,20 @@ impl World {
         };
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
+        let conflict = found.start.storage.conflict();
         let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last_zxid, policy, rules);
         let recovered = found.start.recovered;
         let window = found.window;
-        let start = MemberStart { recovered, integrity, committed, promises, window };
+        let start = MemberStart {
+            divergence: found.start.divergence,
+            lineage: found.start.lineage,
+            conflict,
+            recovered,
+            integrity,
+            committed,
+            promises,
+            window,
+        };
         let now = self.now(who);
         let member = Member::new(config, start, now, self.watcher.clone());
         let machine = &mut self.machines[who];
@@ -300,7 +315,8 @@ impl World {
         let seed = machine.rng.below(u64::MAX);
         let mut replica = self.replica.clone();
         replica.server_id = who as u8 + 1;
-        let mut config = MemberConfig::new(id(who), machine.ensemble.clone(), replica, seed);
+        let mut config =
+            MemberConfig::new(id(machine.clone_of.unwrap_or(who)), machine.ensemble.clone(), replica, seed);
         config.last_seen = machine.next.clone();
         // As in a real server, the member's own `server.N` entry determines `peerType`.
         config.observer = machine.ensemble.observers().any(|number| number == who as u64 + 1);
@@ -358,6 +374,7 @@ impl World {
         (page.up, page.serving, page.role, page.serves_read_only) =
             (false, false, ServerRole::Looking, false);
         self.trace(|| format!("{} dies", id(who)));
+        self.forget_heard();
         self.break_pipes(who);
         self.break_wires(who, power);
         if self.plan.shape.dials {

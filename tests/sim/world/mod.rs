@@ -23,9 +23,10 @@ mod load;
 mod members;
 mod replaced_disks;
 mod sites;
+mod stray;
 mod wires;
 
-use crate::book::Bookkeeping;
+use crate::book::{Bookkeeping, MemberRecord};
 use crate::check::{Checks, Observation, View};
 use crate::clients::Client;
 use crate::faults::{Fault, FaultKind};
@@ -158,6 +159,9 @@ pub struct World {
     /// This is set in runs in which the empty members form a new ensemble without the member that has the
     /// data.
     last_copy: Option<replaced_disks::LastCopy>,
+    stray: Option<stray::Stray>,
+    /// A copy of a disk, with the record of its member at that time.
+    disk_copy: Option<(MemDisk, MemberRecord)>,
     /// The random generator for the network between clients and members, and for the clients' start times.
     client_net_rng: SplitMix64,
     book: Bookkeeping,
@@ -257,6 +261,8 @@ impl World {
             load: load::LoadClients::default(),
             promotion: None,
             last_copy: None,
+            stray: None,
+            disk_copy: None,
             client_net_rng: SplitMix64::new(seed()),
             book: Bookkeeping::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
@@ -295,9 +301,8 @@ impl World {
         world
     }
 
-    /// Runs the fault phase and then the liveness phase, and returns the statistics. Panics if an invariant
-    /// is violated.
-    pub fn run(mut self) -> Summary {
+    /// Schedules the start of the members and clients, and all faults.
+    fn schedule_start(&mut self) {
         for who in 0..self.machines.len() {
             let drawn = self.rng.below(300 * MS);
             let wait = self.plan.starts.get(who).copied().unwrap_or(drawn);
@@ -317,6 +322,12 @@ impl World {
         if self.plan.shape.load.is_some() {
             self.heap.at(crowd::BEGINS, Event::Load);
         }
+    }
+
+    /// Runs the fault phase and then the liveness phase, and returns the statistics. Panics if an invariant
+    /// is violated.
+    pub fn run(mut self) -> Summary {
+        self.schedule_start();
         self.check_expectations();
         self.run_until(self.plan.length);
         self.finish_promotion();
@@ -451,6 +462,9 @@ impl World {
 
     /// Passes an observation to the checkers, and panics if one of them reports a violation.
     fn see(&mut self, seen: &Observation<'_>) {
+        if self.check_stray(seen) {
+            return;
+        }
         let view =
             View { book: &self.book, history: &self.history, now: self.heap.now(), tick: TICK, image: None };
         if let Err(what) = self.checks.see(&view, seen) {
@@ -463,7 +477,7 @@ impl World {
     fn see_ack(&mut self, seen: &Observation<'_>) {
         self.acks_sent += 1;
         // A damaged disk is skipped here. It is checked when its member restarts and runs recovery.
-        let damaged = matches!(seen, Observation::Sent { who, .. } if self.book.members[*who].damaged);
+        let damaged = matches!(seen, Observation::Sent { who, .. } if self.book.members[*who].damaged || self.mistake_on(*who).is_some());
         if damaged || !self.acks_sent.is_multiple_of(self.plan.image_every) {
             return self.see(seen);
         }

@@ -25,13 +25,13 @@ pub(super) use early_learners::EarlyLearners;
 
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
-use super::last_copy::HistoryState;
+use super::last_copy::{Eligibility, HistoryState};
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::MustNotLead;
 use crate::disk::Durable;
 use crate::limits::HEARTBEAT_MS;
-use crate::replica::DiskOp;
+use crate::replica::{DiskOp, TreeSource};
 use crate::types::{Instant, Now, ServerRole, Zxid, mutant};
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::time::Duration;
@@ -77,6 +77,8 @@ pub(super) struct Electing {
     cause: RoleEnd,
     carry_over: CarryOver,
     early_learners: EarlyLearners,
+    /// The claim with which the member entered its latest round.
+    claim: Option<ElectionClaim>,
 }
 
 impl Electing {
@@ -86,6 +88,7 @@ impl Electing {
             cause,
             carry_over: inheritance,
             early_learners: EarlyLearners::default(),
+            claim: None,
         }
     }
 
@@ -129,10 +132,16 @@ impl Electing {
             ElectingStage::Pausing { until } => Some(until),
             ElectingStage::Looking { read_only_at } => {
                 let node = Some(cx.node.poll_timeout());
-                [cx.election.poll_timeout(), cx.history.poll_timeout(), read_only_at, node]
-                    .into_iter()
-                    .flatten()
-                    .min()
+                [
+                    cx.election.poll_timeout(),
+                    cx.history.poll_timeout(),
+                    cx.voters.poll_timeout(),
+                    read_only_at,
+                    node,
+                ]
+                .into_iter()
+                .flatten()
+                .min()
             }
             // These stages end with an input, not with a timeout.
             ElectingStage::Settling
@@ -168,6 +177,7 @@ impl Electing {
         // No write is in flight any more, so this is the zxid that the member will vote with.
         cx.promises.last_zxid = last;
         let end = *last.get();
+        cx.lineage.truncate(end);
         let CarryOver { window, uncommitted, .. } = &mut self.carry_over;
         if mutant::on("memory-kept") {
             *window = CommitWindow::new(cx.config.window, window.end(), Vec::new());
@@ -208,7 +218,12 @@ impl Electing {
 
     /// Called after the node has received a rebuilt tree from the disk. `recent` holds the last transactions
     /// of the log.
-    pub(crate) fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut MemberContext) -> Readiness {
+    pub(crate) fn reloaded(
+        &mut self,
+        recent: Vec<Proposal>,
+        source: TreeSource,
+        cx: &mut MemberContext,
+    ) -> Readiness {
         self.carry_over.window = CommitWindow::new(cx.config.window, *cx.promises.last_zxid.get(), recent);
         self.carry_over.uncommitted.clear();
         // In any other stage, the reload was requested by the previous role. The election must then still
@@ -216,7 +231,7 @@ impl Electing {
         if !matches!(self.stage, ElectingStage::Reloading) {
             return Readiness::NotReady;
         }
-        cx.history.reloaded(&cx.promises);
+        cx.history.reloaded(source, &cx.promises);
         Readiness::Ready
     }
 
@@ -260,6 +275,7 @@ impl Electing {
             // The election will most likely find the same leader again, and this member will refuse it again.
             // The delay keeps that from becoming a busy loop.
             RoleEnd::Refused(_) => cx.config.tick,
+            RoleEnd::LeaderPassedOver(_) => cx.config.finalize_wait,
             // This member was elected but had no quorum of followers. Its election port may be reachable
             // while its quorum port is not. If it has the longest log, it would then win every election and
             // never be able to lead. The delay gives the other members time to elect a leader among
@@ -292,7 +308,17 @@ impl Electing {
         // starts.
         cx.history.election_begins(&cx.promises, now.mono + cx.config.tick * cx.config.init_limit);
         update_survey(cx, now);
-        begin_round(cx, now);
+        cx.review_voters(now.mono);
+        self.begin_round(cx, now);
+    }
+
+    /// Starts a new round with the initial vote that this member is currently allowed to cast.
+    fn begin_round(&mut self, cx: &mut MemberContext, now: Now) {
+        cx.election.set_quorums(cx.membership.quorums());
+        let claim = *self.claim.insert(allowed_claim(cx));
+        // A member that votes for itself uses its durable `currentEpoch` and last zxid. Votes are compared by
+        // epoch, then by zxid, then by server id, so the winner has the most recent history in its quorum.
+        cx.election.start_round_with(claim, cx.promises, now.mono);
     }
 
     /// Called when the disk has written `acceptedEpoch`.
@@ -303,24 +329,24 @@ impl Electing {
     }
 
     /// Starts a new round of the election, if one is running.
-    pub(crate) fn restart_round(&self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn restart_round(&mut self, cx: &mut MemberContext, now: Now) {
         if self.is_looking() {
-            begin_round(cx, now);
+            self.begin_round(cx, now);
         }
     }
 
-    /// Re-evaluates the survey of the other voters, and starts a new round if that changes this member's
+    /// Re-evaluates the data of the other voters, and starts a new round if that changes this member's
     /// initial vote.
-    pub(crate) fn reconsider_vote(&self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn reconsider_vote(&mut self, cx: &mut MemberContext, now: Now) {
         if !self.is_looking() {
             return;
         }
-        let before = cx.history.claim();
+        cx.review_voters(now.mono);
         update_survey(cx, now);
         // Within a round, a vote can only be replaced by a better one. Starting or ceasing to abstain
         // therefore requires a new round.
-        if cx.history.claim() != before {
-            begin_round(cx, now);
+        if self.claim != Some(allowed_claim(cx)) {
+            self.begin_round(cx, now);
         }
     }
 
@@ -419,20 +445,19 @@ fn reconcile_node(last: &Durable<Zxid>, cx: &mut MemberContext, now: Now) -> boo
     }
 }
 
-/// Starts a new round of the election with the initial vote that this member is currently allowed to cast.
-fn begin_round(cx: &mut MemberContext, now: Now) {
-    cx.election.set_quorums(cx.membership.quorums());
+fn allowed_claim(cx: &MemberContext) -> ElectionClaim {
     // As long as the generation is unconfirmed, the other site might have been promoted. No member of this
-    // site is allowed to be elected during that time, so this member abstains. Its notification still shows
-    // whether it has data, because empty members need that for their surveys.
-    let claim = match cx.history {
-        _ if !cx.second_site.is_unconfirmed() => cx.history.claim(),
+    // site is allowed to be elected during that time.
+    let may_vote = !cx.second_site.is_unconfirmed() && cx.voters.eligibility() == Eligibility::Eligible;
+    match cx.history {
+        HistoryState::Diverged if may_vote => {
+            cx.voters.claim_with_wrong_tree(cx.config.me, &cx.summary(), &cx.membership.quorums())
+        }
+        _ if may_vote => cx.history.claim(),
+        // An abstention still shows whether the member has data, which empty members need for their surveys.
         HistoryState::Empty(_) | HistoryState::Missing => ElectionClaim::Empty,
         _ => ElectionClaim::Withheld,
-    };
-    // A member that votes for itself uses its durable `currentEpoch` and last zxid. Votes are compared by
-    // epoch, then by zxid, then by server id, so the winner has the most recent history in its quorum.
-    cx.election.start_round_with(claim, cx.promises, now.mono);
+    }
 }
 
 /// Withdraws this member's vote and leaves read-only mode.
@@ -453,9 +478,11 @@ fn update_survey(cx: &mut MemberContext, now: Now) {
 /// Returns whether the member may enter read-only mode.
 ///
 /// Read-only mode may show stale data. However, it must not show writes that were discarded by a site
-/// promotion, or an empty tree while another member may have the data.
+/// promotion, a tree that may not be the ensemble's, or an empty tree while another member may have the data.
 fn may_serve_reads(cx: &MemberContext) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()
         && cx.history.claim() != ElectionClaim::Empty
+        && !matches!(cx.history, HistoryState::Diverged)
+        && cx.voters.eligibility() == Eligibility::Eligible
 }

@@ -6,14 +6,15 @@
 //! called the *bound*. Before a learner accepts DIFF, TRUNC or SNAP, it checks that the leader's history
 //! reaches the bound.
 //!
-//! A zxid does not identify the history that it belongs to, so the check relies on two pieces of evidence:
+//! An Oxkeeper leader sends its [lineage](crate::lineage), which usually answers that question exactly. For
+//! any other leader, the check in this module has only two zxids as evidence:
 //!
 //! * TRUNC and SNAP contain the zxid at which the learner's history will end once it has processed them.
 //! * The election notification of a leader contains the last zxid that the leader had when it was elected.
 //!   Everything that it has logged since belongs to its own epoch. The leader therefore cannot have any
 //!   transaction of an earlier epoch after that zxid.
 //!
-//! The check has a limit: it cannot detect an unrelated history that had already grown past the bound when
+//! These zxids cannot detect an unrelated history that had already grown past the bound when
 //! its leader was elected.
 //!
 //! If the leader's epoch is lower than the learner's, synchronization never starts, because ZAB makes the
@@ -22,8 +23,9 @@
 
 use super::warning::LeaderRefusal;
 use crate::limits::COMMIT_RECORD_MS;
+use crate::lineage::Lineage;
 use crate::peer::{HistoryPosition, Notification, PeerState};
-use crate::types::{Instant, ServerId, Zxid, mutant};
+use crate::types::{Instant, ServerId, Zxid};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -42,9 +44,6 @@ pub(crate) struct SyncOffer {
 pub(crate) enum LeaderVerdict {
     /// There is no evidence that the leader lacks a committed transaction.
     Follow,
-    /// The leader lacks committed transactions, apparently because an operator restored a backup. The learner
-    /// copies its files and then follows the leader.
-    Restored,
     /// The leader seems to lack committed transactions, but may just not have applied them yet. The learner
     /// disconnects and tries again.
     Retry(LeaderRefusal),
@@ -70,18 +69,15 @@ pub(crate) struct CommittedBound {
     /// The epoch of a leader that appears to lack transactions but is not refused yet, because the condition
     /// may be temporary, and the time at which the condition was first noticed.
     grace_period: Option<(u32, Instant)>,
-    /// The first refusal of a leader since this member last wrote `currentEpoch`.
-    refusal: Option<LeaderRefusal>,
 }
 
 impl CommittedBound {
-    /// Creates the state after recovery. `recorded` is the bound found on disk, and `last` is the last zxid
-    /// of the log.
-    pub(crate) fn new(recorded: Zxid, last: Zxid) -> CommittedBound {
-        // Only a standalone server writes transactions in epoch 0, and it commits every transaction that it
-        // logs. Its whole log is therefore committed, even if it did not record a bound (ZooKeeper never
-        // does).
-        let upto = if last.epoch() == 0 { last } else { recorded };
+    /// Creates the state after recovery. `recorded` is the bound found on disk, and `log` describes the log.
+    pub(crate) fn new(recorded: Zxid, log: &Lineage) -> CommittedBound {
+        // A standalone server commits every transaction that it logs, even if it did not record a bound
+        // (ZooKeeper never does). Only a standalone server writes transactions in epoch 0.
+        let is_standalone = log.last().epoch() == 0 || log.has_standalone_tail();
+        let upto = if is_standalone { log.last() } else { recorded };
         CommittedBound { upto, ..CommittedBound::default() }
     }
 
@@ -102,12 +98,15 @@ impl CommittedBound {
     /// Returns the bound if it should be written to disk now. It is written only if it has changed, and at
     /// most once every `COMMIT_RECORD_MS`.
     pub(crate) fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
-        if self.upto == self.recorded || now < self.next_record {
+        if now < self.next_record {
             return None;
         }
-        self.recorded = self.upto;
-        self.next_record = now + Duration::from_millis(COMMIT_RECORD_MS);
-        Some(self.upto)
+        self.take_record().inspect(|_| self.next_record = now + Duration::from_millis(COMMIT_RECORD_MS))
+    }
+
+    /// Returns the bound if it has changed since it was last submitted to the disk.
+    pub(crate) fn take_record(&mut self) -> Option<Zxid> {
+        (std::mem::replace(&mut self.recorded, self.upto) != self.upto).then_some(self.upto)
     }
 
     /// Called before the transactions after `to` are removed from the log.
@@ -129,22 +128,19 @@ impl CommittedBound {
         self.recorded = Zxid::ZERO;
     }
 
-    /// Records that a leader was refused. Returns true if this is the first refusal since the member last
-    /// wrote `currentEpoch`.
-    pub(crate) fn record_refusal(&mut self, refusal: LeaderRefusal) -> bool {
-        let is_first = self.refusal.is_none();
-        self.refusal.get_or_insert(refusal);
-        is_first
+    /// Returns whether this member last served clients under this leader and epoch.
+    pub(crate) fn is_source(&self, leader: ServerId, epoch: u32) -> bool {
+        self.source == Some((leader, epoch))
     }
 
-    pub(crate) fn is_refusing(&self) -> bool {
-        self.refusal.is_some()
+    /// Returns whether `leader` has announced `epoch` in a notification, which it does once it is established.
+    pub(crate) fn is_established(&self, leader: ServerId, epoch: u32) -> bool {
+        self.elected_with.get(&leader).is_some_and(|(announced, _)| *announced == i64::from(epoch))
     }
 
     /// Called when the member has written `currentEpoch`, which means that it has accepted a leader's
     /// history.
     pub(crate) fn epoch_adopted(&mut self) {
-        self.refusal = None;
         self.grace_period = None;
     }
 
@@ -193,11 +189,13 @@ impl CommittedBound {
     }
 
     /// Decides whether the leader has every transaction up to the bound. `own` is this member's
-    /// `currentEpoch` and last zxid.
-    pub(crate) fn check_offer(&self, offer: SyncOffer, own: HistoryPosition) -> LeaderVerdict {
-        if mutant::on("lacking-leader-followed") {
-            return LeaderVerdict::Follow;
-        }
+    /// `currentEpoch` and last zxid, and `refused` is the epoch of a leader that it is refusing.
+    pub(crate) fn check_offer(
+        &self,
+        offer: SyncOffer,
+        own: HistoryPosition,
+        refused: Option<u32>,
+    ) -> LeaderVerdict {
         let refusal = LeaderRefusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
         let refuse = LeaderVerdict::Refuse(refusal);
         // A notification with a different epoch is left over from an earlier election of the same server, and
@@ -207,7 +205,7 @@ impl CommittedBound {
         // election. The bound may then be above that zxid although the leader lacks nothing: either the bound
         // was raised under this leader, or it is stale. It can be stale if another implementation, such as
         // ZooKeeper, restored a backup and did not remove the file that records the bound.
-        let is_source = self.source == Some((offer.leader, offer.epoch));
+        let is_source = self.is_source(offer.leader, offer.epoch);
         let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
         // `elected_with` and `offer.ends_at` each limit how much of this member's history the leader can
@@ -221,10 +219,7 @@ impl CommittedBound {
         // leader. This does not apply if the refused leader has the same epoch as the bound. After a restart,
         // this member may refuse a ZooKeeper leader that is only slow to apply its commits, and it must
         // accept that leader once the leader has caught up.
-        if self
-            .refusal
-            .is_some_and(|refused| refused.epoch > self.upto.epoch() && reach.epoch() >= refused.epoch)
-        {
+        if refused.is_some_and(|refused| refused > self.upto.epoch() && reach.epoch() >= refused) {
             return refuse;
         }
         // The normal case: the leader can lack only transactions after the bound. This member does not know
@@ -236,15 +231,9 @@ impl CommittedBound {
         // a lower zxid than it has already committed. The learner therefore retries later. It must not simply
         // follow: the same server id and epoch do not prove that it is the same leader, because members with
         // wiped disks start again at epoch 1.
-        if is_source && reach.epoch() == offer.epoch {
-            return LeaderVerdict::Retry(refusal);
-        }
-        // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader after the restore
-        // increments it again. A restored leader is therefore at least two epochs ahead of this member. A
-        // leader that started without data was not restored, and neither was one whose history this member
-        // has already refused.
-        let is_restored = own.epoch > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(own.epoch) >= 2;
-        if is_restored && self.refusal.is_none() { LeaderVerdict::Restored } else { refuse }
+        let may_catch_up = reach.epoch() == offer.epoch;
+        // A leader that is not established may never be, in which case this member's vote is still needed.
+        if may_catch_up || note.is_none() { LeaderVerdict::Retry(refusal) } else { refuse }
     }
 }
 
@@ -257,9 +246,9 @@ mod tests {
 
     /// Checks a leader of `epoch` from the view of a member whose bound is 0x500000010.
     fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> LeaderVerdict {
-        let mut committed = CommittedBound::new(Zxid::new(5, 16), Zxid::new(5, 20));
+        let mut committed = CommittedBound::new(Zxid::new(5, 16), &Lineage::ending_at(Zxid::new(5, 20)));
         committed.elected_with.extend(elected_with.map(|note| (LEADER, note)));
-        committed.check_offer(SyncOffer { leader: LEADER, epoch, ends_at }, OWN)
+        committed.check_offer(SyncOffer { leader: LEADER, epoch, ends_at }, OWN, None)
     }
 
     fn refused(epoch: u32) -> LeaderVerdict {
@@ -274,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_leader_without_committed_transactions_is_refused_however_far_it_has_got() {
-        assert_eq!(judge(6, None, Some(Zxid::new(5, 15))), refused(6));
+        assert!(matches!(judge(6, None, Some(Zxid::new(5, 15))), LeaderVerdict::Retry(_)));
         assert_eq!(judge(6, Some((6, Zxid::new(5, 15))), Some(Zxid::new(6, 99))), refused(6));
         assert_eq!(judge(9, Some((9, Zxid::ZERO)), Some(Zxid::new(9, 1))), refused(9));
     }
@@ -286,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_leader_of_an_earlier_epoch_is_refused_only_if_it_keeps_leading() {
-        let mut committed = CommittedBound::new(Zxid::new(5, 16), Zxid::new(5, 20));
+        let mut committed = CommittedBound::new(Zxid::new(5, 16), &Lineage::ending_at(Zxid::new(5, 20)));
         let mut is_refused = |epoch, millis| {
             committed
                 .check_epoch(LEADER, epoch, OWN, Duration::from_secs(10), Instant::from_millis(millis))
@@ -301,10 +290,12 @@ mod tests {
 
     #[test]
     fn the_leader_that_committed_the_bound_may_lag_but_may_not_truncate_below_it() {
-        let mut committed = CommittedBound::new(Zxid::ZERO, OWN.last);
+        let mut committed = CommittedBound::new(Zxid::ZERO, &Lineage::ending_at(OWN.last));
         committed.raise(Zxid::new(5, 16), (LEADER, 5));
-        let judge =
-            |end| committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN);
+        committed.elected_with.insert(LEADER, (5, Zxid::ZERO));
+        let judge = |end| {
+            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN, None)
+        };
         assert_eq!(judge(Zxid::new(5, 16)), LeaderVerdict::Follow);
         assert!(matches!(judge(Zxid::new(5, 15)), LeaderVerdict::Retry(_)));
         assert_eq!(judge(Zxid::ZERO), refused(5));
@@ -312,10 +303,10 @@ mod tests {
 
     #[test]
     fn a_bound_from_before_a_restore_does_not_refuse_the_leader_that_wrote_the_log() {
-        let mut committed = CommittedBound::new(Zxid::new(4, 23), OWN.last);
+        let mut committed = CommittedBound::new(Zxid::new(4, 23), &Lineage::ending_at(OWN.last));
         committed.elected_with.insert(LEADER, (5, Zxid::new(1, 22)));
         assert_eq!(
-            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: None }, OWN),
+            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: None }, OWN, None),
             LeaderVerdict::Follow
         );
     }
@@ -323,13 +314,13 @@ mod tests {
     #[test]
     fn an_adopted_epoch_counts_even_without_a_transaction() {
         let own = HistoryPosition { epoch: 2, last: Zxid::new(1, 22) };
-        let mut committed = CommittedBound::new(Zxid::ZERO, own.last);
+        let mut committed = CommittedBound::new(Zxid::ZERO, &Lineage::ending_at(own.last));
         let refusal = committed.check_epoch(LEADER, 1, own, Duration::ZERO, Instant::default());
         assert_eq!(refusal, Some(LeaderRefusal { leader: LEADER, epoch: 1, committed: own.last }));
     }
 
     #[test]
-    fn a_restored_ensemble_is_followed() {
-        assert_eq!(judge(7, Some((7, Zxid::new(5, 3))), Some(Zxid::new(7, 1))), LeaderVerdict::Restored);
+    fn a_gap_in_the_epochs_does_not_excuse_missing_transactions() {
+        assert_eq!(judge(7, Some((7, Zxid::new(5, 3))), Some(Zxid::new(7, 1))), refused(7));
     }
 }

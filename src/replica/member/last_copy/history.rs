@@ -32,8 +32,11 @@
 //!   it stays unreachable for the whole wait.
 //! * A member in [`HistoryState::Empty`] or [`HistoryState::Unadopted`] votes once the notifications of the
 //!   other voters show that no better copy of the data exists. [`VoterSurvey`] implements these rules.
+//! * A member in [`HistoryState::Diverged`] may vote for another member, from which it then gets a snapshot
+//!   (see [`claim_with_wrong_tree`](super::VoterHistories::claim_with_wrong_tree)).
 
 use super::survey::{SurveyOutcome, VoterSurvey};
+use crate::replica::TreeSource;
 use crate::replica::member::config::Integrity;
 use crate::types::{Instant, Zxid, mutant};
 use crate::zab::{DurableState, ElectionClaim};
@@ -61,6 +64,8 @@ pub(crate) enum HistoryState {
         /// election starts.
         trust_at: Option<Instant>,
     },
+    /// The log is complete, but even a tree that is rebuilt from the files does not match its digests.
+    Diverged,
 }
 
 impl HistoryState {
@@ -83,6 +88,8 @@ impl HistoryState {
             // the transactions in this log.
             _ if promises.is_unadopted() => HistoryState::Unadopted(VoterSurvey::for_existing_ensemble()),
             (Integrity::Doubtful, _) => HistoryState::Suspect { trust_at: None },
+            (Integrity::Diverged, _) if mutant::on("wrong-tree-trusted") => HistoryState::Trusted,
+            (Integrity::Diverged, _) => HistoryState::Diverged,
             (Integrity::Intact, Some(until)) if is_empty => HistoryState::Empty(VoterSurvey::new(until)),
             (Integrity::Intact, _) => HistoryState::Trusted,
         }
@@ -100,7 +107,9 @@ impl HistoryState {
             HistoryState::Missing => ElectionClaim::Empty,
             // These files may be the most recent copy. `Withheld` informs empty members of that, so that they
             // do not vote for another copy (see `VoterSurvey`).
-            HistoryState::Damaged | HistoryState::Suspect { .. } => ElectionClaim::Withheld,
+            HistoryState::Damaged | HistoryState::Suspect { .. } | HistoryState::Diverged => {
+                ElectionClaim::Withheld
+            }
         }
     }
 
@@ -135,15 +144,20 @@ impl HistoryState {
             // `Suspect` eventually votes with its own log. A member in these states has never had a complete
             // history, so it must wait for a leader however long that takes.
             HistoryState::Empty(_) | HistoryState::Unadopted(_) => *self = HistoryState::Missing,
-            HistoryState::Missing | HistoryState::Damaged | HistoryState::Suspect { .. } => {}
+            HistoryState::Missing
+            | HistoryState::Damaged
+            | HistoryState::Suspect { .. }
+            | HistoryState::Diverged => {}
         }
     }
 
     /// Called when the tree has been rebuilt from the member's own log. A suspect member trusts that log from
-    /// now on, because nothing better is available.
-    pub(crate) fn reloaded(&mut self, promises: &DurableState) {
+    /// now on, because nothing better is available. It does not trust the tree if that is still wrong.
+    pub(crate) fn reloaded(&mut self, source: TreeSource, promises: &DurableState) {
         if let HistoryState::Suspect { .. } = self {
-            *self = HistoryState::from_recovery(Integrity::Intact, promises, None);
+            let is_wrong = source == TreeSource::MismatchingFiles;
+            let integrity = if is_wrong { Integrity::Diverged } else { Integrity::Intact };
+            *self = HistoryState::from_recovery(integrity, promises, None);
         }
     }
 
@@ -185,7 +199,10 @@ impl HistoryState {
         match self {
             HistoryState::Suspect { trust_at } => *trust_at,
             HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => survey.poll_timeout(),
-            HistoryState::Trusted | HistoryState::Missing | HistoryState::Damaged => None,
+            HistoryState::Trusted
+            | HistoryState::Missing
+            | HistoryState::Damaged
+            | HistoryState::Diverged => None,
         }
     }
 }

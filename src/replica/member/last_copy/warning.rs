@@ -11,9 +11,9 @@ use std::fmt;
     "{leader} is the leader of epoch {epoch}, but does not have all committed transactions up to {committed}"
 )]
 pub struct LeaderRefusal {
-    pub(super) leader: ServerId,
-    pub(super) epoch: u32,
-    pub(super) committed: Zxid,
+    pub(crate) leader: ServerId,
+    pub(crate) epoch: u32,
+    pub(crate) committed: Zxid,
 }
 
 /// A decision that may lose data, or that prevents a member from serving clients.
@@ -27,6 +27,8 @@ pub enum LastCopyWarning {
     BestCopy(Vote),
     /// The member does not follow a leader that lacks committed transactions.
     Refused(LeaderRefusal),
+    /// The history of this voter conflicts with the local one.
+    Rival(ServerId),
 }
 
 impl fmt::Display for LastCopyWarning {
@@ -55,10 +57,14 @@ impl fmt::Display for LastCopyWarning {
             ),
             LastCopyWarning::Refused(refusal) => write!(
                 f,
-                "{refusal}. This member keeps its files and serves no clients. To keep this member's \
-                 data, stop the other members, move their version-2 and oxkeeper directories away and \
-                 start them again; if this member is not a voter, first copy its version-2 directory to \
-                 each voter. To discard this member's data, move its own directories away instead"
+                "{refusal}. This member keeps its files, serves no clients and does not vote. Run oxkeeper \
+                 resolve on this host to see both histories and choose one"
+            ),
+            LastCopyWarning::Rival(voter) => write!(
+                f,
+                "the history of {voter} conflicts with this member's, so neither votes for the other. One of \
+                 them has run outside the ensemble or has the wrong data directory. Run oxkeeper resolve on \
+                 the member that is not serving to see both histories and choose one"
             ),
         }
     }

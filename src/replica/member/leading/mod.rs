@@ -99,6 +99,7 @@ impl Leading {
         if !cx.config.leader_serves {
             cx.node.abandon_hold("this server has become the leader, and leaderServes is off", now);
         }
+        assign_ensemble_id(cx);
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
         leader.set_supporters(cx.election.supporters().clone());
@@ -385,7 +386,7 @@ impl Leading {
             // durable (see `logged`). `propose` returns false if this member may no longer propose, and the
             // transaction must then not be logged either.
             if self.leader.propose(&proposal, now.mono) {
-                cx.outbox.disk(DiskOp::Append(proposal));
+                cx.append(proposal);
             }
         }
         // The node may accept many queued requests in one step, so a sync does not necessarily come after the
@@ -420,9 +421,7 @@ impl Leading {
             return Ok(());
         }
         match output {
-            LeaderOutput::Send { link, item } => {
-                self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now)
-            }
+            LeaderOutput::Send { link, item } => self.sync_source().send(link, item, cx, now),
             LeaderOutput::Hangup { link, why } => cx.outbox.hang_up(link, LinkEnd::Leader(why)),
             // The ZAB leader sends LEADERINFO only once `acceptedEpoch` is durable, so it cannot propose the
             // same epoch again after a restart. It becomes established only once `currentEpoch` is durable,
@@ -504,7 +503,7 @@ impl Leading {
         let epoch = self.leader.epoch();
         cx.node.lead(epoch, now);
         // Snapshots that were waiting for the end of the history can be sent now.
-        self.sync_source().send_due_snapshots(&mut cx.node, &mut cx.outbox, now);
+        self.sync_source().send_due_snapshots(cx, now);
         // After a site promotion, clients may have seen zxids from the old site that never reached this one.
         // A server rejects a client that has seen a higher zxid than its own. A generation therefore starts
         // with an empty transaction, whose zxid is higher than any from the old site.
@@ -569,6 +568,17 @@ impl Leading {
         for input in self.delayed_inputs.drain(..) {
             cx.node.handle(input, now);
         }
+    }
+}
+
+/// Gives the history an ensemble id if it has none. The learners receive the id when they synchronize.
+fn assign_ensemble_id(cx: &mut MemberContext) {
+    if cx.lineage.lineage().ensemble_id().is_none()
+        && let Some(id) =
+            cx.voters.ensemble_id(cx.config.me, &cx.membership.quorums(), cx.random.below(u64::MAX))
+    {
+        cx.lineage.set_ensemble_id(id);
+        cx.save_lineage();
     }
 }
 

@@ -1,62 +1,100 @@
 //! Protects a learner's data from a leader that may lack committed transactions.
 //!
-//! The protection has two parts. Before synchronization starts, the learner checks the leader's history,
-//! using the rules in [`CommittedBound`](crate::replica::member::last_copy::CommittedBound). Before the disk
-//! truncates or replaces the local history, the learner saves a copy of the data that will be removed.
+//! The protection has two parts. First the learner checks the leader's history: by its lineage if it sends
+//! one, and otherwise by the zxid rules of [`CommittedBound`](crate::replica::member::last_copy::CommittedBound).
+//! Then, before the disk truncates or replaces the local history, the learner saves what will be removed.
 //!
 //! The disk executes operations in order, so a copy is always finished before the operation that removes the
 //! original starts.
 
+use crate::lineage::{Conflict, ConflictKind, HistorySummary, Lineage};
 use crate::peer::HistoryPosition;
 use crate::replica::DiskOp;
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::{LastCopyWarning, LeaderRefusal, LeaderVerdict, SyncOffer};
-use crate::types::{Instant, LinkId, ServerId, Zxid};
+use crate::replica::member::role_end::RoleEnd;
+use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 use crate::zab::CommitWindow;
 use std::time::Duration;
 
-/// Decides whether this member may synchronize with the leader described by `offer`.
-pub(super) fn check_offer(
-    offer: SyncOffer,
-    cx: &mut MemberContext,
-    now: Instant,
-) -> Result<(), LeaderRefusal> {
-    // A site promotion may discard committed writes on purpose, so the leader of a new generation is always
-    // accepted. `preserve_before_promotion` saves a copy of the old history.
-    if cx.second_site.unadopted_generation(&cx.promises).is_some() {
-        return Ok(());
-    }
-    match cx.committed.check_offer(offer, position(cx)) {
-        LeaderVerdict::Follow => Ok(()),
-        LeaderVerdict::Restored => {
-            // The restore was the operator's decision, so the member follows the leader. However, the member
-            // has only inferred the restore from the epochs and may be wrong, so it first copies its data.
-            cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
-            Ok(())
-        }
-        // The leader may still catch up, so it gets a grace period. Until that expires, the member
-        // disconnects and tries again, without logging an error or making a copy.
-        LeaderVerdict::Retry(refusal)
-            if !cx.committed.poll_grace_period(offer.epoch, grace_period(cx), now) =>
-        {
-            Err(refusal)
-        }
-        LeaderVerdict::Retry(refusal) | LeaderVerdict::Refuse(refusal) => refuse(refusal, cx),
-    }
+/// The contents of LEADERINFO, and its sender.
+pub(super) struct EpochOffer {
+    pub leader: ServerId,
+    pub epoch: u32,
+    /// Whether the packet came from a relaying follower, which may lag behind the leader and this member.
+    pub is_relayed: bool,
+    pub history: Option<HistorySummary>,
 }
 
-/// Checks the epoch in the leader's LEADERINFO packet. The ZAB learner also rejects an outdated epoch, but
-/// only this check warns the operator that the ensemble has lost data.
+/// What LEADERINFO has shown about the leader's history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum LeaderCheck {
+    /// The leader has every committed transaction, or an operator has given up those that it lacks.
+    Passed,
+    /// The decision is left to [`check_offer`].
+    Inconclusive,
+}
+
+/// Checks a leader before this member accepts its epoch.
 pub(super) fn check_epoch(
-    leader: ServerId,
-    epoch: u32,
+    offer: EpochOffer,
     cx: &mut MemberContext,
     now: Instant,
-) -> Result<(), LeaderRefusal> {
-    match cx.committed.check_epoch(leader, epoch, position(cx), grace_period(cx), now) {
-        Some(refusal) => refuse(refusal, cx),
-        None => Ok(()),
+) -> Result<LeaderCheck, RoleEnd> {
+    let EpochOffer { leader, epoch, .. } = offer;
+    // The ZAB learner also rejects an outdated epoch, but only this check reports that data is at stake.
+    if !offer.is_relayed
+        && let Some(refusal) = cx.committed.check_epoch(leader, epoch, position(cx), grace_period(cx), now)
+    {
+        return Err(refuse(refusal, offer.history.unwrap_or_default(), cx));
+    }
+    // A site promotion may discard committed writes on purpose, so the leader of a new generation is always
+    // accepted. `preserve_before_promotion` saves a copy of the old history.
+    if cx.second_site.unadopted_generation(&cx.promises).is_some() || mutant::on("lacking-leader-followed") {
+        return Ok(LeaderCheck::Passed);
+    }
+    let Some(theirs) = offer.history else { return Ok(LeaderCheck::Inconclusive) };
+    let own = cx.summary();
+    // A deposed leader or a relay may simply not have received this member's latest transactions.
+    let may_lag = epoch < own.epoch
+        || (offer.is_relayed && theirs.rank() < own.rank() && !own.lineage.has_standalone_tail());
+    match theirs.has_commits_of(&own) {
+        _ if cx.lineage.contradicts(&theirs) => {}
+        Some(false) if !may_lag => {}
+        Some(true) => return Ok(LeaderCheck::Passed),
+        Some(false) | None => return Ok(LeaderCheck::Inconclusive),
+    }
+    if !cx.committed.is_established(leader, epoch) {
+        return Err(RoleEnd::LeaderPassedOver(leader));
+    }
+    // An operator's choice counts only once a quorum has accepted it. A single member that was restored by
+    // mistake, or that has the files of another restored ensemble, can therefore replace nothing.
+    if theirs.lineage.is_chosen_after(own.epoch) {
+        cx.outbox.disk(DiskOp::Copy(own.lineage.last()));
+        return Ok(LeaderCheck::Passed);
+    }
+    Err(refuse(LeaderRefusal { leader, epoch, committed: own.committed }, theirs, cx))
+}
+
+/// Decides by zxids alone whether this member may synchronize with the leader described by `offer`.
+pub(super) fn check_offer(offer: SyncOffer, cx: &mut MemberContext, now: Instant) -> Result<(), RoleEnd> {
+    let SyncOffer { leader, epoch, ends_at } = offer;
+    let refused = cx.voters.refusal().map(|conflict| conflict.other.epoch);
+    match cx.committed.check_offer(offer, position(cx), refused) {
+        LeaderVerdict::Follow => Ok(()),
+        // The leader may still catch up or step down, so it gets a grace period. Until that expires, the
+        // member disconnects and tries again, without logging an error or making a copy.
+        LeaderVerdict::Retry(refusal) if !cx.committed.poll_grace_period(epoch, grace_period(cx), now) => {
+            if cx.committed.is_established(leader, epoch) && !cx.committed.is_source(leader, epoch) {
+                cx.voters.set_doubt(Some(now + grace_period(cx)));
+            }
+            Err(RoleEnd::Refused(refusal))
+        }
+        LeaderVerdict::Retry(refusal) | LeaderVerdict::Refuse(refusal) => {
+            let lineage = Lineage::ending_at(ends_at.unwrap_or_default().max(Zxid::ZERO));
+            Err(refuse(refusal, HistorySummary { lineage, ..HistorySummary::default() }, cx))
+        }
     }
 }
 
@@ -69,17 +107,20 @@ fn grace_period(cx: &MemberContext) -> Duration {
     cx.config.tick * cx.config.init_limit
 }
 
-fn refuse(refusal: LeaderRefusal, cx: &mut MemberContext) -> Result<(), LeaderRefusal> {
-    // The member finds the same leader again once per tick, so only the first refusal logs an error and makes
-    // a copy.
-    if cx.committed.record_refusal(refusal) {
+fn refuse(refusal: LeaderRefusal, theirs: HistorySummary, cx: &mut MemberContext) -> RoleEnd {
+    // The member finds the same leader again once per tick, and reports it only the first time.
+    if cx.voters.refusal().is_none_or(|known| known.other.epoch != refusal.epoch) {
         cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
-        // The refusal is kept only in memory. After a restart, the member may no longer be able to detect
-        // that the leader's history is unrelated, and would then overwrite its own history. The copy
-        // preserves the data in that case.
-        cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
+        cx.record_conflict(Some(Conflict {
+            kind: ConflictKind::RefusedLeader,
+            server: refusal.leader,
+            local: cx.summary(),
+            other: HistorySummary { epoch: refusal.epoch, ..theirs },
+        }));
+        // ZooKeeper and earlier releases do not know about the refusal, and would overwrite the files.
+        cx.outbox.disk(DiskOp::CopyIfPossible(*cx.promises.last_zxid.get()));
     }
-    Err(refusal)
+    RoleEnd::Refused(refusal)
 }
 
 /// Asks the disk to save the transactions after `to` and then to remove them from the log. `recent` holds the
@@ -92,23 +133,16 @@ pub(super) fn truncate_log(to: Zxid, recent: &CommitWindow, cx: &mut MemberConte
     cx.outbox.disk(DiskOp::Truncate(to));
 }
 
-/// Asks the disk to replace all data with the snapshot received on `link`, after saving any data that may
-/// exist nowhere else. `epoch` is the leader's epoch.
-pub(super) fn install_snapshot(link: LinkId, epoch: u32, recent: &CommitWindow, cx: &mut MemberContext) {
+/// Asks the disk to replace all data with the snapshot received on `link`. The disk sets the old files aside,
+/// but may delete them later, so data that may exist nowhere else is also copied.
+pub(super) fn install_snapshot(link: LinkId, recent: &CommitWindow, cx: &mut MemberContext) {
     if !preserve_before_promotion(cx) {
         let committed = cx.committed.upto();
-        if committed > Zxid::ZERO && *cx.promises.current_epoch.get() == 0 {
-            // A standalone server wrote this data. There is no way to tell whether the ensemble's history
-            // includes it, so all of it is copied.
+        let was_standalone =
+            *cx.promises.current_epoch.get() == 0 || cx.lineage.lineage().has_standalone_tail();
+        if committed > Zxid::ZERO && was_standalone {
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
         } else {
-            // If the leader is at most one epoch ahead, `check_offer` has shown that the snapshot contains
-            // the committed transactions. If it is two or more epochs ahead, a restored or unrelated history
-            // is indistinguishable from one that has simply advanced, so a copy is made as a precaution.
-            let own = position(cx);
-            if cx.config.record_commits && committed > Zxid::ZERO && epoch.saturating_sub(own.epoch) >= 2 {
-                cx.outbox.disk(DiskOp::CopyIfPossible(own.last));
-            }
             save_tail(committed, recent, cx);
         }
     }

@@ -27,17 +27,19 @@ pub(super) use masters::MasterSelector;
 
 use super::context::MemberContext;
 use super::io::{MemberInput, RoleChange};
-use super::last_copy::SyncOffer;
+use super::last_copy::{Eligibility, HistoryState, SyncOffer};
 use super::links::SyncSource;
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::config::quorum::Ensemble;
+use crate::lineage::Lineage;
 use crate::peer::{Notification, Packet, PacketKind, PeerState};
 use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
 use crate::zab::{CommitWindow, Proposal, Vote};
+use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
 use std::time::Duration;
 use uplink::{Uplink, UplinkAction};
@@ -62,6 +64,9 @@ pub(super) struct Learning {
     is_observer: bool,
     uplink: Uplink,
     stage: LearningStage,
+    leader_check: LeaderCheck,
+    /// The master's lineage, while the disk is truncating the log or installing a snapshot.
+    master_lineage: Option<Lineage>,
     /// The last confirmed contact with a leader in an earlier role. The lease, which limits how long this
     /// member may keep sending to its clients, is based on this contact until the new leader confirms a later
     /// one.
@@ -95,7 +100,8 @@ impl Learning {
         } else {
             MasterChoice { master: vote.leader, pause: Duration::ZERO }
         };
-        let learner = Learner::new(learner_config(is_observer, cx), cx.promises, window.clone(), now.mono);
+        let learner =
+            Learner::new(learner_config(is_observer, vote.leader, cx), cx.promises, window.clone(), now.mono);
         let epoch = *cx.promises.current_epoch.get();
         let why = RoleChangeReason::Joining;
         cx.report(RoleChange {
@@ -112,6 +118,8 @@ impl Learning {
             is_observer,
             uplink: Uplink::open(choice, vote.leader, is_retry, &cx.config, &mut cx.outbox, now.mono),
             stage: LearningStage::Synchronizing,
+            leader_check: LeaderCheck::Inconclusive,
+            master_lineage: None,
             earlier_contact: cx.node.contact(),
             last_packet: now.mono,
             initial_window: window,
@@ -179,6 +187,10 @@ impl Learning {
         self.learner.is_installing().then(|| self.uplink.link())
     }
 
+    pub(crate) fn take_master_lineage(&mut self) -> Option<Lineage> {
+        self.master_lineage.take()
+    }
+
     pub(crate) fn sync_source(&mut self) -> SyncSource<'_> {
         SyncSource::Relay(&mut self.learner)
     }
@@ -201,7 +213,7 @@ impl Learning {
     }
 
     /// Ends the role if the elected leader has not responded yet and `note` shows that it votes for another
-    /// candidate.
+    /// candidate, or for none.
     ///
     /// Each member decides on its own that an election is over. This member may have elected a candidate just
     /// before that candidate received a better vote. The candidate then follows another member and never
@@ -215,10 +227,15 @@ impl Learning {
         // prove nothing. The check is also skipped for a leader designated by a reconfiguration, whose round
         // number is -1.
         let is_current = (0..=note.election_epoch).contains(&self.vote.election_epoch);
-        if from == self.vote.leader && !self.uplink.has_received() && note.leader != from && is_current {
-            return Err(RoleEnd::WrongLeader { elected: from, supports: note.leader });
+        if from != self.vote.leader || self.uplink.has_received() || !is_current {
+            Ok(())
+        } else if note.leader != from {
+            Err(RoleEnd::WrongLeader { elected: from, supports: note.leader })
+        } else if note.abstains() {
+            Err(RoleEnd::LeaderAbstains(from))
+        } else {
+            Ok(())
         }
-        Ok(())
     }
 
     pub(crate) fn handle_link(
@@ -265,19 +282,8 @@ impl Learning {
 
     /// Handles a packet from the master.
     fn handle_packet(&mut self, packet: Packet, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
-        // The epoch is checked only if it comes from the leader itself, because a relaying follower may still
-        // be in an earlier epoch.
-        if packet.kind == PacketKind::LeaderInfo && !self.uplink.is_relayed() {
-            leader_check::check_epoch(self.vote.leader, packet.zxid.epoch(), cx, now.mono)
-                .map_err(RoleEnd::Refused)?;
-        }
-        // ZAB has a learner accept the leader's history unconditionally, and TRUNC and SNAP remove local
-        // data. This is the last point at which the member can refuse a leader that lacks committed
-        // transactions.
-        if self.stage == LearningStage::Synchronizing
-            && let Some(offer) = self.sync_offer(&packet)
-        {
-            leader_check::check_offer(offer, cx, now.mono).map_err(RoleEnd::Refused)?;
+        if self.stage == LearningStage::Synchronizing {
+            self.check_master(&packet, cx, now)?;
         }
         self.uplink.packet_received();
         self.last_packet = now.mono;
@@ -295,6 +301,30 @@ impl Learning {
         self.handle(LearnerInput::Packet(packet), now);
         if let Some(work) = relay_work {
             cx.node.note(&Event::Ends(work));
+        }
+        Ok(())
+    }
+
+    /// Checks the history that the master offers. ZAB itself has a learner accept it unconditionally.
+    fn check_master(&mut self, packet: &Packet, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
+        if packet.kind == PacketKind::LeaderInfo {
+            let offer = EpochOffer {
+                leader: self.vote.leader,
+                epoch: packet.zxid.epoch(),
+                is_relayed: self.uplink.is_relayed(),
+                history: packet.history(),
+            };
+            self.leader_check = leader_check::check_epoch(offer, cx, now.mono)?;
+        }
+        let Some(offer) = self.sync_offer(packet) else { return Ok(()) };
+        if self.leader_check == LeaderCheck::Inconclusive {
+            leader_check::check_offer(offer, cx, now.mono)?;
+        }
+        self.master_lineage = packet.history().map(|history| history.lineage);
+        // After TRUNC or SNAP, the log becomes a prefix of the master's only when it has been reloaded.
+        if let Some(lineage) = self.master_lineage.take_if(|_| packet.kind == PacketKind::Diff) {
+            cx.lineage.adopt(&lineage);
+            cx.save_lineage();
         }
         Ok(())
     }
@@ -403,6 +433,11 @@ impl Learning {
         now: Now,
     ) -> Result<(), RoleEnd> {
         match output {
+            LearnerOutput::Send(packet)
+                if packet.kind == PacketKind::AckEpoch && matches!(cx.history, HistoryState::Diverged) =>
+            {
+                cx.outbox.packet(self.uplink.link(), &packet.with_snapshot_request());
+            }
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
             // so the ZAB learner sends it only after this write has completed.
@@ -420,12 +455,7 @@ impl Learning {
                 // tell which watch events and replies its clients have missed, so it must close their
                 // connections.
                 cx.node.abandon_hold("this server has received a snapshot from its new leader", now);
-                leader_check::install_snapshot(
-                    self.uplink.link(),
-                    self.learner.epoch(),
-                    &self.initial_window,
-                    cx,
-                );
+                leader_check::install_snapshot(self.uplink.link(), &self.initial_window, cx);
             }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
             LearnerOutput::Serve { .. } => {
@@ -452,7 +482,7 @@ impl Learning {
                 self.activate_config(&ensemble, designated, cx)?
             }
             LearnerOutput::ToObserver { link, item } => {
-                self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now);
+                self.sync_source().send(link, item, cx, now);
             }
             LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, LinkEnd::Relay(why)),
             LearnerOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
@@ -479,7 +509,7 @@ impl Learning {
         // Observers log proposals too. A follower acknowledges the proposal later, when the disk reports that
         // it is durable.
         if !(self.is_observer && mutant::on("observer-unlogged")) {
-            cx.outbox.disk(DiskOp::Append(proposal));
+            cx.append(proposal);
         }
         Ok(())
     }
@@ -539,7 +569,18 @@ fn role(is_observer: bool) -> ServerRole {
     if is_observer { ServerRole::Observer } else { ServerRole::Follower }
 }
 
-fn learner_config(is_observer: bool, cx: &MemberContext) -> LearnerConfig {
+/// Returns whether the member sends the zxid -1 in ACKEPOCH. The leader then does not count it towards the
+/// quorum for the new epoch, and sends it a snapshot.
+fn withholds_log(is_observer: bool, leader: ServerId, cx: &MemberContext) -> bool {
+    // An Oxkeeper leader can count a member with a wrong tree, and still send it a snapshot.
+    let needs_only_tree =
+        matches!(cx.history, HistoryState::Diverged) && !is_observer && cx.voters.is_native(leader);
+    (cx.history.abstains() && !needs_only_tree)
+        || cx.voters.eligibility() != Eligibility::Eligible
+        || cx.voters.is_rival(leader)
+}
+
+fn learner_config(is_observer: bool, leader: ServerId, cx: &MemberContext) -> LearnerConfig {
     let config = &cx.config;
     // Observers normally do not relay. The exception is the standby site, in which all members are observers.
     let relays = config.relays && (cx.second_site.is_standby() || !cx.membership.is_observer());
@@ -552,9 +593,7 @@ fn learner_config(is_observer: bool, cx: &MemberContext) -> LearnerConfig {
         sync_limit: config.sync_limit,
         silence: config.peer_silence,
         reconfig: config.replica.reconfig_enabled,
-        // An abstaining member sends the zxid -1 in ACKEPOCH. The leader then does not count it towards the
-        // quorum for the new epoch, and sends it a snapshot.
-        request_snapshot: cx.history.abstains(),
+        request_snapshot: withholds_log(is_observer, leader, cx),
         relay: relays.then(|| RelayConfig {
             force_snapshot: config.force_snapshot,
             from_log: config.snapshot_size_factor >= 0.0,

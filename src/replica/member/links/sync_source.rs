@@ -6,8 +6,8 @@
 //! snapshot has been opened.
 
 use super::open_snapshot::OpenSnapshot;
-use super::outbox::MemberOutbox;
 use crate::peer::{Packet, PacketKind};
+use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::LinkItem;
 use crate::replica::member::reasons::LinkEnd;
 use crate::replica::{Event, Node};
@@ -16,7 +16,7 @@ use crate::zab::leader::{Leader, LeaderInput, ToLearner};
 use crate::zab::learner::{Learner, LearnerInput};
 
 /// The ZAB state machine on whose behalf data is sent.
-pub(crate) enum SyncSource<'a> {
+pub(in crate::replica::member) enum SyncSource<'a> {
     Leader(&'a mut Leader),
     Relay(&'a mut Learner),
     /// The member has no role.
@@ -24,71 +24,63 @@ pub(crate) enum SyncSource<'a> {
 }
 
 impl SyncSource<'_> {
-    pub(crate) fn send(
-        &mut self,
-        link: LinkId,
-        item: ToLearner,
-        node: &mut Node,
-        outbox: &mut MemberOutbox,
-        now: Now,
-    ) {
+    pub(crate) fn send(&mut self, link: LinkId, item: ToLearner, cx: &mut MemberContext, now: Now) {
         match item {
             ToLearner::Packet(packet) => {
                 // DIFF and TRUNC start a synchronization. SNAP is counted in `send_snapshot`.
                 if matches!(packet.kind, PacketKind::Diff | PacketKind::Trunc) {
-                    self.record_sync_start(link, node);
+                    self.record_sync_start(link, &cx.node);
                 }
-                outbox.packet(link, &packet);
+                let packet = match packet.kind {
+                    PacketKind::LeaderInfo | PacketKind::Diff | PacketKind::Trunc => {
+                        packet.with_history(&cx.summary())
+                    }
+                    _ => packet,
+                };
+                cx.outbox.packet(link, &packet);
             }
-            ToLearner::Log { after, upto } => outbox.item(link, LinkItem::Log { after, upto }),
-            ToLearner::Snapshot { zxid } if node.has_applied(zxid) => {
-                self.send_snapshot(link, zxid, node, outbox, now);
+            ToLearner::Log { after, upto } => cx.outbox.item(link, LinkItem::Log { after, upto }),
+            ToLearner::Snapshot { zxid } if cx.node.has_applied(zxid) => {
+                self.send_snapshot(link, zxid, cx, now);
             }
             ToLearner::Snapshot { zxid } => {
                 // The tree has not reached `zxid` yet. `send_due_snapshots` makes the node stop there.
-                outbox.block(link, zxid);
-                self.send_due_snapshots(node, outbox, now);
+                cx.outbox.block(link, zxid);
+                self.send_due_snapshots(cx, now);
             }
         }
     }
 
     /// Sends every snapshot whose zxid the tree has reached, and makes the node stop applying at the zxid of
     /// the next one.
-    pub(crate) fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut MemberOutbox, now: Now) {
-        while let Some((zxid, link)) = outbox.next_blocked()
-            && node.has_applied(zxid)
+    pub(crate) fn send_due_snapshots(&mut self, cx: &mut MemberContext, now: Now) {
+        while let Some((zxid, link)) = cx.outbox.next_blocked()
+            && cx.node.has_applied(zxid)
         {
-            let queued = outbox.unblock(link);
-            if self.send_snapshot(link, zxid, node, outbox, now) {
+            let queued = cx.outbox.unblock(link);
+            if self.send_snapshot(link, zxid, cx, now) {
                 for item in queued {
-                    outbox.item(link, item);
+                    cx.outbox.item(link, item);
                 }
             }
         }
         // If no link is blocked anymore, the argument is `None`, which lets the node continue.
-        node.stop_at(outbox.next_blocked().map(|(zxid, _)| zxid));
+        cx.node.stop_at(cx.outbox.next_blocked().map(|(zxid, _)| zxid));
     }
 
     /// Sends SNAP and a snapshot at exactly `zxid`. Returns false if that was not possible and the link was
     /// closed instead.
-    fn send_snapshot(
-        &mut self,
-        link: LinkId,
-        zxid: Zxid,
-        node: &Node,
-        outbox: &mut MemberOutbox,
-        now: Now,
-    ) -> bool {
-        let shared = node.shared();
+    fn send_snapshot(&mut self, link: LinkId, zxid: Zxid, cx: &mut MemberContext, now: Now) -> bool {
+        let shared = cx.node.shared();
         if let Some(snapshot) = OpenSnapshot::begin(&shared).filter(|snapshot| snapshot.zxid() == zxid) {
-            outbox.packet(link, &Packet::bare(PacketKind::Snap, zxid));
-            outbox.item(link, LinkItem::Snapshot(snapshot));
-            self.record_sync_start(link, node);
+            cx.outbox.packet(link, &Packet::bare(PacketKind::Snap, zxid).with_history(&cx.summary()));
+            cx.outbox.item(link, LinkItem::Snapshot(snapshot));
+            self.record_sync_start(link, &cx.node);
             return true;
         }
         // With a snapshot at any other zxid, the learner would miss some transactions or apply some twice.
         let applied = shared.store().tree.last_zxid();
-        outbox.hang_up(link, LinkEnd::SnapshotMismatch { zxid, applied });
+        cx.outbox.hang_up(link, LinkEnd::SnapshotMismatch { zxid, applied });
         // No `LinkDown` follows a hangup, so the ZAB state machine has to be notified here.
         match self {
             SyncSource::Leader(leader) => leader.handle(LeaderInput::LinkLost { link }, now.mono),

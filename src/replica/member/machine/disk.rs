@@ -9,9 +9,10 @@
 
 use super::{Member, MemberPhase};
 use crate::disk::Durable;
+use crate::lineage::LineageTracker;
 use crate::replica::member::last_copy::HistoryState;
 use crate::replica::member::role_end::RoleEnd;
-use crate::replica::{DiskDone, RecoveredDatabase, StorageState};
+use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
 use crate::types::{Now, Zxid};
 use crate::zab::Proposal;
 use crate::zab::leader::LeaderInput;
@@ -29,7 +30,9 @@ impl Member {
             }
             DiskDone::AcceptedEpochSet(epoch) => self.epoch_accepted(epoch, now),
             DiskDone::CurrentEpochSet(epoch) => self.epoch_adopted(epoch, now),
-            DiskDone::Reloaded { last, recovered, window } => self.reloaded(last, *recovered, window, now),
+            DiskDone::Reloaded { last, recovered, window, source } => {
+                self.reloaded(last, *recovered, window, source, now)
+            }
             DiskDone::NotTruncated(why) => self.truncation_failed(why, now),
             DiskDone::Found { link, view } => match &mut self.phase {
                 MemberPhase::Electing(_) => {}
@@ -85,6 +88,7 @@ impl Member {
         // earlier, it now has every committed transaction, so it may vote again.
         self.cx.history = HistoryState::Trusted;
         self.cx.committed.epoch_adopted();
+        self.review_conflict(now);
         match &mut self.phase {
             MemberPhase::Electing(_) => {}
             MemberPhase::Leading(leading) => leading.handle(LeaderInput::Current(epoch), now),
@@ -106,10 +110,15 @@ impl Member {
         last: Durable<Zxid>,
         recovered: RecoveredDatabase,
         window: Vec<Proposal>,
+        source: TreeSource,
         now: Now,
     ) {
         self.cx.promises.last_zxid = last;
-        self.cx.node.replace_database(recovered, now);
+        self.reload_lineage(*last.get(), source);
+        match source {
+            TreeSource::Snapshot => self.cx.node.install_snapshot(recovered, now),
+            TreeSource::Files | TreeSource::MismatchingFiles => self.cx.node.replace_database(recovered, now),
+        }
         // The new tree comes from the files, which do not contain the initial configuration.
         self.cx.update_config_znode();
         match &mut self.phase {
@@ -118,7 +127,7 @@ impl Member {
                 // election. The node is then still in the learner state that it had while it held them, and
                 // has to return to LOOKING.
                 self.cx.node.start_looking_unless_holding(now);
-                let readiness = electing.reloaded(window, &mut self.cx);
+                let readiness = electing.reloaded(window, source, &mut self.cx);
                 self.start_election_if_ready(readiness, now);
             }
             // A leader never requests a reload, and those requested by earlier roles completed before it was
@@ -126,6 +135,22 @@ impl Member {
             MemberPhase::Leading(_) => {}
             MemberPhase::Learning(learning) => learning.handle(LearnerInput::Reloaded { last, window }, now),
         }
+    }
+
+    /// Makes the lineage describe the reloaded history, which ends at `last`.
+    fn reload_lineage(&mut self, last: Zxid, source: TreeSource) {
+        let master = match &mut self.phase {
+            MemberPhase::Learning(learning) => learning.take_master_lineage(),
+            MemberPhase::Electing(_) | MemberPhase::Leading(_) => None,
+        };
+        let lineage = &mut self.cx.lineage;
+        if source == TreeSource::Snapshot {
+            *lineage = LineageTracker::at_snapshot(master.unwrap_or_default(), last);
+        } else {
+            lineage.truncate(last);
+            master.iter().for_each(|master| lineage.adopt(master));
+        }
+        self.cx.save_lineage();
     }
 
     /// Called when the files do not reach back far enough to rebuild the tree at the truncation point.

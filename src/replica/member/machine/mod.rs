@@ -2,19 +2,20 @@
 //!
 //! This file contains the entry points. The submodules handle the events that concern more than one phase:
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
-//! that has stopped responding, and `sites` handles a second site.
+//! that has stopped responding, `votes` handles notifications, and `sites` handles a second site.
 
 mod disk;
 mod sites;
 mod stall;
 mod transitions;
+mod votes;
 
 use super::config::{MemberConfig, MemberStart};
 use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
-use super::last_copy::{CommittedBound, HistoryState};
+use super::last_copy::{CommittedBound, Eligibility, HistoryState, VoterHistories};
 use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
@@ -24,7 +25,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::transfer::TransferRequest;
-use crate::peer::{Notification, Packet, PeerState};
+use crate::peer::{Notification, Packet};
 use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 #[cfg(test)]
@@ -73,7 +74,8 @@ pub struct Member {
 impl Member {
     /// Creates a member from the recovered state, and starts its first election.
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
-        let MemberStart { recovered, integrity, committed, promises, window } = start;
+        let MemberStart { recovered, integrity, committed, divergence, lineage, conflict, promises, window } =
+            start;
         let end = *promises.last_zxid.get();
         let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();
@@ -83,7 +85,9 @@ impl Member {
             election: Election::new(config.election(), membership.quorums()),
             second_site: SecondSite::new(&config, &promises, now.mono),
             history: HistoryState::from_recovery(integrity, &promises, survey_until),
-            committed: CommittedBound::new(committed, end),
+            committed: CommittedBound::new(committed, lineage.lineage()),
+            voters: VoterHistories::default(),
+            lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
             outbox: MemberOutbox::default(),
@@ -97,6 +101,10 @@ impl Member {
         cx.node.renew_lease(Contact::default());
         cx.activate_site();
         cx.update_config_znode();
+        if let Some(evidence) = divergence {
+            cx.outbox.disk(DiskOp::SaveDivergence(Box::new(evidence)));
+        }
+        votes::resume_conflict(conflict, &mut cx, now);
         // Recovery has already applied the whole log and no write is in flight, so the election can start
         // without waiting for the disk.
         let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));
@@ -197,52 +205,6 @@ impl Member {
         output
     }
 
-    fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
-        match &mut self.phase {
-            MemberPhase::Leading(leading) if note.state == PeerState::Looking => {
-                leading.voter_is_looking(from, &self.cx, now)
-            }
-            MemberPhase::Learning(learning) => {
-                if let Err(cause) = learning.check_notification(from, note) {
-                    self.end_role(cause, now);
-                }
-            }
-            _ => {}
-        }
-        // The rules in `last_copy` see the notification before the election does. If the notification shows
-        // that another voter has data, an empty member withdraws its own vote before that vote can help to
-        // elect an empty candidate.
-        if self.cx.membership.quorums().is_voter(from) {
-            self.cx.committed.record_notification(from, note);
-            if let Some(survey) = self.cx.history.survey() {
-                survey.record_notification(from, note, self.cx.config.me, *self.cx.promises.last_zxid.get());
-                self.reconsider_vote(now);
-            }
-        }
-        // The election also receives notifications while this member has a role, so that it can point LOOKING
-        // members to the current leader.
-        if !self.has_withdrawn() {
-            self.cx.election.handle(from, note, now.mono);
-        }
-    }
-
-    fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
-        self.update_sites(now, |sites| sites.lost(peer, now.mono));
-        if let Some(survey) = self.cx.history.survey() {
-            survey.peer_lost(peer);
-        }
-        // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
-        // because the election stops waiting for that peer's vote.
-        self.reconsider_vote(now);
-        self.cx.election.lost(peer, now.mono);
-    }
-
-    fn reconsider_vote(&mut self, now: Now) {
-        if let MemberPhase::Electing(electing) = &self.phase {
-            electing.reconsider_vote(&mut self.cx, now);
-        }
-    }
-
     fn handle_link(&mut self, input: MemberInput, now: Now) {
         match &mut self.phase {
             MemberPhase::Electing(electing) => match input {
@@ -273,7 +235,7 @@ impl Member {
             MemberPhase::Learning(learning) => learning.sync_source(),
         };
         // The node may have reached the zxid at which a learner's snapshot has to be taken.
-        source.send_due_snapshots(&mut self.cx.node, &mut self.cx.outbox, now);
+        source.send_due_snapshots(&mut self.cx, now);
         // The role and the election can trigger each other: an election result starts a role, and the end of
         // a role starts an election.
         loop {
@@ -307,7 +269,10 @@ impl Member {
         while let Some(output) = self.cx.election.poll_output() {
             progressed = true;
             match output {
-                ElectionOutput::Send { to, note } => self.cx.outbox.push(MemberOutput::Notify { to, note }),
+                ElectionOutput::Send { to, note } => {
+                    let note = Notification { history: Some(Arc::new(self.cx.summary())), ..note };
+                    self.cx.outbox.push(MemberOutput::Notify { to, note });
+                }
                 ElectionOutput::Elected { state, vote } => {
                     self.begin_role(RoleAssignment { state, vote }, now)
                 }
@@ -409,10 +374,10 @@ impl Member {
         self.cx.history.needs_repair()
     }
 
-    /// Returns whether the member refuses to follow the leader, because doing so would delete committed
-    /// transactions.
+    /// Returns whether a conflict between histories keeps this member out of service.
     pub(crate) fn refuses_leader(&self) -> bool {
-        self.cx.committed.is_refusing()
+        let is_outnumbered = self.cx.voters.eligibility() == Eligibility::Outnumbered;
+        self.cx.voters.refusal().is_some() || (is_outnumbered && self.serving_under().is_none())
     }
 
     /// Returns the active configuration, and the proposed one if there is any.

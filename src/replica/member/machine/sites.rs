@@ -77,7 +77,7 @@ impl Member {
         let affects_election = sites.is_confirmed() != was_confirmed || (sites.has_leader() && !had_leader);
         if sites.generation() != generation {
             self.enter_generation(now);
-        } else if affects_election && let MemberPhase::Electing(electing) = &self.phase {
+        } else if affects_election && let MemberPhase::Electing(electing) = &mut self.phase {
             // Start a new round now instead of waiting for the election to resend its notifications. After a
             // long outage, the election resends only once a minute.
             electing.restart_round(&mut self.cx, now);
@@ -115,6 +115,7 @@ impl Member {
         // if its history can be trusted.
         let is_reliable = !has_withdrawn
             && !cx.history.needs_repair()
+            && cx.voters.refusal().is_none()
             && cx.second_site.unwritten_generation(&cx.promises, &cx.history).is_none();
         let position = Some(position(&cx.promises)).filter(|position| is_reliable && position.epoch > 0);
         let Some(sites) = cx.second_site.get_mut() else { return };

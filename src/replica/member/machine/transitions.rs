@@ -141,6 +141,12 @@ impl Member {
     /// Closes the links of the current role, if there is one, and enters [`Electing`]. Returns the client
     /// inputs that a paused leader had delayed.
     fn close_role(&mut self, cause: &RoleEnd) -> VecDeque<Input> {
+        // After a clean shutdown, the record must cover the last commits too.
+        if self.cx.config.record_commits
+            && let Some(upto) = self.cx.committed.take_record()
+        {
+            self.cx.outbox.disk(DiskOp::Committed(upto));
+        }
         let electing =
             |inheritance| MemberPhase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
         // Ending a role consumes it, so a placeholder takes its place until the carried-over state is known.

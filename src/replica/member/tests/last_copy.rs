@@ -155,7 +155,7 @@ fn a_running_observer_refuses_wiped_voters_that_elect_the_same_leader_in_the_sam
 }
 
 #[test]
-fn a_history_is_copied_before_a_snapshot_of_a_much_later_epoch_replaces_it() {
+fn a_snapshot_sets_the_previous_files_aside() {
     let mut cluster = Cluster::new(3, |config| {
         as_in_production(config);
         config.force_snapshot = true;
@@ -173,8 +173,7 @@ fn a_history_is_copied_before_a_snapshot_of_a_much_later_epoch_replaces_it() {
     cluster.elect();
     cluster.start(1);
     cluster.elect();
-    let has_copy = |id| cluster.disks[&id].exists("/data/before-resync-100000002/README".as_ref()).unwrap();
-    assert_eq!([1, 2, 3].map(has_copy), [true, false, false]);
+    assert!(cluster.disks[&1].exists("/log/before-snapshot-1/version-2/log.100000001".as_ref()).unwrap());
 }
 
 #[test]
@@ -195,4 +194,43 @@ fn an_uncommitted_tail_is_saved_before_it_is_cut() {
     let saved = state.names.keys().filter(|path| path.starts_with("/log/oxkeeper/cut"));
     let mut contents = saved.filter_map(|path| state.read(path));
     assert!(contents.any(|bytes| String::from_utf8_lossy(bytes).contains("/unacknowledged")));
+}
+
+/// Changes the path in the logged create of `/kept`, and corrects the record's checksum.
+fn alter_create(disk: &MemDisk) {
+    const FILE_HEADER: usize = 16;
+    const RECORD_HEADER: usize = 12;
+    assert!(disk.damage("/log/version-2/log.100000001".as_ref(), |log| {
+        let length =
+            |log: &[u8], at: usize| u32::from_be_bytes(log[at + 8..][..4].try_into().unwrap()) as usize;
+        let second = FILE_HEADER + RECORD_HEADER + length(log, FILE_HEADER) + 1;
+        let path = log.windows(5).position(|bytes| bytes == b"/kept").unwrap();
+        log[path + 1] = b'w';
+        let checksum = simd_adler32::adler32(&&log[second + RECORD_HEADER..][..length(log, second)]);
+        log[second..][..8].copy_from_slice(&u64::from(checksum).to_be_bytes());
+    }));
+}
+
+#[test]
+fn a_member_with_a_wrong_tree_elects_a_healthy_one_and_gets_its_tree() {
+    let mut cluster = only_one_disk_left(3);
+    cluster.disks.insert(3, MemDisk::with(cluster.disks[&1].state()));
+    alter_create(&cluster.disks[&3]);
+    cluster.start(3);
+    cluster.start(1);
+    assert_eq!(cluster.elect(), 1);
+    assert!(cluster.exists(3, "/kept") && !cluster.exists(3, "/wept"));
+}
+
+#[test]
+fn a_mismatch_on_all_members_does_not_stop_the_ensemble() {
+    let mut cluster = only_one_disk_left(3);
+    alter_create(&cluster.disks[&1]);
+    for id in [2, 3] {
+        cluster.disks.insert(id, MemDisk::with(cluster.disks[&1].state()));
+        cluster.start(id);
+    }
+    cluster.elect();
+    let mut client = cluster.connect(2);
+    assert_eq!(cluster.create(&mut client, "/new"), Some(0));
 }

@@ -133,8 +133,12 @@ impl Cluster {
         let last = found.promises.last_zxid;
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
+        let conflict = found.start.storage.conflict();
         let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules);
         let start = MemberStart {
+            divergence: found.start.divergence,
+            lineage: found.start.lineage,
+            conflict,
             recovered: found.start.recovered,
             integrity,
             committed,

@@ -13,6 +13,7 @@ fn vote(from: i64, leader: i64, round: i64) -> MemberInput {
         election_epoch: round,
         peer_epoch: 0,
         config: None,
+        history: None,
     };
     MemberInput::Notification { from: ServerId(from), note }
 }

@@ -105,7 +105,7 @@ impl Rig {
         let found = start(&medium, &dirs, &StorageRules::default(), tree).expect("an empty database");
         let policy = SnapshotPolicy::new(&settings.storage, 1);
         let rules = MemberWorkerConfig { tree, window: 0, snapshot_size_factor: None };
-        let worker = MemberWorker::standalone(found.storage, found.durable, policy, rules);
+        let worker = MemberWorker::standalone(found.storage, &found.lineage, found.durable, policy, rules);
         let metrics = Arc::default();
         let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone());
         let config = ReplicaConfig::standalone(&settings, 1);

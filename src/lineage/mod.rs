@@ -1,0 +1,196 @@
+//! Describes the contents of a history in a few hundred bytes, so that two members can compare theirs.
+//!
+//! ZAB identifies a transaction by its zxid, because only one leader assigns the zxids of an epoch. That no
+//! longer holds if a member has run as a standalone server, or has the files of another ensemble.
+//!
+//! A [`Lineage`] therefore divides a history into *spans*. A span consists of the consecutive transactions of
+//! one writer: the leader of an epoch, or a standalone server that continued the files of a member. The
+//! [`Fingerprint`] of its first transaction identifies the writer. A writer never assigns a zxid twice, so two
+//! histories that have a span in common are equal up to the end of the shorter copy of that span.
+//!
+//! Spans are derived from the transactions themselves. The log keeps ZooKeeper's format, and a member also
+//! knows the spans that it received from a ZooKeeper leader.
+//!
+//! # Invariants
+//!
+//! * The spans are ordered, and contain exactly the transactions after [`Lineage::base`].
+//! * A lineage may cover only the end of a history. Nothing is concluded about the part before it.
+
+mod codec;
+mod summary;
+mod tracker;
+
+#[cfg(test)]
+mod tests;
+
+pub use summary::{Conflict, ConflictKind, HistorySummary};
+pub use tracker::LineageTracker;
+
+use crate::jute::Reader;
+use crate::types::Zxid;
+use std::num::NonZeroU64;
+
+/// The number of spans that a lineage keeps, which makes its encoding about 2 KiB long. Histories that are
+/// more epochs apart than this are compared by their ensemble id.
+const MAX_SPANS: usize = 64;
+
+/// Identifies a transaction by the request that caused it and by the time at which it was created.
+///
+/// The body is left out because ZooKeeper servers encode it again when they forward it, and older ones drop
+/// the fields that they do not know.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Fingerprint {
+    /// The writer's wall-clock time, in milliseconds since the Unix epoch.
+    pub time: i64,
+    /// A hash of the session id, the xid and the time.
+    hash: u32,
+}
+
+impl Fingerprint {
+    pub(crate) fn new(session: i64, xid: i32, time: i64) -> Fingerprint {
+        // The hash is stored and sent to other members, so this function must never change.
+        let mix = |state: u64, field: i64| {
+            (state.rotate_left(32) ^ field.cast_unsigned()).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        };
+        let mixed = [session, i64::from(xid), time].into_iter().fold(0, mix);
+        Fingerprint { time, hash: (mixed >> 32) as u32 }
+    }
+
+    /// Reads the header of an encoded transaction. Fields that are missing count as zero.
+    pub(crate) fn of_encoded(transaction: &[u8]) -> Fingerprint {
+        let mut header = Reader::new(transaction);
+        let session = header.i64().unwrap_or(0);
+        let xid = header.i32().unwrap_or(0);
+        let _zxid = header.i64();
+        Fingerprint::new(session, xid, header.i64().unwrap_or(0))
+    }
+}
+
+/// The writer of a span, with the fingerprint of its first transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SpanOrigin {
+    /// The writer's first transaction is before the base of the lineage.
+    Unknown,
+    /// The span starts an epoch. In epoch 0, the writer is a server that has always been standalone.
+    Epoch(Fingerprint),
+    /// A standalone server continued an epoch of an ensemble.
+    Standalone(Fingerprint),
+}
+
+/// Consecutive transactions of one writer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Span {
+    pub first: Zxid,
+    pub last: Zxid,
+    pub origin: SpanOrigin,
+}
+
+/// How two lineages compare at the highest zxid that both contain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Overlap {
+    /// No zxid is in both.
+    Disjoint,
+    /// Both contain this zxid, and nothing shows that the transactions differ.
+    EqualUpTo(Zxid),
+    /// Different writers have used the same zxid.
+    Different,
+}
+
+/// The most recent spans of a history. The default value describes an empty history.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Lineage {
+    /// A random number that a leader has assigned to the ensemble.
+    ensemble_id: Option<NonZeroU64>,
+    /// The epoch at which an operator last made this history replace another one, as a restore does.
+    chosen_at: Option<u32>,
+    /// The last zxid before the first span.
+    base: Zxid,
+    spans: Vec<Span>,
+}
+
+impl Lineage {
+    /// Describes a history of which only the last zxid is known.
+    pub(crate) fn ending_at(last: Zxid) -> Lineage {
+        Lineage { base: last, ..Lineage::default() }
+    }
+
+    pub(crate) fn base(&self) -> Zxid {
+        self.base
+    }
+
+    pub(crate) fn last(&self) -> Zxid {
+        self.spans.last().map_or(self.base, |span| span.last)
+    }
+
+    pub(crate) fn spans(&self) -> &[Span] {
+        &self.spans
+    }
+
+    pub(crate) fn ensemble_id(&self) -> Option<NonZeroU64> {
+        self.ensemble_id
+    }
+
+    /// Records that an operator has chosen this history over those of all epochs before `epoch`.
+    pub(crate) fn mark_chosen(&mut self, epoch: u32) {
+        self.chosen_at = Some(epoch);
+    }
+
+    /// Returns whether an operator chose this history after `epoch`.
+    pub(crate) fn is_chosen_after(&self, epoch: u32) -> bool {
+        self.chosen_at.is_some_and(|chosen_at| chosen_at > epoch)
+    }
+
+    /// Returns whether the history ends with transactions that a standalone server added to an ensemble's.
+    pub(crate) fn has_standalone_tail(&self) -> bool {
+        self.spans.last().is_some_and(|span| matches!(span.origin, SpanOrigin::Standalone(_)))
+    }
+
+    /// Returns whether the history has a transaction with this zxid, or `None` if that is unknown.
+    pub(crate) fn contains(&self, zxid: Zxid) -> Option<bool> {
+        let is_listed = self.spans.iter().any(|span| (span.first..=span.last).contains(&zxid));
+        (zxid >= self.base).then_some(is_listed || zxid == self.base)
+    }
+
+    /// Compares the latest spans that have a zxid in common. Earlier spans need no comparison, because a
+    /// writer starts from one history only.
+    pub(crate) fn overlap(&self, other: &Lineage) -> Overlap {
+        for own in self.spans.iter().rev() {
+            let latest = other.spans.iter().rev().find(|theirs| theirs.first <= own.last);
+            let Some(theirs) = latest.filter(|theirs| theirs.last >= own.first) else { continue };
+            let are_known = own.origin != SpanOrigin::Unknown && theirs.origin != SpanOrigin::Unknown;
+            return if are_known && own.origin != theirs.origin {
+                Overlap::Different
+            } else {
+                Overlap::EqualUpTo(own.last.min(theirs.last))
+            };
+        }
+        Overlap::Disjoint
+    }
+
+    /// Adds the first transaction that a standalone server appends.
+    pub(crate) fn begin_standalone(&mut self, zxid: Zxid, fingerprint: Fingerprint) {
+        self.push(Span { first: zxid, last: zxid, origin: SpanOrigin::Standalone(fingerprint) });
+    }
+
+    fn push(&mut self, span: Span) {
+        if self.spans.len() == MAX_SPANS {
+            self.base = self.spans.remove(0).last;
+        }
+        self.spans.push(span);
+    }
+
+    /// Makes the lineage describe the same history at `last`, which may be before or after its present end.
+    ///
+    /// A stored lineage is updated only when a span begins, so its last span may have grown since. If `last`
+    /// is in another epoch, the transactions in between are unknown, and the lineage starts again at `last`.
+    fn set_last(&mut self, last: Zxid) {
+        self.spans.retain(|span| span.first <= last);
+        match self.spans.last_mut() {
+            Some(span) if span.first.epoch() == last.epoch() => span.last = last,
+            _ => {
+                self.spans.clear();
+                self.base = last;
+            }
+        }
+    }
+}

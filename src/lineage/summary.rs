@@ -1,0 +1,68 @@
+//! What a member reports about its history, and the record of a conflict between two histories.
+
+use super::{Lineage, Overlap};
+use crate::types::{ServerId, Zxid, mutant};
+
+/// The state of a member's history. It is appended to election notifications and to the packets that start a
+/// synchronization, where ZooKeeper ignores it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HistorySummary {
+    /// The member's `currentEpoch`.
+    pub(crate) epoch: u32,
+    /// The highest zxid that the member knows to be committed.
+    pub(crate) committed: Zxid,
+    /// The hash of the last transaction's fingerprint, if the member knows it.
+    pub(crate) last_hash: Option<u32>,
+    /// Whether the member's tree does not match the digests in its log.
+    pub(crate) has_diverged: bool,
+    pub(crate) lineage: Lineage,
+}
+
+impl HistorySummary {
+    /// Returns the values by which an election ranks this history.
+    pub(crate) fn rank(&self) -> (u32, Zxid) {
+        (self.epoch, self.lineage.last())
+    }
+
+    /// Returns whether this history has every transaction that `other` knows to be committed, or `None` if
+    /// the lineages do not show that. The caller checks separately that they do not contradict each other.
+    pub(crate) fn has_commits_of(&self, other: &HistorySummary) -> Option<bool> {
+        let is_shared =
+            matches!(self.lineage.overlap(&other.lineage), Overlap::EqualUpTo(end) if end >= other.committed);
+        if is_shared || other.committed == Zxid::ZERO {
+            return Some(true);
+        }
+        // The ids are the last resort, because they are weaker evidence than the transactions: two
+        // prospective leaders of one ensemble may each have assigned an id.
+        let ids = self.lineage.ensemble_id.zip(other.lineage.ensemble_id);
+        let is_foreign = other.lineage.last() < self.lineage.base
+            && ids.is_some_and(|(own, theirs)| own != theirs)
+            && !mutant::on("ensemble-id-ignored");
+        if is_foreign { Some(false) } else { self.lineage.contains(other.committed) }
+    }
+
+    /// Returns whether this history could win an election against `other` although it lacks a transaction
+    /// that `other` knows to be committed. ZAB rules this out among members that keep their files.
+    pub(crate) fn would_erase(&self, other: &HistorySummary) -> bool {
+        self.rank() >= other.rank() && self.has_commits_of(other) == Some(false)
+    }
+}
+
+/// The part that the other server of a [`Conflict`] played.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ConflictKind {
+    /// It is a voter. This member does not vote for it, but is otherwise unaffected.
+    Voter,
+    /// It is an established leader, which this member has refused. This member no longer votes.
+    RefusedLeader,
+}
+
+/// Two histories of which only one can be kept.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Conflict {
+    pub(crate) kind: ConflictKind,
+    /// The server that has the other history.
+    pub(crate) server: ServerId,
+    pub(crate) local: HistorySummary,
+    pub(crate) other: HistorySummary,
+}

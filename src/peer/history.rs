@@ -1,0 +1,39 @@
+//! Oxkeeper's additions to the packets of discovery and synchronization. ZooKeeper and earlier releases read
+//! only the first four bytes of LEADERINFO and ACKEPOCH, and ignore the payload of DIFF, TRUNC and SNAP.
+
+use super::{Packet, PacketKind};
+use crate::jute::Reader;
+use crate::lineage::HistorySummary;
+
+/// The size of the number that ZooKeeper sends in LEADERINFO and ACKEPOCH.
+const NUMBER_BYTES: usize = 4;
+
+const SNAPSHOT_REQUEST: &[u8] = b"SNAP";
+
+impl Packet {
+    /// Appends the sender's history to LEADERINFO, DIFF, TRUNC or SNAP.
+    pub(crate) fn with_history(self, history: &HistorySummary) -> Packet {
+        self.extended(|data| history.encode(data))
+    }
+
+    pub(crate) fn history(&self) -> Option<HistorySummary> {
+        let start = if self.kind == PacketKind::LeaderInfo { NUMBER_BYTES } else { 0 };
+        HistorySummary::read(&mut Reader::new(self.data.as_deref()?.get(start..)?))
+    }
+
+    /// Makes ACKEPOCH ask for a snapshot. Unlike a zxid of -1, this still counts towards the leader's quorum.
+    pub(crate) fn with_snapshot_request(self) -> Packet {
+        self.extended(|data| data.extend_from_slice(SNAPSHOT_REQUEST))
+    }
+
+    pub(crate) fn has_snapshot_request(&self) -> bool {
+        let rest = self.data.as_deref().and_then(|data| data.get(NUMBER_BYTES..));
+        rest.is_some_and(|rest| rest.starts_with(SNAPSHOT_REQUEST))
+    }
+
+    fn extended(self, append: impl FnOnce(&mut Vec<u8>)) -> Packet {
+        let mut data = self.data.as_deref().unwrap_or_default().to_vec();
+        append(&mut data);
+        Packet { data: Some(data.into()), ..self }
+    }
+}

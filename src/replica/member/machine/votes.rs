@@ -1,0 +1,161 @@
+//! Passes the notifications of other members through the rules of `last_copy`, and then to the election.
+
+use super::{Member, MemberPhase};
+use crate::lineage::{Conflict, ConflictKind};
+use crate::peer::{Notification, PeerState};
+use crate::replica::member::context::MemberContext;
+use crate::replica::member::io::MemberOutput;
+use crate::replica::member::last_copy::{CommittedBound, LastCopyWarning, LeaderRefusal};
+use crate::types::{Now, ServerId, Zxid, mutant};
+
+/// Restores at startup what the member knew about conflicts with its history.
+pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext, now: Now) {
+    if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
+        cx.voters.set_doubt(Some(now.mono + cx.config.tick * cx.config.init_limit));
+    }
+    let Some(conflict) = recorded else { return };
+    // A refusal no longer applies if another program has changed the history since. A rival will be noticed
+    // again if it still exists.
+    let is_refusal = conflict.kind == ConflictKind::RefusedLeader && !mutant::on("refusal-forgotten");
+    if !is_refusal || conflict.local.rank() != cx.summary().rank() {
+        return cx.record_conflict(None);
+    }
+    let refusal = LeaderRefusal {
+        leader: conflict.server,
+        epoch: conflict.other.epoch,
+        committed: conflict.local.committed,
+    };
+    cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
+    // The bound's own file is not synced, and may have lost the commits on which the refusal rests.
+    cx.committed = CommittedBound::new(conflict.local.committed, cx.lineage.lineage());
+    cx.voters.set_conflict(Some(conflict));
+}
+
+impl Member {
+    /// Called when the member has adopted a leader's history, which resolves any conflict with that history.
+    pub(super) fn review_conflict(&mut self, now: Now) {
+        let cx = &mut self.cx;
+        cx.voters.set_doubt(None);
+        cx.review_voters(now.mono);
+        let Some(conflict) = cx.voters.conflict() else { return };
+        if conflict.kind == ConflictKind::RefusedLeader || !cx.voters.is_rival(conflict.server) {
+            cx.record_conflict(None);
+            // The other voters keep their records until they see this member's new history.
+            for voter in cx.membership.quorums().voters().into_iter().filter(|voter| *voter != cx.config.me) {
+                cx.election.announce_role(voter);
+            }
+        }
+    }
+
+    pub(super) fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
+        match &mut self.phase {
+            MemberPhase::Leading(leading) if note.state == PeerState::Looking => {
+                leading.voter_is_looking(from, &self.cx, now)
+            }
+            MemberPhase::Learning(learning) => {
+                if let Err(cause) = learning.check_notification(from, note) {
+                    self.end_role(cause, now);
+                }
+            }
+            _ => {}
+        }
+        let is_voter = self.cx.membership.quorums().is_voter(from);
+        let is_first = is_voter && self.record_vote(from, note, now);
+        if self.has_withdrawn() {
+            return;
+        }
+        // The election also receives notifications while this member has a role, so that it can point LOOKING
+        // members to the current leader.
+        let is_ignored = is_voter && self.is_ignored(from, note);
+        if !is_ignored {
+            self.cx.election.handle(from, note, now.mono);
+        } else if note.state == PeerState::Looking {
+            self.cx.election.announce_role(from);
+        }
+        // A member that abstains may be waiting to see this member's history. It is answered only once per
+        // connection, because two such members would otherwise answer each other forever.
+        if is_first && note.history.is_some() && (is_ignored || note.abstains()) {
+            self.cx.election.repeat_vote(from);
+        }
+    }
+
+    /// Lets the rules see a voter's notification before the election does, so that this member can withdraw
+    /// its vote before that vote helps to elect the wrong candidate. Returns whether the notification is the
+    /// first since the voter connected.
+    fn record_vote(&mut self, from: ServerId, note: &Notification, now: Now) -> bool {
+        let cx = &mut self.cx;
+        cx.committed.record_notification(from, note);
+        if let Some(survey) = cx.history.survey() {
+            survey.record_notification(from, note, cx.config.me, *cx.promises.last_zxid.get());
+        }
+        let is_first = cx.voters.record_notification(from, note, cx.config.me);
+        cx.review_voters(now.mono);
+        self.update_conflict(from, note);
+        self.reconsider_vote(now);
+        // This member may have adopted a vote for the sender before it knew better. Only a new round takes
+        // that vote out of circulation.
+        if (self.cx.voters.is_rival(from) || note.abstains())
+            && self.cx.election.forget_votes_for(from)
+            && let MemberPhase::Electing(electing) = &mut self.phase
+        {
+            electing.restart_round(&mut self.cx, now);
+        }
+        is_first
+    }
+
+    /// Returns whether a voter's notification supports a history that conflicts with this member's.
+    fn is_ignored(&self, from: ServerId, note: &Notification) -> bool {
+        let cx = &self.cx;
+        let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(note.leader);
+        if note.state != PeerState::Looking {
+            // A rival that a quorum has elected is contacted, so that this member can refuse it or yield.
+            return is_for_rival && !cx.voters.is_elected(note.leader, &cx.membership.quorums());
+        }
+        // This needs no lineage, so it also applies to a candidate that runs ZooKeeper.
+        let is_too_short = u32::try_from(note.peer_epoch)
+            .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
+            && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
+        (is_for_rival || is_too_short) && !mutant::on("rival-votes-counted")
+    }
+
+    /// Keeps the record for `oxkeeper resolve` up to date. It describes one rival, unless it holds a refusal.
+    fn update_conflict(&mut self, from: ServerId, note: &Notification) {
+        let cx = &mut self.cx;
+        let recorded = cx.voters.conflict();
+        if recorded.is_some_and(|known| known.kind == ConflictKind::RefusedLeader || known.server != from) {
+            return;
+        }
+        let rival = note.history.as_deref().filter(|_| cx.voters.is_rival(from));
+        if rival.map(|theirs| theirs.epoch) == recorded.map(|known| known.other.epoch) {
+            return;
+        }
+        let conflict = rival.map(|other| Conflict {
+            kind: ConflictKind::Voter,
+            server: from,
+            local: cx.summary(),
+            other: other.clone(),
+        });
+        if conflict.is_some() {
+            cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Rival(from)));
+        }
+        cx.record_conflict(conflict);
+    }
+
+    pub(super) fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
+        self.update_sites(now, |sites| sites.lost(peer, now.mono));
+        if let Some(survey) = self.cx.history.survey() {
+            survey.peer_lost(peer);
+        }
+        self.cx.voters.peer_lost(peer);
+        // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
+        // because the election stops waiting for that peer's vote.
+        self.reconsider_vote(now);
+        self.cx.election.lost(peer, now.mono);
+    }
+
+    fn reconsider_vote(&mut self, now: Now) {
+        if let MemberPhase::Electing(electing) = &mut self.phase {
+            electing.reconsider_vote(&mut self.cx, now);
+        }
+    }
+}

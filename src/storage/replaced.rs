@@ -1,0 +1,229 @@
+//! Keeps the files that an installed snapshot has replaced.
+//!
+//! The files of one installation form a numbered *set*, in the directories `before-snapshot-<n>` under
+//! `dataDir` and `dataLogDir`. These have the layout of data directories, so the offline commands can read
+//! them. The files are renamed, which takes neither time nor space.
+//!
+//! # Invariants
+//!
+//! * The `README` of a set is created last. An interrupted installation continues the set that has none.
+//! * At most [`KEPT_SETS`] sets are kept, and they give way to the live database (see [`trim`]).
+
+use super::error::{Result, StorageError};
+use super::lineage_files::LINEAGE;
+use super::names::{self, Dirs};
+use super::preserve::{copy, remove_copy};
+use super::snapshot::find_valid;
+use crate::disk::{Disk, DiskFile, is_full};
+use crate::types::{Zxid, mutant};
+use std::io;
+use std::path::Path;
+
+const PREFIX: &str = "before-snapshot-";
+
+/// More than one set is kept because an interrupted synchronization is followed by another installation.
+const KEPT_SETS: usize = 3;
+
+const README: &str = "These are the files that this server had before it installed a snapshot. The server deletes \
+    them when it has newer sets or needs the space. To keep them, move or rename this directory, and the \
+    directory of the same name in dataLogDir.\n";
+
+fn set_dirs(dirs: &Dirs, number: u64) -> Dirs {
+    let name = format!("{PREFIX}{number}");
+    Dirs::new(&dirs.data().join(&name), &dirs.data_log().join(&name))
+}
+
+/// Returns the numbers of the sets, oldest first.
+fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
+    let mut numbers = Vec::new();
+    for parent in [dirs.data(), dirs.data_log()] {
+        let entries = disk.list(parent)?.into_iter().filter(|entry| entry.is_dir);
+        numbers.extend(entries.filter_map(|entry| entry.name.strip_prefix(PREFIX)?.parse::<u64>().ok()));
+    }
+    numbers.sort_unstable();
+    numbers.dedup();
+    Ok(numbers)
+}
+
+/// Creates the directories of the next set, unless an interrupted installation has done so.
+fn open_set<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Dirs> {
+    let number = match numbers(disk, dirs)?.pop() {
+        Some(last) if disk.exists(&set_dirs(dirs, last).data().join("README"))? => last.saturating_add(1),
+        Some(last) => last,
+        None => 1,
+    };
+    let set = set_dirs(dirs, number);
+    for folder in set.folders() {
+        disk.create_dir_all(&folder)?;
+        for parent in folder.ancestors().skip(1).take(2) {
+            let _named = disk.sync_dir(parent)?;
+        }
+    }
+    Ok(set)
+}
+
+/// Turns the errors which mean that there is no room for a set into `None`. A member must still be able to
+/// synchronize if its disk is full, or if it may write only inside `version-2`.
+fn if_possible<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
+    match result {
+        Err(e) if is_full(&e) || matches!(e.kind(), PermissionDenied | ReadOnlyFilesystem) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn copy_again<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
+    let target = folder.join(file.file_name().unwrap_or_default());
+    if disk.exists(&target)? {
+        disk.remove(&target)?;
+    }
+    // A partial copy would keep the disk full.
+    copy(disk, file, folder).inspect_err(|_| drop(disk.remove(&target)))
+}
+
+/// Copies a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
+pub(super) fn keep_namesake<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
+    for old in
+        names::snapshots(disk, &dirs.snap())?.iter().filter(|old| old.zxid == zxid && zxid > Zxid::ZERO)
+    {
+        let copied = open_set(disk, dirs).and_then(|set| copy_again(disk, &old.path, &set.snap()));
+        if_possible(copied).map_err(|e| StorageError::io("cannot set aside", &old.path, &e))?;
+    }
+    Ok(())
+}
+
+/// Moves everything that the snapshot at `zxid` replaces into a set: the logs, the other snapshots and the
+/// lineage. Recovery calls this function again if an installation was interrupted.
+pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
+    let logs = names::logs(disk, &dirs.log())?;
+    let mut snapshots = names::snapshots(disk, &dirs.snap())?;
+    snapshots.retain(|snapshot| snapshot.zxid != zxid);
+    let has_data = !logs.is_empty() || snapshots.iter().any(|snapshot| snapshot.zxid > Zxid::ZERO);
+    let move_all = || {
+        let is_kept = has_data && !mutant::on("replaced-files-deleted");
+        let set = if is_kept { if_possible(open_set(disk, dirs))? } else { None };
+        let lineage = dirs.snap().join(LINEAGE);
+        let lineage = disk.exists(&lineage)?.then_some(&lineage);
+        for file in snapshots.iter().map(|snapshot| &snapshot.path).chain(lineage) {
+            move_file(disk, file, set.as_ref().map(Dirs::snap).as_deref())?;
+        }
+        for log in &logs {
+            move_file(disk, &log.path, set.as_ref().map(Dirs::log).as_deref())?;
+        }
+        // The new names become durable before the old ones disappear.
+        for folder in set.iter().chain([dirs]).flat_map(Dirs::folders) {
+            let _names = disk.sync_dir(&folder)?;
+        }
+        let Some(set) = set else { return Ok(()) };
+        if_possible(disk.replace(&set.data().join("README"), README.as_bytes())).map(drop)
+    };
+    move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
+}
+
+/// Moves `file` into `folder`, or removes it if there is no room for it.
+fn move_file<D: Disk>(disk: &D, file: &Path, folder: Option<&Path>) -> io::Result<()> {
+    let Some(folder) = folder else { return disk.remove(file) };
+    match if_possible(disk.rename(file, &folder.join(file.file_name().unwrap_or_default()))) {
+        Ok(Some(())) => Ok(()),
+        Ok(None) => disk.remove(file),
+        // `version-2` is a mount point, or a link to another file system.
+        Err(e) if e.kind() == io::ErrorKind::CrossesDevices => {
+            if_possible(copy_again(disk, file, folder))?;
+            disk.remove(file)
+        }
+        Err(e) => Err(e),
+    }
+}
+
+/// The bytes that the sets occupy in `dataDir` and in `dataLogDir`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct KeptBytes([u64; 2]);
+
+impl KeptBytes {
+    fn measure<D: Disk>(disk: &D, sets: &[Dirs]) -> KeptBytes {
+        let mut bytes = [0; 2];
+        for set in sets {
+            for (sum, folder) in bytes.iter_mut().zip(set.folders()) {
+                let files = disk.list(&folder).unwrap_or_default();
+                let length = |name| disk.open_read(&folder.join(name))?.len();
+                *sum += files.iter().filter_map(|file| length(&file.name).ok()).sum::<u64>();
+            }
+        }
+        KeptBytes(bytes)
+    }
+
+    /// Returns whether the sets occupy more of a file system than is free there, or less than `min_free`
+    /// bytes are free.
+    pub(super) fn is_excessive<D: Disk>(self, disk: &D, dirs: &Dirs, min_free: u64) -> bool {
+        self.0.into_iter().zip([dirs.data(), dirs.data_log()]).any(|(bytes, dir)| {
+            bytes > 0 && matches!(disk.space(dir), Ok(Some(space)) if space.free < bytes.max(min_free))
+        })
+    }
+}
+
+/// Deletes sets, oldest first, until they are neither too many nor [excessive](KeptBytes::is_excessive).
+/// Before the newest set is deleted, it is reduced to the files that its final state needs.
+///
+/// A file that cannot be deleted is left alone, because that is no reason to stop the server.
+pub(super) fn trim<D: Disk>(disk: &D, dirs: &Dirs, min_free: u64) -> KeptBytes {
+    let numbers = numbers(disk, dirs).unwrap_or_default();
+    let sets: Vec<Dirs> = numbers.into_iter().map(|number| set_dirs(dirs, number)).collect();
+    let fitting =
+        |sets| Some(KeptBytes::measure(disk, sets)).filter(|kept| !kept.is_excessive(disk, dirs, min_free));
+    for (index, oldest) in sets.iter().enumerate() {
+        let remaining = &sets[index..];
+        if remaining.len() == 1 && fitting(remaining).is_none() {
+            let _ = reduce(disk, oldest);
+        }
+        if let Some(kept) = fitting(remaining).filter(|_| remaining.len() <= KEPT_SETS) {
+            return kept;
+        }
+        for root in [oldest.data_log(), oldest.data()] {
+            let _ = remove_copy(disk, root);
+        }
+    }
+    KeptBytes::default()
+}
+
+/// Deletes all files of a set except the newest snapshot and the logs after it.
+fn reduce<D: Disk>(disk: &D, set: &Dirs) -> Result<()> {
+    let Some(newest) = find_valid(disk, &set.snap(), 1)?.pop() else { return Ok(()) };
+    super::purge::remove_all(disk, set, super::purge::older_than(disk, set, newest.zxid)?).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::mem::MemDisk;
+
+    /// Returns a disk on which a log of 1,000 bytes has been replaced `count` times.
+    fn after_installations(count: u8) -> (MemDisk, Dirs) {
+        let disk = MemDisk::new();
+        let dirs = Dirs::new(Path::new("/data"), Path::new("/log"));
+        dirs.folders().for_each(|folder| disk.create_dir_all(&folder).unwrap());
+        for n in 1..=count {
+            let _written = disk.replace(&dirs.log().join("log.1"), &[n; 1000]).unwrap();
+            set_aside(&disk, &dirs, Zxid(9)).unwrap();
+            trim(&disk, &dirs, 0);
+        }
+        (disk, dirs)
+    }
+
+    #[test]
+    fn the_newest_sets_are_kept_and_survive_a_power_failure() {
+        let (disk, dirs) = after_installations(5);
+        assert_eq!(numbers(&disk, &dirs).unwrap(), [3, 4, 5]);
+        let disk = disk.crash_losing_all();
+        assert_eq!(disk.read_small(&set_dirs(&dirs, 5).log().join("log.1"), 1000).unwrap(), [5; 1000]);
+    }
+
+    #[test]
+    fn sets_give_way_when_the_disk_fills() {
+        let (disk, dirs) = after_installations(3);
+        disk.set_capacity(Some(disk.used() + 1500));
+        trim(&disk, &dirs, 0);
+        assert_eq!(numbers(&disk, &dirs).unwrap(), [2, 3]);
+        trim(&disk, &dirs, 10_000);
+        assert!(numbers(&disk, &dirs).unwrap().is_empty());
+    }
+}

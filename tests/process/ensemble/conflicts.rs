@@ -1,0 +1,123 @@
+//! Members that return with another history, and the operator's choice with `oxkeeper resolve`.
+
+use std::time::{Duration, Instant};
+
+use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::types::{Acl, CreateMode};
+
+use super::run_exclusively;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::{Group, Plan};
+use crate::support::{Kind, ox, process};
+
+const STRAY: u64 = 3;
+
+fn start() -> Group {
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines = ["preAllocSize=64", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
+    let mut group = Group::start(&plan).unwrap();
+    create(&mut group, STRAY, "/shared", 1);
+    group
+}
+
+fn connect(group: &mut Group, id: u64) -> Blocking {
+    group.member(id).wait_serving(SETTLE).unwrap();
+    Blocking::connect(ClientConfig::new(&group.member(id).address()).unwrap()).unwrap().0
+}
+
+fn create(group: &mut Group, id: u64, prefix: &str, count: usize) {
+    let zk = connect(group, id);
+    for n in 0..count {
+        zk.wait(zk.client().create(&format!("{prefix}{n}"), None, &[Acl::open()], CreateMode::Persistent))
+            .unwrap();
+    }
+}
+
+fn assert_history(group: &mut Group, ids: &[u64], kept: &str, discarded: &str) {
+    for id in ids {
+        let zk = connect(group, *id);
+        let exists = |path| zk.wait(zk.client().exists(path, false)).unwrap().is_some();
+        assert_eq!(["/shared0", kept, discarded].map(exists), [true, true, false], "member {id}");
+    }
+}
+
+/// Runs a command with the member's configuration, checks its exit status and returns its output.
+fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> String {
+    let mut command = ox::command(args);
+    command.arg("--config").arg(group.member(id).config());
+    let (status, output) = process::run(command, None, SETTLE).unwrap();
+    assert_eq!(status.code(), Some(expected), "{args:?}: {output}");
+    output
+}
+
+/// Returns an ensemble that has restarted as a whole after one member got far ahead as a standalone server.
+fn after_standalone_start() -> Group {
+    let mut group = start();
+    let stray = &mut group.members[STRAY as usize - 1];
+    stray.stop();
+    let lines = [&group.lines[..], &["standaloneEnabled=true".to_owned()]].concat();
+    let config = stray.write_config(&group.site, &[stray.server_line()], &lines).unwrap();
+    stray.launch(&group.site, &config).unwrap();
+    create(&mut group, STRAY, "/stray", 50);
+    create(&mut group, 1, "/ensemble", 1);
+    group.members.iter_mut().for_each(|member| member.kill());
+    [STRAY, 1, 2].into_iter().for_each(|id| group.launch(id).unwrap());
+    let deadline = Instant::now() + SETTLE;
+    while !group.member(STRAY).log().contains("a copy of them is in") {
+        assert!(Instant::now() < deadline, "the leader is not refused:\n{}", group.logs());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_history(&mut group, &[1, 2], "/ensemble0", "/stray0");
+    group
+}
+
+#[test]
+fn a_stray_member_gives_up_its_history_on_command() {
+    let _turn = run_exclusively();
+    let mut group = after_standalone_start();
+    let shown = run(&mut group, STRAY, &["resolve"], 1);
+    assert!(shown.contains("refuses the leader") && shown.contains("a standalone server"), "{shown}");
+    assert!(run(&mut group, STRAY, &["resolve", "--keep", "other"], 1).contains("stop the server"));
+    group.member(STRAY).stop();
+    run(&mut group, STRAY, &["resolve", "--keep", "other"], 0);
+    assert!(group.member(STRAY).home().join("txlog/version-2.before-restore-1").exists());
+    group.launch(STRAY).unwrap();
+    assert_history(&mut group, &[1, 2, 3], "/ensemble0", "/stray0");
+    for id in 1..=3 {
+        run(&mut group, id, &["resolve"], 0);
+    }
+}
+
+#[test]
+fn the_operator_can_keep_the_history_of_the_stray_member() {
+    let _turn = run_exclusively();
+    let mut group = after_standalone_start();
+    group.members.iter_mut().for_each(|member| member.kill());
+    for (id, keep) in [(STRAY, "local"), (1, "other"), (2, "other")] {
+        run(&mut group, id, &["resolve", "--keep", keep], 0);
+        group.launch(id).unwrap();
+    }
+    assert_history(&mut group, &[1, 2, 3], "/stray49", "/ensemble0");
+}
+
+#[test]
+fn a_restore_prevails_over_an_overlooked_member_and_must_be_finished() {
+    let _turn = run_exclusively();
+    let mut group = start();
+    create(&mut group, 1, "/restored", 1);
+    group.member(1).stop();
+    let backup = group.member(1).home().join("backup").display().to_string();
+    run(&mut group, 1, &["backup", "--to", &backup], 0);
+    group.join(1).unwrap();
+    create(&mut group, STRAY, "/discarded", 1);
+    group.member(STRAY).stop();
+    group.members.iter_mut().for_each(|member| member.kill());
+    std::fs::create_dir(group.member(1).home().join("txlog/version-2.restoring")).unwrap();
+    assert!(run(&mut group, 1, &["check"], 2).contains("was interrupted"));
+    group.launch(STRAY).unwrap();
+    for id in [1, 2] {
+        run(&mut group, id, &["restore", "--from", &backup, "--force", "--epoch", "20"], 0);
+        group.launch(id).unwrap();
+    }
+    assert_history(&mut group, &[1, 2, 3], "/restored0", "/discarded0");
+}
