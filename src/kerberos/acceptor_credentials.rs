@@ -30,7 +30,7 @@ enum ReplayProtection {
     /// The Kerberos library uses its default replay cache, because no path is configured.
     Library,
     /// The library's cache is disabled, and `refuse_replay` checks Oxkeeper's own cache instead.
-    Oxkeeper(Mutex<ReplayCache>),
+    Oxkeeper(Box<Mutex<ReplayCache>>),
 }
 
 pub(super) struct AcceptorCredentials {
@@ -54,7 +54,7 @@ impl AcceptorCredentials {
             None => ReplayProtection::Library,
             Some(path) => {
                 store.push((c"rcache", "none:".to_owned()));
-                ReplayProtection::Oxkeeper(Mutex::new(load_replay_cache(path)?))
+                ReplayProtection::Oxkeeper(Box::new(Mutex::new(load_replay_cache(path)?)))
             }
         };
         let all = ffi::acquire_credential(CredentialUsage::Accept, &store).map_err(|error| {

@@ -542,7 +542,7 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(followers_rejoin),
-    row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 0)
+    row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 6)
         .shaped(clients_move_before_an_election),
     row("a member that is cut off keeps reassuring its clients", "cut-off-member-answers", &["I16"], 0)
         .shaped(cut_off_voters),

@@ -331,6 +331,12 @@ impl Starting {
         let replica = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
         let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
+        if start.last.epoch() > 0 && !start.lineage.lineage().has_standalone_tail() {
+            warn!(
+                "this standalone server uses the data of an ensemble member; if that ensemble still exists, stop \
+                 this server and restore its server lines, because its writes will conflict with the ensemble's"
+            );
+        }
         let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let node = Node::new(replica, start.recovered, clock::now(), self.observer());
