@@ -21,8 +21,9 @@ fn start() -> Group {
 }
 
 fn connect(group: &mut Group, id: u64) -> Blocking {
-    group.member(id).wait_serving(SETTLE).unwrap();
-    Blocking::connect(ClientConfig::new(&group.member(id).address()).unwrap()).unwrap().0
+    let (zk, _) = Blocking::start(ClientConfig::new(&group.member(id).address()).unwrap()).unwrap();
+    zk.wait_connected(SETTLE).unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
+    zk
 }
 
 fn create(group: &mut Group, id: u64, prefix: &str, count: usize) {
