@@ -46,6 +46,23 @@ impl HistorySummary {
     pub(crate) fn would_erase(&self, other: &HistorySummary) -> bool {
         self.rank() >= other.rank() && self.has_commits_of(other) == Some(false)
     }
+
+    /// Returns whether an operator has restored this history, but not the one of `other`, and no leader has
+    /// been elected since. The restore has raised the epoch, so this history would win against newer data.
+    pub(crate) fn is_restored_without(&self, other: &HistorySummary) -> bool {
+        let is_restored = |history: &HistorySummary| history.lineage.chosen_at == Some(history.epoch);
+        is_restored(self)
+            && !is_restored(other)
+            && (1..self.epoch).contains(&other.epoch)
+            && !mutant::on("minority-restore-wins")
+    }
+
+    /// Returns whether nothing shows that this history continues the one of `other`: its lineage begins too
+    /// late, and it lacks the ensemble id that `other` has. Files from ZooKeeper can look like this.
+    pub(crate) fn is_unidentified_to(&self, other: &HistorySummary) -> bool {
+        let lacks_id = self.lineage.ensemble_id.is_none() && other.lineage.ensemble_id.is_some();
+        lacks_id && self.has_commits_of(other).is_none() && !mutant::on("unidentified-history-stands")
+    }
 }
 
 /// The part that the other server of a [`Conflict`] played.

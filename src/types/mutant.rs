@@ -90,6 +90,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("rival-votes-counted", "a member adopts votes for a history that conflicts with its own"),
     ("outnumbered-member-votes", "a member votes although it cannot reach a quorum without its rivals"),
     ("refusing-member-votes", "a member votes after it has refused a leader"),
+    ("minority-restore-wins", "a member that lags votes for one that was restored alone"),
+    ("unidentified-history-stands", "a member stands with files that the others cannot compare with theirs"),
     ("refusal-forgotten", "a restart ends the refusal of a leader"),
     ("replaced-files-deleted", "installing a snapshot deletes the previous files"),
     ("half-restore-started", "a server starts although its restore was interrupted"),

@@ -167,8 +167,9 @@ impl MemberContext {
         let own = self.summary();
         let mut voters = std::mem::take(&mut self.voters);
         let conflicts_with = |theirs: &HistorySummary| {
+            let endangers = |a: &HistorySummary, b| a.would_erase(b) || a.is_restored_without(b);
             let loses_commits =
-                (theirs.would_erase(&own) || own.would_erase(theirs)) && !mutant::on("commits-uncompared");
+                (endangers(theirs, &own) || endangers(&own, theirs)) && !mutant::on("commits-uncompared");
             self.lineage.contradicts(theirs) || (loses_commits && self.must_keep_commits(theirs.epoch))
         };
         voters.review(self.config.me, &own, &self.membership.quorums(), conflicts_with, now);

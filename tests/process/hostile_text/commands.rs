@@ -56,6 +56,7 @@ const WITHOUT_CLIENT_TEXT: &[&str] = &[
     "keys",
     "promote",
     "purge",
+    "resolve",
     "setup",
     "transfer",
 ];

@@ -2,7 +2,8 @@
 //!
 //! Two members are *rivals* if they have different transactions under the same zxid, or if the one that would
 //! win an election lacks a transaction that the other knows to be committed. Neither can happen in ZAB, so one
-//! of them has a history that is not the ensemble's. They cannot tell which, and they do not have to:
+//! of them has a history that is not the ensemble's. A member that has just been restored is also the
+//! rival of those that were not. Rivals cannot tell which of them is right, and they do not have to:
 //!
 //! 1. A member ignores the votes of its rivals, and all votes for them. The history that a quorum shares is
 //!    therefore the only one that can get a leader.
@@ -13,6 +14,8 @@
 //!    restart. Only an established leader counts, so a stray candidate cannot disable the intact members.
 //! 4. ZooKeeper members vote for any higher zxid. A member that has reason to doubt its own history therefore
 //!    gives them `initLimit` ticks to elect a leader without it.
+//! 5. So does a member that starts with files which the other voters cannot compare with theirs. This is
+//!    always safe, because any quorum can elect a leader, and it is limited because nothing is proven.
 
 use crate::lineage::{Conflict, ConflictKind, HistorySummary};
 use crate::peer::{Notification, PeerState};
@@ -31,7 +34,7 @@ pub(crate) enum Eligibility {
     Outnumbered,
     /// Rule 3.
     Refusing,
-    /// Rule 4.
+    /// Rules 4 and 5.
     Unconfirmed,
 }
 
@@ -82,10 +85,16 @@ pub(crate) struct VoterHistories {
     conflict: Option<Conflict>,
     /// The end of the wait of rule 4.
     doubt_until: Option<Instant>,
+    /// The end of the wait of rule 5.
+    probation_until: Option<Instant>,
     eligibility: Eligibility,
 }
 
 impl VoterHistories {
+    pub(crate) fn new(probation_until: Instant) -> VoterHistories {
+        VoterHistories { probation_until: Some(probation_until), ..VoterHistories::default() }
+    }
+
     /// Records a voter's notification. Returns whether it is the first since the voter connected.
     pub(crate) fn record_notification(&mut self, from: ServerId, note: &Notification, me: ServerId) -> bool {
         let claim = ElectionClaim::of(note);
@@ -119,7 +128,7 @@ impl VoterHistories {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.doubt_until
+        self.doubt_until.into_iter().chain(self.probation_until).min()
     }
 
     /// Determines again which voters are rivals, and whether this member may vote.
@@ -132,6 +141,7 @@ impl VoterHistories {
         now: Instant,
     ) {
         self.doubt_until.take_if(|until| now >= *until);
+        self.probation_until.take_if(|until| now >= *until);
         self.reports.retain(|voter, _| quorums.is_voter(*voter));
         for report in self.reports.values_mut() {
             report.is_rival = report.history.as_deref().is_some_and(&conflicts_with);
@@ -139,11 +149,15 @@ impl VoterHistories {
         let has_rival = self.reports.values().any(|report| report.is_connected && report.is_rival);
         let is_outnumbered = has_rival && !quorums.contains_quorum(&self.allies(me, |_| true));
         let verified = self.allies(me, |report| report.history.is_some() || report.is_empty);
+        let is_in_doubt = self.doubt_until.is_some() && !quorums.contains_quorum(&verified);
+        let mut histories = self.reports.values().filter_map(|report| report.history.as_deref());
+        let is_on_probation =
+            self.probation_until.is_some() && histories.any(|theirs| own.is_unidentified_to(theirs));
         self.eligibility = if self.refusal().is_some() && !self.is_refusal_resolved(me, own, quorums) {
             Eligibility::Refusing
         } else if is_outnumbered && !mutant::on("outnumbered-member-votes") {
             Eligibility::Outnumbered
-        } else if self.doubt_until.is_some() && !quorums.contains_quorum(&verified) {
+        } else if is_in_doubt || is_on_probation {
             Eligibility::Unconfirmed
         } else {
             Eligibility::Eligible

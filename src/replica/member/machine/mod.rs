@@ -86,7 +86,7 @@ impl Member {
             second_site: SecondSite::new(&config, &promises, now.mono),
             history: HistoryState::from_recovery(integrity, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
-            voters: VoterHistories::default(),
+            voters: VoterHistories::new(now.mono + config.tick * config.init_limit),
             lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),

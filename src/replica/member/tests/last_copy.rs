@@ -3,6 +3,8 @@
 use super::*;
 use crate::disk::Disk as _;
 use crate::disk::mem::MemDisk;
+use crate::lineage::Lineage;
+use crate::storage::lineage_files::replace_lineage;
 
 const WAIT_MS: u64 = 10_000;
 
@@ -233,4 +235,67 @@ fn a_mismatch_on_all_members_does_not_stop_the_ensemble() {
     cluster.elect();
     let mut client = cluster.connect(2);
     assert_eq!(cluster.create(&mut client, "/new"), Some(0));
+}
+
+/// Stops a member, and gives it the epoch and the lineage that `change` produces.
+fn relabel(cluster: &mut Cluster, id: i64, epoch: u32, change: impl FnOnce(&mut Lineage)) {
+    cluster.kill(id);
+    let disk = &cluster.disks[&id];
+    let dir = std::path::Path::new("/data/version-2");
+    let mut lineage = Lineage::default();
+    change(&mut lineage);
+    replace_lineage(disk, dir, &lineage).unwrap();
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        let _written = disk.replace(&dir.join(name), epoch.to_string().as_bytes()).unwrap();
+    }
+}
+
+#[test]
+fn a_restored_member_and_one_that_lags_do_not_overrule_the_third() {
+    mutant::assert_detects(&["minority-restore-wins"], || {
+        let mut cluster = Cluster::new(3, as_in_production);
+        assert_eq!(cluster.elect(), 3);
+        let mut client = cluster.connect(3);
+        cluster.kill(2);
+        let backup = cluster.disks[&1].crash_losing_all();
+        assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+        cluster.disks.insert(1, backup);
+        relabel(&mut cluster, 1, 9, |lineage| lineage.mark_chosen(9));
+        cluster.kill(3);
+        for id in 1..=3 {
+            cluster.start(id);
+            cluster.advance(3000);
+        }
+        assert!(cluster.leader() == Some(3) && cluster.exists(2, "/kept"));
+    });
+}
+
+/// Returns a stopped ensemble whose member 1 has only a snapshot of another ensemble, without a lineage.
+fn with_unidentified_member() -> Cluster {
+    let mut foreign = Cluster::new(3, |config| config.force_snapshot = true);
+    assert_eq!(foreign.elect(), 3);
+    foreign.kill(1);
+    (0..10).for_each(|_| drop(foreign.connect(3)));
+    foreign.start(1);
+    foreign.elect();
+    relabel(&mut foreign, 1, 1, |_| {});
+    let mut cluster = only_one_disk_left(3);
+    for id in [2, 3] {
+        cluster.disks.insert(id, MemDisk::with(cluster.disks[&1].state()));
+    }
+    cluster.disks.insert(1, foreign.disks[&1].clone());
+    cluster
+}
+
+#[test]
+fn files_that_cannot_be_compared_lead_only_if_the_others_elect_nobody() {
+    mutant::assert_detects(&["unidentified-history-stands"], || {
+        let mut cluster = with_unidentified_member();
+        (1..=3).for_each(|id| cluster.start(id));
+        cluster.advance(3000);
+        assert!(cluster.leader() == Some(3) && cluster.exists(2, "/kept"));
+    });
+    let mut cluster = with_unidentified_member();
+    (1..=2).for_each(|id| cluster.start(id));
+    assert_eq!(cluster.elect(), 1);
 }
