@@ -10,7 +10,7 @@ use crate::lineage::{Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
-use crate::storage::lineage_files::read_lineage;
+use crate::storage::lineage_files::{is_lineage_outdated, read_lineage, write_lineage};
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
@@ -323,14 +323,21 @@ fn load_database<D: Disk>(
     mut load: DiskLoader<'_>,
 ) -> Result<DatabaseWithWindow<D>> {
     load.exact = ExactFrom::load(disk, dirs);
-    load.stored_lineage = read_lineage(disk, &dirs.snap());
+    let stored = read_lineage(disk, &dirs.snap());
+    let is_outdated = stored != Lineage::default() && is_lineage_outdated(disk, dirs);
+    if !is_outdated {
+        load.stored_lineage = stored.clone();
+    }
     let found = recover(disk, dirs, rules, &mut load)?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
-    let lineage = if read_lineage(disk, &dirs.snap()) == load.stored_lineage {
+    let lineage = if read_lineage(disk, &dirs.snap()) == stored {
         std::mem::take(&mut load.lineage)
     } else {
         LineageTracker::at_snapshot(Lineage::default(), found.last)
     };
+    if is_outdated {
+        write_lineage(disk, &dirs.snap(), &Lineage::default())?;
+    }
     let divergence = load.rebuild.divergence().cloned();
     let differences = load.rebuild.differences().to_vec();
     let (recovered, window) = load.finish();

@@ -8,6 +8,9 @@
 //! by the time of the next snapshot, and an election never waits for it to be synced.
 
 use super::error::{Result, StorageError};
+use super::log::read::SegmentReader;
+use super::mark::MarkFiles;
+use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::{Reader, Writer};
 use crate::lineage::{Conflict, Lineage};
@@ -39,6 +42,18 @@ fn read<D: Disk, T>(disk: &D, path: &Path, decode: fn(&mut Reader<'_>) -> Option
 /// Returns the lineage that is stored in the snapshot directory `dir`, or an empty one.
 pub(crate) fn read_lineage<D: Disk>(disk: &D, dir: &Path) -> Lineage {
     read(disk, &dir.join(LINEAGE), Lineage::read).unwrap_or_default()
+}
+
+/// Returns whether ZooKeeper has appended to the log since Oxkeeper last did, which shows as a segment without
+/// a mark. ZooKeeper may have run standalone or replaced the history, so the stored lineage is void.
+pub(crate) fn is_lineage_outdated<D: Disk>(disk: &D, dirs: &Dirs) -> bool {
+    let Some(marks) = MarkFiles::load(disk, dirs) else { return false };
+    let has_records =
+        |path| SegmentReader::open(disk, path).is_ok_and(|mut log| matches!(log.next_entry(), Ok(Some(_))));
+    let logs = names::logs(disk, &dirs.log()).unwrap_or_default();
+    logs.last().is_some_and(|newest| {
+        marks.segments.iter().all(|mark| mark.name != newest.first) && has_records(&newest.path)
+    })
 }
 
 /// Overwrites the lineage in place, without a sync.

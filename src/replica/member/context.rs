@@ -145,6 +145,28 @@ impl MemberContext {
         self.outbox.disk(DiskOp::SaveLineage(Box::new(self.lineage.lineage().clone())));
     }
 
+    /// On a leader, gives the history an ensemble id if it has none and the voters allow that. Returns whether
+    /// it did so.
+    pub(crate) fn assign_ensemble_id(&mut self) -> bool {
+        if self.lineage.lineage().ensemble_id().is_some() {
+            return false;
+        }
+        let random = self.random.below(u64::MAX);
+        let Some(id) = self.voters.ensemble_id(self.config.me, &self.membership.quorums(), random) else {
+            return false;
+        };
+        self.lineage.set_ensemble_id(id);
+        self.save_lineage();
+        true
+    }
+
+    /// Sends this member's role, and with it the summary of its history, to the other voters.
+    pub(crate) fn announce_history(&mut self) {
+        for voter in self.membership.quorums().voters().into_iter().filter(|voter| *voter != self.config.me) {
+            self.election.announce_role(voter);
+        }
+    }
+
     pub(crate) fn summary(&self) -> HistorySummary {
         HistorySummary {
             epoch: *self.promises.current_epoch.get(),

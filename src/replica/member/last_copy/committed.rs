@@ -128,11 +128,6 @@ impl CommittedBound {
         self.recorded = Zxid::ZERO;
     }
 
-    /// Returns whether this member last served clients under this leader and epoch.
-    pub(crate) fn is_source(&self, leader: ServerId, epoch: u32) -> bool {
-        self.source == Some((leader, epoch))
-    }
-
     /// Returns whether `leader` has announced `epoch` in a notification, which it does once it is established.
     pub(crate) fn is_established(&self, leader: ServerId, epoch: u32) -> bool {
         self.elected_with.get(&leader).is_some_and(|(announced, _)| *announced == i64::from(epoch))
@@ -205,7 +200,7 @@ impl CommittedBound {
         // election. The bound may then be above that zxid although the leader lacks nothing: either the bound
         // was raised under this leader, or it is stale. It can be stale if another implementation, such as
         // ZooKeeper, restored a backup and did not remove the file that records the bound.
-        let is_source = self.is_source(offer.leader, offer.epoch);
+        let is_source = self.source == Some((offer.leader, offer.epoch));
         let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
         // `elected_with` and `offer.ends_at` each limit how much of this member's history the leader can
@@ -231,7 +226,7 @@ impl CommittedBound {
         // a lower zxid than it has already committed. The learner therefore retries later. It must not simply
         // follow: the same server id and epoch do not prove that it is the same leader, because members with
         // wiped disks start again at epoch 1.
-        let may_catch_up = reach.epoch() == offer.epoch;
+        let may_catch_up = is_source && reach.epoch() == offer.epoch;
         // A leader that is not established may never be, in which case this member's vote is still needed.
         if may_catch_up || note.is_none() { LeaderVerdict::Retry(refusal) } else { refuse }
     }

@@ -12,7 +12,7 @@
 //!    the conflict.
 //! 3. A member that has refused an established leader abstains until the conflict is resolved, even after a
 //!    restart. Only an established leader counts, so a stray candidate cannot disable the intact members.
-//! 4. ZooKeeper members vote for any higher zxid. A member that has reason to doubt its own history therefore
+//! 4. ZooKeeper members vote for any higher zxid. A member that has run standalone therefore
 //!    gives them `initLimit` ticks to elect a leader without it.
 //! 5. So does a member that starts with files which the other voters cannot compare with theirs. This is
 //!    always safe, because any quorum can elect a leader, and it is limited because nothing is proven.

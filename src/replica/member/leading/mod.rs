@@ -99,7 +99,7 @@ impl Leading {
         if !cx.config.leader_serves {
             cx.node.abandon_hold("this server has become the leader, and leaderServes is off", now);
         }
-        assign_ensemble_id(cx);
+        cx.assign_ensemble_id();
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
         leader.set_supporters(cx.election.supporters().clone());
@@ -568,17 +568,6 @@ impl Leading {
         for input in self.delayed_inputs.drain(..) {
             cx.node.handle(input, now);
         }
-    }
-}
-
-/// Gives the history an ensemble id if it has none. The learners receive the id when they synchronize.
-fn assign_ensemble_id(cx: &mut MemberContext) {
-    if cx.lineage.lineage().ensemble_id().is_none()
-        && let Some(id) =
-            cx.voters.ensemble_id(cx.config.me, &cx.membership.quorums(), cx.random.below(u64::MAX))
-    {
-        cx.lineage.set_ensemble_id(id);
-        cx.save_lineage();
     }
 }
 

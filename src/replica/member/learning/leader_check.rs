@@ -79,16 +79,13 @@ pub(super) fn check_epoch(
 
 /// Decides by zxids alone whether this member may synchronize with the leader described by `offer`.
 pub(super) fn check_offer(offer: SyncOffer, cx: &mut MemberContext, now: Instant) -> Result<(), RoleEnd> {
-    let SyncOffer { leader, epoch, ends_at } = offer;
+    let SyncOffer { epoch, ends_at, .. } = offer;
     let refused = cx.voters.refusal().map(|conflict| conflict.other.epoch);
     match cx.committed.check_offer(offer, position(cx), refused) {
         LeaderVerdict::Follow => Ok(()),
         // The leader may still catch up or step down, so it gets a grace period. Until that expires, the
         // member disconnects and tries again, without logging an error or making a copy.
         LeaderVerdict::Retry(refusal) if !cx.committed.poll_grace_period(epoch, grace_period(cx), now) => {
-            if cx.committed.is_established(leader, epoch) && !cx.committed.is_source(leader, epoch) {
-                cx.voters.set_doubt(Some(now + grace_period(cx)));
-            }
             Err(RoleEnd::Refused(refusal))
         }
         LeaderVerdict::Retry(refusal) | LeaderVerdict::Refuse(refusal) => {

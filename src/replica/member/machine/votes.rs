@@ -41,9 +41,7 @@ impl Member {
         if conflict.kind == ConflictKind::RefusedLeader || !cx.voters.is_rival(conflict.server) {
             cx.record_conflict(None);
             // The other voters keep their records until they see this member's new history.
-            for voter in cx.membership.quorums().voters().into_iter().filter(|voter| *voter != cx.config.me) {
-                cx.election.announce_role(voter);
-            }
+            cx.announce_history();
         }
     }
 
@@ -91,6 +89,7 @@ impl Member {
         let is_first = cx.voters.record_notification(from, note, cx.config.me);
         cx.review_voters(now.mono);
         self.update_conflict(from, note);
+        self.share_ensemble_id(from, note);
         self.reconsider_vote(now);
         // This member may have adopted a vote for the sender before it knew better. Only a new round takes
         // that vote out of circulation.
@@ -116,6 +115,25 @@ impl Member {
             .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
             && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
         (is_for_rival || is_too_short) && !mutant::on("rival-votes-counted")
+    }
+
+    /// Gives an ensemble its id without an election. A rolling upgrade ends with the last voter joining a leader
+    /// that could not assign one yet.
+    fn share_ensemble_id(&mut self, from: ServerId, note: &Notification) {
+        let is_own_leader = self
+            .serving_under()
+            .is_some_and(|(leader, epoch)| (leader, epoch.into()) == (from, note.peer_epoch));
+        let cx = &mut self.cx;
+        if matches!(self.phase, MemberPhase::Leading(_)) && cx.assign_ensemble_id() {
+            cx.announce_history();
+        } else if is_own_leader
+            && !cx.voters.is_rival(from)
+            && cx.lineage.lineage().ensemble_id().is_none()
+            && let Some(id) = note.history.as_ref().and_then(|history| history.lineage.ensemble_id())
+        {
+            cx.lineage.set_ensemble_id(id);
+            cx.save_lineage();
+        }
     }
 
     /// Keeps the record for `oxkeeper resolve` up to date. It describes one rival, unless it holds a refusal.
