@@ -176,6 +176,8 @@ impl Leader {
     /// leader's own could exhaust the memory of a majority. A follower that reports none, such as a ZooKeeper
     /// server, is assumed to have the leader's.
     pub(crate) fn capacity_of_quorum(&self, own: DataCapacity) -> DataCapacity {
+        // Round it like a report, or a new leader would accept more until its followers have reported.
+        let own = Pong::capacity(Pong::with_capacity(Zxid::ZERO, own)).unwrap_or(own);
         let followers = self.peers.active().filter(|(_, peer)| !peer.observer);
         let reported = followers.map(|(_, peer)| (peer.answers.capacity.unwrap_or(own), peer.server));
         self.quorums.highest_reached(reported.chain([(own, self.config.me)]).collect()).unwrap_or(own)
