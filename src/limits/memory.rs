@@ -31,3 +31,35 @@ pub(crate) const CAPACITY_UPDATE_MS: u64 = 100;
 
 /// Minimum interval between two warnings of the same kind about memory, in milliseconds.
 pub(crate) const MEMORY_WARNING_MS: u64 = 60_000;
+
+/// The buffers between members shrink in proportion to the memory limit within this range. At its lower end, a
+/// link's outbox still fits the recent transactions (`WINDOW_BYTES`) and the queue of a joining learner.
+pub(crate) const BUFFERS_SCALED_WITHIN: std::ops::RangeInclusive<u64> = (512 << 20)..=(2 << 30);
+
+/// Number of requests of the maximum size below which such a buffer does not shrink.
+pub(crate) const BUFFERED_REQUESTS: usize = 8;
+
+/// The large requests that are being received or processed may take the memory limit divided by this value.
+/// Each of them is copied several times on its way to the log and the tree.
+pub(crate) const INPUT_SHARE: u64 = 32;
+
+/// Time after which a client that is slow to send a large request stops delaying others, in milliseconds.
+pub(crate) const INPUT_TURN_MS: u64 = 1000;
+
+/// Minimum size of a znode's data for replies to share one copy of it, in bytes.
+pub(crate) const SHARED_VALUE_BYTES: usize = 16 << 10;
+
+/// Watches may take the memory limit divided by this value.
+pub(crate) const WATCH_SHARE: u64 = 4;
+
+/// A connection with more than this share of the budget for watches is refused first.
+pub(crate) const HEAVY_WATCHER_PERCENT: u64 = 10;
+
+/// Share of the budget for watches from which other connections are refused too.
+pub(crate) const ALL_WATCHERS_PERCENT: u64 = 125;
+
+/// Share of the budget for watches up to which reconnecting clients may restore theirs.
+pub(crate) const RESTORED_WATCHES_PERCENT: u64 = 150;
+
+/// Memory for watches that a connection may always use, in bytes, so that elections keep working.
+pub(crate) const GUARANTEED_WATCH_BYTES: u64 = 16 << 10;

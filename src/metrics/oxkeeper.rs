@@ -94,6 +94,7 @@ own! {
          it is unlimited.";
     memory_low Gauge "1 while znodes take more than 80% of the memory that this server has for them, otherwise 0.";
     memory_refused_writes Counter "Number of writes that this server refused because the memory for znodes was full.";
+    memory_refused_watches Counter "Number of requests that this server refused because the memory for watches was full.";
     disk_stalled Gauge "1 while a disk write has been pending for longer than `peerSilenceMs` and for at least one \
          second, otherwise 0.";
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions, otherwise 0.";
@@ -101,8 +102,8 @@ own! {
          role as leader, follower or observer.";
     held_connections_closed Counter "Number of client connections that were kept open during an election (see `electionHoldMs`), but \
          had to be closed before this member resumed serving.";
-    apply_lag_ms Gauge "On a follower or observer, how long the oldest committed transaction has been waiting to be \
-         applied, in milliseconds.";
+    apply_lag_seconds Gauge "On a follower or observer, how long the oldest committed transaction has been waiting to be \
+         applied, in whole seconds.";
     apply_backlog_bytes Gauge "On a follower or observer, the memory used by committed transactions that are not applied yet.";
     lagging Gauge "1 while this member applies transactions too late to count as synchronized, 2 while it also refuses \
          clients for that reason, otherwise 0.";

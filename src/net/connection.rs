@@ -36,7 +36,7 @@
 //! or while at least [`OUTGOING_HIGH_WATER`] bytes of output are unsent. TCP flow control then slows the
 //! client down. Output can still grow, for example through watch events, so the connection is closed if the
 //! socket is full and more than [`OUTGOING_HARD`] bytes are waiting. [`super::unread`] limits the total of
-//! all connections.
+//! all connections, and [`super::input`] the total of their large requests.
 //!
 //! # Fairness
 //!
@@ -71,6 +71,7 @@ use tracing::{debug, warn};
 use super::budget::LargeBudget;
 use super::direct::{DirectSend, DirectWriter, PlainStream};
 use super::frame::{FrameStatus, Leftover, peek_frame};
+use super::input::InputTurn;
 use super::registry::Registration;
 use super::service::{CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, Service, WordAnswer};
 use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READ_BUFFER, READS_PER_POLL, SCRATCH_OUT_KEPT};
@@ -156,6 +157,7 @@ pub(crate) struct Connection<S, V: Service> {
     /// Total size, including the length prefix, of the frame at which parsing last stopped because the frame
     /// was incomplete or deferred. It is 4 while the length prefix itself is incomplete.
     expected_frame_len: usize,
+    input_turn: InputTurn,
     /// Output that has been taken from the service. The bytes from `write_offset` onward are not written
     /// yet.
     write_buffer: Vec<u8>,
@@ -223,6 +225,7 @@ where
             stage: ConnectionStage::Initial,
             leftover: Leftover::default(),
             expected_frame_len: 4,
+            input_turn: InputTurn::Idle,
             write_buffer: Vec::new(),
             write_offset: 0,
             pending_close: None,
@@ -293,10 +296,14 @@ where
                 // its change.
                 self.set_waiting(true);
                 if !self.can_process_frames() {
+                    self.pass_turn_if_client_is_at_fault();
                     // The socket wakes the task if a write is pending. Otherwise the service does.
                     return Poll::Pending;
                 }
                 self.set_waiting(false); // The backpressure ended between the two checks.
+            }
+            if let InputTurn::Dispatched { .. } = self.input_turn {
+                self.input_turn = InputTurn::Idle;
             }
             // Let other connections run before the deferred frame is offered again.
             if self.frame_deferred {
@@ -308,7 +315,7 @@ where
                 continue;
             }
             let mut buffer = ReadBuf::new(&mut scratch.input);
-            match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer)) {
+            match ready!(self.poll_input(cx, &mut buffer)) {
                 Err(e) => return Poll::Ready(CloseReason::Io(e)),
                 Ok(()) => match buffer.filled().len() {
                     0 => return Poll::Ready(CloseReason::PeerClosed),
@@ -325,16 +332,42 @@ where
         Poll::Pending
     }
 
+    /// Reads from the socket. In the middle of a large frame, it first waits for the connection's turn.
+    #[inline]
+    fn poll_input(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if let FrameStatus::Partial(whole) = peek_frame(self.leftover.bytes(), self.limits.max_frame)
+            && whole > READ_BUFFER
+            && matches!(self.stage, ConnectionStage::Open)
+            && let Some(budget) = self.service.input_budget()
+        {
+            ready!(self.input_turn.poll_begin(cx, budget, whole));
+        }
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if read.is_pending() {
+            self.input_turn.wait_for_client(cx);
+        }
+        read
+    }
+
+    /// A client that is paused because it does not read, or by its rate limit, must not delay the others.
+    fn pass_turn_if_client_is_at_fault(&mut self) {
+        if self.is_charged || self.service.is_over_limit(self.registration.client()) {
+            self.input_turn = InputTurn::Idle;
+        }
+    }
+
     /// Charges the waiting output to the shared budget while the socket is full.
     #[inline]
     fn update_output_budget(&mut self, is_full: bool) {
         let was_full = std::mem::replace(&mut self.is_charged, is_full);
         let Some(budget) = self.service.output_budget() else { return };
         if is_full {
-            let bytes = self.write_buffer.len() - self.write_offset
-                + self.service.unshared_output(self.registration.client());
+            let client = self.registration.client();
+            // The written part of the buffer still takes memory.
+            let bytes = self.write_buffer.len() + self.service.unshared_output(client);
+            let own = bytes.saturating_sub(self.write_offset + self.service.reused_output(client));
             let has_written = std::mem::take(&mut self.has_written);
-            budget.charge(self.registration.id(), self.registration.waker(), bytes, has_written);
+            budget.charge(self.registration.id(), self.registration.waker(), bytes, own, has_written);
         } else if was_full {
             budget.release(self.registration.id());
         }
@@ -466,6 +499,9 @@ where
                     if self.frame_deferred {
                         self.expected_frame_len = n;
                         break;
+                    }
+                    if n > READ_BUFFER {
+                        self.input_turn.dispatched();
                     }
                     used += n;
                 }

@@ -15,6 +15,7 @@
 //! | [`frame`] | splits a byte stream into length-prefixed frames |
 //! | [`throttle`] | limits the rate of connect requests |
 //! | [`budget`] | limits the memory used by large requests |
+//! | [`input`] | makes large requests take turns when memory is short |
 //! | [`unread`] | limits the memory used by output that clients have not read |
 //! | [`sockets`] | listening sockets for a host with several addresses |
 //! | [`peering`] | TLS, SASL, listening and connecting for the election and quorum ports |
@@ -29,6 +30,7 @@ mod eager;
 pub mod election;
 pub mod frame;
 pub mod http;
+pub(crate) mod input;
 pub(crate) mod listener;
 pub mod peering;
 pub mod quorum;
@@ -52,6 +54,7 @@ pub(crate) use budget::{LargeBudget, LargeGuard};
 #[cfg(test)]
 pub(crate) use connection::Connection;
 pub(crate) use connection::ConnectionLimits;
+pub(crate) use input::InputBudget;
 pub(crate) use listener::{ListenAddress, ListenerContext, accept_loop, bind, bind_error, sweep_loop};
 #[cfg(test)]
 pub(crate) use registry::ConnectionLimitReached;

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::{OutputBudget, TaskWaker};
+use super::{InputBudget, OutputBudget, TaskWaker};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::tls::X509Identity;
@@ -293,6 +293,17 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// Returns the queued output bytes that closing the connection would free.
     fn unshared_output(&self, client: &Self::Client) -> usize {
         self.outgoing_len(client)
+    }
+
+    /// Returns the part of [`Service::unshared_output`] that was not allocated for this client, because it is
+    /// znode data that an earlier reply had already copied.
+    fn reused_output(&self, _client: &Self::Client) -> usize {
+        0
+    }
+
+    /// Returns the budget for large frames, if there is one.
+    fn input_budget(&self) -> Option<&InputBudget> {
+        None
     }
 
     /// Returns the budget for output that waits for full sockets, if there is one.

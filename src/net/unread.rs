@@ -3,13 +3,15 @@
 //! Each connection has its own limit, but thousands of them together could exhaust the memory. While the
 //! total is over the budget, the connections whose clients have stopped reading are closed, largest backlog
 //! first. A client that reads is neither delayed nor disconnected, unless the total reaches a higher ceiling
-//! and its own backlog is beyond what flow control allows.
+//! and its own backlog is beyond what flow control allows. Meanwhile, new replies share their data: see
+//! `replica::values`.
 //!
 //! A connection whose socket accepts all output never touches the budget.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,6 +27,8 @@ use crate::types::ConnId;
 pub(crate) struct OutputBudget {
     limit: usize,
     ceiling: usize,
+    /// Whether a task is running [`OutputBudget::enforce`]. It changes only while `state` is locked.
+    is_enforcing: Arc<AtomicBool>,
     state: Mutex<BudgetState>,
 }
 
@@ -32,12 +36,12 @@ pub(crate) struct OutputBudget {
 struct BudgetState {
     backlogs: HashMap<ConnId, Backlog>,
     total: usize,
-    /// Whether a task is running [`OutputBudget::enforce`].
-    is_enforcing: bool,
 }
 
 struct Backlog {
     bytes: usize,
+    /// The unsent part of `bytes` that was allocated for this connection. Only it counts towards the ceiling.
+    own: usize,
     /// The checks since the socket last accepted bytes. Unlike a time, this does not grow while the server
     /// itself is paused.
     idle_checks: u32,
@@ -51,8 +55,14 @@ impl OutputBudget {
         Arc::new(OutputBudget {
             limit: (memory / UNREAD_OUTPUT_SHARE).min(UNREAD_OUTPUT_BYTES),
             ceiling: memory / UNREAD_OUTPUT_CEILING_SHARE,
+            is_enforcing: Arc::default(),
             state: Mutex::default(),
         })
+    }
+
+    /// Returns a flag that is set while the total is over the budget.
+    pub(crate) fn pressure(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_enforcing)
     }
 
     /// Sets the backlog of a connection. `has_written` is whether its socket has accepted bytes since the
@@ -62,17 +72,19 @@ impl OutputBudget {
         id: ConnId,
         waker: &Arc<TaskWaker>,
         bytes: usize,
+        own: usize,
         has_written: bool,
     ) {
         let mut state = self.state.lock();
-        let new = || Backlog { bytes: 0, idle_checks: 0, waker: Arc::clone(waker) };
+        let new = || Backlog { bytes: 0, own: 0, idle_checks: 0, waker: Arc::clone(waker) };
         let backlog = state.backlogs.entry(id).or_insert_with(new);
         if has_written {
             backlog.idle_checks = 0;
         }
+        backlog.own = own;
         let before = std::mem::replace(&mut backlog.bytes, bytes);
         state.total = state.total - before + bytes;
-        if state.total > self.limit && !std::mem::replace(&mut state.is_enforcing, true) {
+        if state.total > self.limit && !self.is_enforcing.swap(true, Relaxed) {
             tokio::spawn(Arc::clone(self).enforce());
         }
     }
@@ -93,32 +105,32 @@ impl OutputBudget {
     /// Returns the connections to close, or `None` if the total is within the budget again.
     pub(super) fn check(&self) -> Option<Vec<Arc<TaskWaker>>> {
         let mut state = self.state.lock();
-        let mut total = state.total;
-        state.is_enforcing = total > self.limit;
-        if !state.is_enforcing {
+        if state.total <= self.limit {
+            self.is_enforcing.store(false, Relaxed);
             return None;
         }
-        // Each candidate comes with the total above which it is closed.
+        let (mut total, mut own) = (0, 0);
         let mut candidates = Vec::new();
-        for backlog in state.backlogs.values_mut() {
+        for backlog in state.backlogs.values_mut().filter(|backlog| backlog.waker.killed().is_none()) {
             backlog.idle_checks = backlog.idle_checks.saturating_add(1);
             if backlog.idle_checks.is_multiple_of(WRITE_RETRY_CHECKS) {
                 // Only another attempt to write reveals slow progress: see `super::eager`.
                 backlog.waker.wake();
             }
-            if backlog.waker.killed().is_some() {
-                total -= backlog.bytes;
-            } else if backlog.idle_checks >= STOPPED_READER_CHECKS && backlog.bytes > UNREAD_OUTPUT_IGNORED {
-                candidates.push((self.limit, &*backlog));
-            } else if backlog.bytes > FLOW_CONTROLLED_BYTES {
-                candidates.push((self.ceiling, &*backlog));
+            total += backlog.bytes;
+            own += backlog.own;
+            let has_stopped =
+                backlog.idle_checks >= STOPPED_READER_CHECKS && backlog.bytes > UNREAD_OUTPUT_IGNORED;
+            if has_stopped || backlog.own > FLOW_CONTROLLED_BYTES {
+                candidates.push((has_stopped, &*backlog));
             }
         }
-        candidates.sort_unstable_by_key(|(tolerated, backlog)| (*tolerated, Reverse(backlog.bytes)));
+        candidates.sort_unstable_by_key(|(has_stopped, backlog)| Reverse((*has_stopped, backlog.bytes)));
         let mut closing = Vec::new();
-        for (tolerated, backlog) in candidates {
-            if total > tolerated {
+        for (has_stopped, backlog) in candidates {
+            if (has_stopped && total > self.limit) || own > self.ceiling {
                 total -= backlog.bytes;
+                own -= backlog.own;
                 closing.push(Arc::clone(&backlog.waker));
             }
         }
@@ -137,7 +149,7 @@ mod tests {
         let wakers: Vec<Arc<TaskWaker>> = clients.iter().map(|_| Arc::default()).collect();
         for _ in 0..checks {
             for (n, (size, reads)) in clients.iter().enumerate() {
-                budget.charge(ConnId(n as u64), &wakers[n], size << 20, *reads);
+                budget.charge(ConnId(n as u64), &wakers[n], size << 20, size << 20, *reads);
             }
             budget.check().iter().flatten().for_each(|waker| waker.kill(KillReason::UnreadOutput));
         }

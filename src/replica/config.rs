@@ -8,13 +8,14 @@ use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::config::Settings;
 use crate::limits::{
-    APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_AT_ONCE,
-    SHORTEST_LAG_LIMIT_MS,
+    APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, HELD_HISTORY_BYTES, IDENTITIES,
+    PARTS_AT_ONCE, SHORTEST_LAG_LIMIT_MS,
 };
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, mutant};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// The resolved settings of a replica.
@@ -66,6 +67,10 @@ pub struct ReplicaConfig {
     pub max_lag: Duration,
     /// The memory that a learner's unapplied commits may take before they delay further proposals, in bytes.
     pub apply_backlog: usize,
+    /// The size of the transactions that may stay unapplied while connections are held, in bytes.
+    pub held_history: usize,
+    /// Whether the unread output of all clients is over its budget. Without a budget, replies share no data.
+    pub output_pressure: Option<Arc<AtomicBool>>,
     /// The maximum number of `digest` identities per connection.
     pub max_digest_identities: usize,
     /// The enabled authentication schemes and their settings.
@@ -120,6 +125,8 @@ impl ReplicaConfig {
                 (tick * u64::from(s.quorum.sync_limit)).max(SHORTEST_LAG_LIMIT_MS),
             ),
             apply_backlog: *APPLY_BACKLOG_BYTES.end(),
+            held_history: HELD_HISTORY_BYTES,
+            output_pressure: None,
             epoch_end: s.quorum.epoch_end,
             min_session_timeout: s.session.min_session_timeout,
             max_session_timeout: s.session.max_session_timeout,

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
+use super::watch_budget::WatchBudget;
 use crate::types::capacity::DataCapacity;
 
 /// The capacities can change while the server runs. They are unlimited until they are set.
@@ -14,6 +15,7 @@ pub struct MemoryGuard {
     own: AtomicU64,
     of_quorum: AtomicU64,
     refusals: AtomicU64,
+    pub(crate) watches: WatchBudget,
 }
 
 impl Default for MemoryGuard {
@@ -24,6 +26,7 @@ impl Default for MemoryGuard {
             own: unlimited(),
             of_quorum: unlimited(),
             refusals: AtomicU64::new(0),
+            watches: WatchBudget::unlimited(),
         }
     }
 }
@@ -42,6 +45,7 @@ impl MemoryGuard {
     pub(crate) fn set_memory_limit(&self, bytes: u64) {
         let capacity = self.configured.lock().unwrap_or(DataCapacity::within(bytes));
         self.own.store(capacity.0, Relaxed);
+        self.watches.set_memory_limit(if capacity == DataCapacity::UNLIMITED { u64::MAX } else { bytes });
     }
 
     /// Returns the capacity that a quorum has. It is current only while this server leads.

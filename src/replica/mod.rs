@@ -63,6 +63,8 @@ mod shared;
 mod snapshot;
 mod store;
 mod subtree_limits;
+mod values;
+mod watch_budget;
 mod work;
 
 #[cfg(test)]

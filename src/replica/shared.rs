@@ -24,6 +24,7 @@ use super::conn::Conn;
 use super::lease::Lease;
 use super::observe::{Event, Observe};
 use super::store::Store;
+use super::values::SharedValues;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
 use crate::session::SessionTracker;
@@ -51,6 +52,7 @@ pub struct Shared {
     listing: Mutex<()>,
     pub(super) sessions: Mutex<SessionTracker>,
     pub(super) lease: Lease,
+    pub(super) values: SharedValues,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
     /// The total size of the unanswered requests that are at least `LARGE_REQUEST` bytes long.
@@ -90,6 +92,7 @@ impl Shared {
             listing: Mutex::default(),
             sessions: Mutex::new(sessions),
             lease: Lease::unlimited(),
+            values: SharedValues::default(),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
             observer,

@@ -1,6 +1,9 @@
-//! The amount of memory that a server has for znodes.
+//! The amount of memory that a server has for znodes and for buffers.
 
-use crate::limits::{MEMORY_MIN_DATA_PERCENT, MEMORY_RESERVE_BYTES, MEMORY_RESERVE_PERCENT};
+use crate::limits::{
+    BUFFERED_REQUESTS, BUFFERS_SCALED_WITHIN, MEMORY_MIN_DATA_PERCENT, MEMORY_RESERVE_BYTES,
+    MEMORY_RESERVE_PERCENT,
+};
 
 /// The memory that znodes and their ACLs may take, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -24,9 +27,25 @@ impl DataCapacity {
     }
 }
 
+/// Returns the size of a buffer between members in a process that may use `limit` bytes. `full` is its size
+/// with ample memory.
+pub(crate) fn buffer_within(limit: u64, full: usize, max_request: usize) -> usize {
+    let (least, ample) = BUFFERS_SCALED_WITHIN.into_inner();
+    let scaled = full as u64 * limit.clamp(least, ample) / ample;
+    (scaled as usize).max(max_request.saturating_mul(BUFFERED_REQUESTS)).min(full)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn buffers_shrink_only_with_little_memory_and_still_fit_large_requests() {
+        let sizes = [256 << 20, 1 << 30, 2 << 30, u64::MAX]
+            .map(|limit| buffer_within(limit, 256 << 20, 1 << 20) >> 20);
+        assert_eq!(sizes, [64, 128, 256, 256]);
+        assert_eq!(buffer_within(256 << 20, 256 << 20, 100 << 20), 256 << 20);
+    }
 
     #[test]
     fn the_capacities_are_those_of_the_manual() {

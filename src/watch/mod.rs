@@ -244,6 +244,16 @@ impl Watches {
         self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(ConnWatches::count).sum())
     }
 
+    /// Returns the memory of all watches, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.data.bytes + self.child.bytes
+    }
+
+    /// Returns the memory of a connection's watches and their paths, in bytes.
+    pub(crate) fn bytes_of(&self, conn: ConnId) -> u64 {
+        self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(|held| held.bytes).sum())
+    }
+
     /// Returns the statistics of the data table (`wchs`).
     ///
     /// The number of paths is exact only when no dead connection has watches left, so this finishes the sweep

@@ -20,6 +20,10 @@ use foldhash::fast::FixedState;
 use std::hash::{BuildHasher, Hasher};
 use std::num::NonZeroU8;
 
+/// The memory of a watch, and of a path without its text, including their index entries.
+const WATCH_BYTES: u64 = 48;
+const PATH_BYTES: u64 = 48;
+
 /// The record of a connection that has, or recently had, watches.
 #[derive(Debug)]
 pub(super) struct Watcher {
@@ -39,13 +43,15 @@ pub(super) struct ConnWatches {
     first: u32,
     watches: u32,
     recursive: u32,
+    /// The memory of the watches, as if no other connection watched the same paths.
+    pub(super) bytes: u64,
     /// Whether the connection is counted in the table's summary and appears in its listings.
     pub(super) listed: bool,
 }
 
 impl ConnWatches {
     pub(super) const EMPTY: ConnWatches =
-        ConnWatches { first: NONE, watches: 0, recursive: 0, listed: false };
+        ConnWatches { first: NONE, watches: 0, recursive: 0, bytes: 0, listed: false };
 
     pub(super) fn count(&self) -> usize {
         self.watches as usize
@@ -89,6 +95,8 @@ pub(super) struct WatchTable {
     by_pair: Index,
     /// Number of watches that belong to live connections.
     live: usize,
+    /// The memory of all watches and paths, including those that are not swept yet.
+    pub(super) bytes: u64,
     listed: usize,
     /// Number of watches with the recursive mode. While it is zero, firing an event does not look up the
     /// ancestors of the path.
@@ -107,6 +115,7 @@ impl WatchTable {
             by_text: Index::new(),
             by_pair: Index::new(),
             live: 0,
+            bytes: 0,
             listed: 0,
             recursive: 0,
             cursor: NONE,
@@ -307,6 +316,7 @@ impl WatchTable {
         if let Some(path) = self.find_path(text) {
             return path;
         }
+        self.bytes += PATH_BYTES + text.len() as u64;
         let path = self.paths.insert(Path { text: text.into(), first: NONE, last: NONE });
         self.by_text.insert(Self::hash_text(&self.state, text), path);
         path
@@ -334,6 +344,8 @@ impl WatchTable {
         }
         held.first = number;
         held.watches += 1;
+        held.bytes += WATCH_BYTES + PATH_BYTES + on.text.len() as u64;
+        self.bytes += WATCH_BYTES;
         self.by_pair.insert(Self::hash_pair(&self.state, path, conn), number);
     }
 
@@ -364,6 +376,8 @@ impl WatchTable {
         }
         let held = &mut conns[conn].held[self.side];
         held.watches -= 1;
+        held.bytes -= WATCH_BYTES + PATH_BYTES + self.paths[path].text.len() as u64;
+        self.bytes -= WATCH_BYTES;
         match watch.conn_before {
             NONE => held.first = watch.conn_after,
             before => self.watches[before].conn_after = watch.conn_after,
@@ -387,6 +401,7 @@ impl WatchTable {
 
     fn drop_path(&mut self, path: u32) {
         let gone = self.paths.remove(path);
+        self.bytes -= PATH_BYTES + gone.text.len() as u64;
         self.by_text.remove(Self::hash_text(&self.state, &gone.text), path);
     }
 }

@@ -156,7 +156,7 @@ table! {
                  may contain data.";
         MEMORY_MAX_DATA_MB: i64 =
             "memory.maxDataMb" "zookeeper.memory.maxDataMb" int(-1, i32::MAX as i64), "-1" "MiB" WORKS, "Oxkeeper only. The memory that znodes may take before writes that add data are refused. -1 \
-                 derives it from the memory limit of the process, and 0 means no limit.";
+                 derives it from the memory limit of the process, and 0 means no limit, also for watches.";
         RESCUE_SOCKET: PathBuf =
             "rescue.socket" "zookeeper.rescue.socket" PATH, "" "" WORKS, "Path of a local socket through which root can give a session super user rights for a few \
                  minutes (oxkeeper rescue), transfer leadership (oxkeeper transfer) or promote a second \

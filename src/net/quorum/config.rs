@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::config::settings::IpStack;
-use crate::limits::LINK_PACKET_BYTES;
+use crate::limits::{LINK_OUTBOX_BYTES, LINK_PACKET_BYTES};
 use crate::net::peering::listen::PeerAddress;
 use crate::types::ServerId;
 
@@ -38,6 +38,8 @@ pub struct LinksConfig {
     /// The maximum payload of a packet in bytes. It must be large enough for any transaction that a client
     /// can request.
     pub largest_packet: usize,
+    /// The size of the unsent packets at which a link is closed, in bytes.
+    pub outbox_bytes: usize,
     /// `leader.nodelay`: whether to set `TCP_NODELAY` on accepted links.
     pub leader_nodelay: bool,
     /// `follower.nodelay`: whether to set `TCP_NODELAY` on dialed links.
@@ -81,6 +83,7 @@ impl LinksConfig {
         LinksConfig {
             me,
             listen,
+            outbox_bytes: LINK_OUTBOX_BYTES,
             observers: quorum.observer_master_port,
             listen_on_all_ips: everywhere,
             stack,

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use tokio::task::JoinError;
 
 use crate::auth::sasl::AuthRefusal;
-use crate::limits::LINK_OUTBOX_BYTES;
 use crate::net::peering::describe_io_error;
 use crate::net::peering::dial::Unreachable;
 use crate::peer::BadPacket;
@@ -43,9 +42,9 @@ pub enum LinkError {
     Task(#[from] JoinError),
     #[error(
         "the peer is not keeping up: more than {} MiB are waiting to be sent to it",
-        LINK_OUTBOX_BYTES >> 20
+        .limit >> 20
     )]
-    OutboxFull,
+    OutboxFull { limit: usize },
     #[error("this server closed the connection")]
     HungUp,
     #[error("the peer did not read the remaining data in time")]

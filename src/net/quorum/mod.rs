@@ -168,7 +168,7 @@ impl LinksContext {
     fn register(&self, link: LinkId, member: Option<ServerId>, accepted_from: Option<IpAddr>) {
         let learner = member.filter(|_| accepted_from.is_some());
         let meter = learner.map(|learner| QueueMeter::new(Arc::clone(&self.metrics), learner));
-        let outbox = Arc::new(LinkOutbox::measured(meter));
+        let outbox = Arc::new(LinkOutbox::new(self.config.outbox_bytes, meter));
         self.links.lock().insert(
             link,
             LinkEntry { member, accepted_from, events: 0, outbox, tasks: Vec::new(), unanswered: None },

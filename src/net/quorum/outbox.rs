@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * Items are taken in the order in which they were pushed.
-//! * The queued packets are limited to [`LINK_OUTBOX_BYTES`] bytes. They are reference counted, so a packet
+//! * The queued packets are limited in their total size. They are reference counted, so a packet
 //!   that goes to several links is stored only once.
 
 use std::collections::VecDeque;
@@ -17,13 +17,13 @@ use tokio::sync::Notify;
 use super::error::LinkError;
 use super::send::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
-use crate::limits::{LINK_MARK_EVERY, LINK_OUTBOX_BYTES};
+use crate::limits::LINK_MARK_EVERY;
 use crate::metrics::Metrics;
 use crate::types::ServerId;
 
 /// The packets and streams that are waiting to be sent on one link.
-#[derive(Default)]
 pub(crate) struct LinkOutbox {
+    limit: usize,
     pub idle_sender: IdleSender,
     state: Mutex<OutboxState>,
     filled: Notify,
@@ -87,10 +87,16 @@ pub(crate) enum OutboxBatch {
 }
 
 impl LinkOutbox {
-    /// Creates an outbox that reports to `meter`, if there is one. The first item pushed is sampled.
-    pub(crate) fn measured(meter: Option<QueueMeter>) -> LinkOutbox {
+    /// Creates an outbox of `limit` bytes that reports to `meter`, if any. The first item pushed is sampled.
+    pub(crate) fn new(limit: usize, meter: Option<QueueMeter>) -> LinkOutbox {
         let state = OutboxState { pushes_since_sample: LINK_MARK_EVERY, ..OutboxState::default() };
-        LinkOutbox { meter, state: Mutex::new(state), ..LinkOutbox::default() }
+        LinkOutbox {
+            meter,
+            state: Mutex::new(state),
+            limit,
+            idle_sender: IdleSender::default(),
+            filled: Notify::new(),
+        }
     }
 
     /// Appends an item, or discards it if the link has been hung up. The caller must then either call
@@ -106,8 +112,8 @@ impl LinkOutbox {
         }
         if let LinkOut::Bytes(bytes) = &out {
             state.bytes += bytes.len();
-            if state.bytes > LINK_OUTBOX_BYTES {
-                return Err(LinkError::OutboxFull);
+            if state.bytes > self.limit {
+                return Err(LinkError::OutboxFull { limit: self.limit });
             }
         }
         state.pushes_since_sample += 1;
@@ -213,6 +219,8 @@ mod tests {
     use super::*;
     use crate::net::quorum::StreamError;
 
+    const LIMIT: usize = 1 << 20;
+
     struct Nothing;
 
     impl Chunks for Nothing {
@@ -234,7 +242,7 @@ mod tests {
 
     #[test]
     fn packets_and_streams_leave_in_order() {
-        let outbox = LinkOutbox::default();
+        let outbox = LinkOutbox::new(LIMIT, None);
         outbox.connected(Box::new(tokio::io::sink()));
         for out in ["a", "b", "-", "c", "d"] {
             let out = match out {
@@ -252,7 +260,7 @@ mod tests {
 
     #[test]
     fn take_if_small_takes_only_a_small_queue_of_packets() {
-        let outbox = LinkOutbox::default();
+        let outbox = LinkOutbox::new(LIMIT, None);
         let put =
             |text: &'static str| outbox.push(LinkOut::Bytes(Bytes::from_static(text.as_bytes()))).unwrap();
         assert!(outbox.take_if_small(4).is_none());
@@ -274,7 +282,7 @@ mod tests {
     #[test]
     fn the_queue_to_a_learner_is_measured() {
         let metrics = Arc::new(Metrics::default());
-        let outbox = LinkOutbox::measured(Some(QueueMeter::new(metrics.clone(), ServerId(3))));
+        let outbox = LinkOutbox::new(LIMIT, Some(QueueMeter::new(metrics.clone(), ServerId(3))));
         let puts = LINK_MARK_EVERY as usize + 2;
         for _ in 0..puts {
             outbox.push(LinkOut::Bytes(Bytes::from_static(b"x"))).unwrap();
@@ -296,9 +304,9 @@ mod tests {
 
     #[test]
     fn the_queue_size_is_limited() {
-        let outbox = LinkOutbox::default();
+        let outbox = LinkOutbox::new(LIMIT, None);
         assert_eq!(shown(outbox.take_batch(1)), "nothing");
-        let half = Bytes::from(vec![0; LINK_OUTBOX_BYTES / 2]);
+        let half = Bytes::from(vec![0; LIMIT / 2]);
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();
         assert!(outbox.push(LinkOut::Bytes(Bytes::from_static(b"x"))).is_err());

@@ -64,6 +64,7 @@ impl Node {
         let config = LinksConfig {
             other_site: Default::default(),
             site_bandwidth: None,
+            outbox_bytes: crate::limits::LINK_OUTBOX_BYTES,
             me: ServerId(me),
             listen: vec![PeerAddress { host: Some(host.clone()), port, stack: IpStack::Dual }],
             observers: Some(observers),
@@ -381,7 +382,7 @@ async fn a_stalled_learner_does_not_delay_the_others() {
         }
     }
     let (link, why) = ended.expect("the stalled link ends");
-    assert!(link == slow && matches!(why, LinkError::OutboxFull), "{why}");
+    assert!(link == slow && matches!(why, LinkError::OutboxFull { .. }), "{why}");
     leader.links.send(good, commit(5));
     assert_eq!(learner.packets().await[0].zxid, Zxid(5));
     drop(stalled);

@@ -115,6 +115,10 @@ fn request(
     // the request.
     let watches = match served {
         Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !over_limit => {
+            // Clients ignore an error in the reply, and would wait for events that never come.
+            if !shared.config.memory.watches.admits_restored(&shared.watches.lock(), conn.id) {
+                return Accepted::Close("there is no memory for the watches that the client restores");
+            }
             set_watches::begin(shared, conn, op, r.rest(), waits)
         }
         _ => None,

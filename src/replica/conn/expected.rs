@@ -5,8 +5,8 @@
 //! therefore stops accepting requests as soon as its queued reads are *expected* to produce
 //! [`EXPECTED_REPLY_BYTES`]. The remaining requests stay in the socket, so nothing is reordered.
 //!
-//! The estimate is too low if another session enlarges a znode while reads of it are queued. The limits on
-//! unsent output cover that case.
+//! The estimate is too low if another session enlarges a znode while reads of it are queued. Their replies
+//! then share one copy of the data.
 
 use crate::limits::{EXPECTED_REPLY_BYTES, REPLY_ITEM_BYTES};
 use crate::proto::{MultiCursor, OpCode, Request};

@@ -105,6 +105,8 @@ struct LongAnswers {
     pieces: VecDeque<Bytes>,
     /// The total size of `pieces`.
     size: usize,
+    /// An upper bound on the part of `size` that was allocated for this connection.
+    own: usize,
     /// Keeps the list of child names in `pieces` alive, so that other clients that list the same parent in
     /// the meantime can share it.
     names: Option<Arc<ChildNames>>,
@@ -113,6 +115,7 @@ struct LongAnswers {
 impl LongAnswers {
     fn push(&mut self, piece: Bytes) {
         self.size += piece.len();
+        self.own += piece.len();
         self.pieces.push_back(piece);
     }
 
@@ -124,6 +127,7 @@ impl LongAnswers {
             let taken = piece.split_to(piece.len().min(limit - into.len()));
             into.extend_from_slice(&taken);
             self.size -= taken.len();
+            self.own = self.own.min(self.size);
             if !piece.is_empty() {
                 self.pieces.push_front(piece);
             }
@@ -536,9 +540,15 @@ impl Conn {
     }
 
     /// Appends one long frame that consists of `head`, `pieces` and `tail`, and returns its length. The
-    /// pieces are not copied, so other connections can share them. Returns `None` if the connection is
-    /// closing.
-    pub(super) fn push_shared(&self, head: &[u8], pieces: Vec<Bytes>, tail: &[u8]) -> Option<usize> {
+    /// pieces are not copied, so other connections can share them. `reused` of their bytes were allocated for
+    /// earlier replies. Returns `None` if the connection is closing.
+    pub(super) fn push_shared(
+        &self,
+        head: &[u8],
+        pieces: Vec<Bytes>,
+        reused: usize,
+        tail: &[u8],
+    ) -> Option<usize> {
         let mut q = self.open_queue()?;
         // Long replies are sent before `bytes`. To keep the order, the frames that are already queued become
         // a piece together with the head, and only the tail stays in `bytes`.
@@ -551,13 +561,15 @@ impl Conn {
         long.names = self.with_names(Option::take);
         long.push(before);
         pieces.into_iter().for_each(|piece| long.push(piece));
+        long.own -= reused;
         self.queued.store(q.len(), Ordering::Relaxed);
         Some(head.len() + shared + tail.len())
     }
 
-    /// Returns the number of bytes of long replies that the connection's task has not taken yet.
+    /// Returns the number of bytes of long replies that the connection's task has not taken yet, without
+    /// reused data.
     pub(super) fn unsent_pieces(&self) -> usize {
-        self.queue.lock().long.as_ref().map_or(0, |long| long.size)
+        self.queue.lock().long.as_ref().map_or(0, |long| long.own)
     }
 
     /// Returns the queued bytes that closing this connection would free. A large listing does not count,
@@ -565,6 +577,12 @@ impl Conn {
     pub(crate) fn unshared_output(&self) -> usize {
         let q = self.queue.lock();
         q.bytes.len() + q.long.as_ref().filter(|long| long.names.is_none()).map_or(0, |long| long.size)
+    }
+
+    /// Returns the part of [`Conn::unshared_output`] that was allocated for earlier replies.
+    pub(crate) fn reused_output(&self) -> usize {
+        let q = self.queue.lock();
+        q.long.as_ref().filter(|long| long.names.is_none()).map_or(0, |long| long.size - long.own)
     }
 
     /// Marks the connection to be closed once the queued bytes have been sent. This does not wake its task.

@@ -29,7 +29,7 @@
 use super::hold_state::{HoldStage, HoldState};
 use super::{Node, Parts};
 use crate::disk::Durable;
-use crate::limits::{HELD_HISTORY_BYTES, HOLD_SHARE_OF_TIMEOUT, LOCAL_HOLD_SHARE_OF_TIMEOUT};
+use crate::limits::{HOLD_SHARE_OF_TIMEOUT, LOCAL_HOLD_SHARE_OF_TIMEOUT};
 use crate::proto::OpCode;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
@@ -201,7 +201,7 @@ impl Node {
         hold.history_end = hold.history_end.max(upto);
         // Postponed transactions stay in memory. If this member has missed too much, give up the connections
         // so that the transactions can be applied and freed.
-        if hold.received_bytes > HELD_HISTORY_BYTES {
+        if hold.received_bytes > self.shared.config.held_history {
             self.abandon_hold(
                 "this server is too far behind its new leader to keep connections open while it catches up",
                 now,

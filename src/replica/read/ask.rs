@@ -44,9 +44,15 @@ pub(crate) fn is_closing(conn: &Conn) -> bool {
 }
 
 /// Registers a watch for the connection. The caller must have the store locked, so that no transaction is
-/// applied between the read and the registration of the watch.
-pub(crate) fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
-    shared.watches.lock().add(conn.id, path, kind);
+/// applied between the read and the registration of the watch. Fails if there is no memory for it.
+pub(crate) fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) -> Result<(), Code> {
+    let mut watches = shared.watches.lock();
+    if !shared.config.memory.watches.admits_new(&watches, conn.id) {
+        let codes = shared.config.error_codes;
+        return Err(codes.translate(codes.too_many_watches()));
+    }
+    watches.add(conn.id, path, kind);
+    Ok(())
 }
 
 /// Returns whether the ACL `list` grants the caller at least one of the permissions in `bits`.

@@ -102,7 +102,7 @@ pub(crate) fn answer(
     // store stays locked until the reply is queued, so all pieces and the watch refer to the same state.
     let pieces = ask.conn.with_names(|names| node.shared_names(names, usize::MAX))?;
     if *watched {
-        add_watch(shared, ask.conn, path, WatchKind::Child);
+        add_watch(shared, ask.conn, path, WatchKind::Child).ok()?;
     }
     let mut head = Vec::new();
     let mut tail = Vec::new();
@@ -112,5 +112,5 @@ pub(crate) fn answer(
         write_stat(&mut Writer::new(&mut tail), &node.stat());
     }
     frame.finish_before(&mut head, pieces.iter().map(|piece| piece.len()).sum::<usize>() + tail.len());
-    Some(ask.conn.push_shared(&head, pieces, &tail))
+    Some(ask.conn.push_shared(&head, pieces, 0, &tail))
 }

@@ -10,12 +10,15 @@
 use super::ask::{ReadRequest, readable_node, write_data};
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::limits::{ACL_ENTRIES_PER_UNIT, BYTES_PER_UNIT, OUTGOING_HARD, READS_PER_PART};
+use crate::jute::records::write_stat;
+use crate::limits::{
+    ACL_ENTRIES_PER_UNIT, BYTES_PER_UNIT, OUTGOING_HARD, READS_PER_PART, SHARED_VALUE_BYTES,
+};
 use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
 use crate::replica::audit::DeniedParts;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
-use crate::tree::NodeId;
+use crate::tree::{NodeId, NodeView};
 use crate::types::Zxid;
 use bytes::Bytes;
 
@@ -74,6 +77,8 @@ pub(crate) struct LongAnswer {
     pieces: Vec<Bytes>,
     /// The total size of the pieces, in bytes.
     len: usize,
+    /// The part of `len` that was allocated for earlier replies or parts.
+    pub(super) reused: usize,
     /// The last zxid of the tree when the first piece was built. It must be the same for every piece.
     zxid: Option<Zxid>,
     /// For `getEphemerals`: the ephemeral at which the next piece starts.
@@ -233,6 +238,20 @@ impl LongAnswer {
         Ok(false)
     }
 
+    /// Writes a znode's data and stat. In a long reply, large data becomes a shared piece of its own.
+    fn write_value(&mut self, shared: &Shared, node: &NodeView<'_>, out: &mut Vec<u8>) {
+        let is_in_pieces = self.zxid.is_some();
+        if !is_in_pieces || node.data_len() < SHARED_VALUE_BYTES || shared.config.output_pressure.is_none() {
+            return write_data(node, out);
+        }
+        let (value, reused) = shared.values.share(node.data().unwrap_or_default());
+        Writer::new(out).length(value.len());
+        self.len += out.len() + value.len();
+        self.reused += reused;
+        self.pieces.extend([std::mem::take(out).into(), value]);
+        write_stat(&mut Writer::new(out), &node.stat());
+    }
+
     /// Writes the result of one part. A listing stops after about `most` units and continues in the next
     /// piece. Returns the number of units used.
     fn write_part(
@@ -261,7 +280,7 @@ impl LongAnswer {
         };
         if ask.op == OpCode::GetData {
             write_multi_header(out, ask.op.number(), 0);
-            write_data(&node, out);
+            self.write_value(shared, &node, out);
             return 1 + node.data_len() / BYTES_PER_UNIT;
         }
         // The header and the child count are written only at the start of a listing, not when a piece

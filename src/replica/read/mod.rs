@@ -11,6 +11,7 @@
 //! * A read that fails sets no watch, except for `exists` on a missing znode.
 
 pub(crate) mod ask;
+mod large_data;
 pub(crate) mod listing;
 pub(crate) mod long_answer;
 pub(crate) mod set_watches;
@@ -49,6 +50,7 @@ pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now:
         let Some(bytes) = bytes else { return };
         return record_reply(shared, ask, request_path(&decoded), zxid, Code::Ok, bytes, now);
     }
+    let mut large = None;
     // Encode the reply directly into the output queue, which avoids an intermediate buffer.
     let pushed = ask.conn.push(|out| {
         let start = out.len();
@@ -63,10 +65,17 @@ pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now:
         };
         let frame = FrameBuilder::reply(out, ReplyHeader { xid: reply_xid, zxid, err: 0 });
         let result = result.and_then(|()| match &decoded {
+            Ok(Request::GetData { path, watch }) => {
+                get_data(shared, store, ask, path, *watch, out).map(|node| large = node)
+            }
             Ok(request) => write_body(shared, store, ask, request, out),
             Err(code) => Err(*code),
         });
         match result {
+            Ok(()) if large.is_some() => {
+                frame.abandon(out);
+                (Code::Ok, 0)
+            }
             Ok(()) => {
                 frame.finish(out);
                 (Code::Ok, out.len() - start)
@@ -85,6 +94,7 @@ pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now:
             }
         }
     });
+    let pushed = large.map_or(pushed, |node| Some((Code::Ok, large_data::answer(shared, ask, &node, zxid)?)));
     let Some((code, bytes)) = pushed else { return };
     record_reply(shared, ask, request_path(&decoded), zxid, code, bytes, now);
 }
@@ -101,6 +111,7 @@ pub(crate) fn answer_in_pieces(
     let code = made.as_ref().err().copied().unwrap_or(Code::Ok);
     let mut head = Vec::new();
     let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: code.number() });
+    let reused = made.as_ref().map_or(0, |answer| answer.reused);
     let (pieces, len) = made.map_or((Vec::new(), 0), |answer| {
         answer.write_head(ask.op, &mut head);
         answer.into_pieces()
@@ -110,7 +121,7 @@ pub(crate) fn answer_in_pieces(
     if code != Code::Ok && shared.audited() {
         audit::refused_read(shared, ask, "", code);
     }
-    if let Some(bytes) = ask.conn.push_shared(&head, pieces, &[]) {
+    if let Some(bytes) = ask.conn.push_shared(&head, pieces, reused, &[]) {
         record_reply(shared, ask, "", zxid, code, bytes, now);
     }
 }
@@ -142,7 +153,7 @@ fn record_reply(
     shared.note(&Event::Answered { conn: ask.conn, op: ask.op, path, code, stages, bytes });
 }
 
-/// Executes a read and appends the body of its reply to `out`.
+/// Executes a read other than `getData` and appends the body of its reply to `out`.
 fn write_body(
     shared: &Shared,
     store: &Store,
@@ -151,7 +162,6 @@ fn write_body(
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
     match request {
-        Request::GetData { path, watch } => get_data(shared, store, ask, path, *watch, out),
         Request::Exists { path, watch } => exists(shared, store, ask, path, *watch, out),
         Request::GetChildren { path, watch, with_stat } => {
             get_children(shared, store, ask, path, *watch, *with_stat, out)
@@ -181,7 +191,7 @@ fn write_body(
                 AddWatchMode::Persistent => WatchKind::Persistent,
                 AddWatchMode::PersistentRecursive => WatchKind::Recursive,
             };
-            add_watch(shared, ask.conn, path, kind);
+            add_watch(shared, ask.conn, path, kind)?;
             // The reply to `addWatch` is an `ErrorResponse` record with the code 0.
             Writer::new(out).i32(0);
             Ok(())
@@ -204,20 +214,24 @@ fn watcher_result(yes: bool) -> Result<(), Code> {
     if yes { Ok(()) } else { Err(Code::NoWatcher) }
 }
 
-fn get_data(
+/// Returns the znode instead of writing it if the reply should share its data.
+fn get_data<'s>(
     shared: &Shared,
-    store: &Store,
+    store: &'s Store,
     ask: &ReadRequest<'_>,
     path: &str,
     watched: bool,
     out: &mut Vec<u8>,
-) -> Result<(), Code> {
+) -> Result<Option<NodeView<'s>>, Code> {
     let node = readable_node(shared, store, ask, path)?;
     if watched {
-        add_watch(shared, ask.conn, path, WatchKind::Data);
+        add_watch(shared, ask.conn, path, WatchKind::Data)?;
+    }
+    if large_data::should_share(shared, ask.conn, node.data_len()) {
+        return Ok(Some(node));
     }
     write_data(&node, out);
-    Ok(())
+    Ok(None)
 }
 
 fn exists(
@@ -238,7 +252,7 @@ fn exists(
         other => Some(other?),
     };
     if watched {
-        add_watch(shared, ask.conn, path, WatchKind::Data);
+        add_watch(shared, ask.conn, path, WatchKind::Data)?;
     }
     write_stat(&mut Writer::new(out), &node.ok_or(Code::NoNode)?.stat());
     Ok(())
@@ -255,7 +269,7 @@ fn get_children(
 ) -> Result<(), Code> {
     let node = readable_node(shared, store, ask, path)?;
     if watched {
-        add_watch(shared, ask.conn, path, WatchKind::Child);
+        add_watch(shared, ask.conn, path, WatchKind::Child)?;
     }
     write_children(&node, out);
     if with_stat {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::fair_share::FairShare;
 use crate::config::Settings;
-use crate::net::{BlueThrottle, ConnectKind, Flow, LargeBudget, OutputBudget};
+use crate::net::{BlueThrottle, ConnectKind, Flow, InputBudget, LargeBudget, OutputBudget};
 use crate::os::{clock, entropy, memory};
 use crate::proto::ConnectRequest;
 use crate::replica::{Conn, ConnPhase};
@@ -37,6 +37,7 @@ pub(crate) struct AdmissionControl {
     /// Whether new sessions are local sessions, which the connection throttle weighs differently.
     local_sessions: bool,
     large_request_budget: Option<Arc<LargeBudget>>,
+    input_budget: InputBudget,
     output_budget: Arc<OutputBudget>,
     /// This server's share of `globalOutstandingLimit`.
     outstanding_limit: AtomicUsize,
@@ -46,13 +47,15 @@ pub(crate) struct AdmissionControl {
 impl AdmissionControl {
     pub(crate) fn new(settings: &Settings) -> AdmissionControl {
         let throttle = &settings.throttle;
+        let memory = memory::limit().bytes;
         AdmissionControl {
             connection_throttle: BlueThrottle::new(&throttle.connection, clock::mono()).map(Mutex::new),
             local_sessions: settings.session.local_sessions_enabled,
             large_request_budget: throttle
                 .large_request_threshold
                 .map(|threshold| Arc::new(LargeBudget::new(threshold, throttle.large_request_max_bytes))),
-            output_budget: OutputBudget::new(memory::limit().bytes),
+            input_budget: InputBudget::new(memory),
+            output_budget: OutputBudget::new(memory),
             outstanding_limit: AtomicUsize::new(outstanding_limit(settings)),
             fair_share: FairShare::new(&settings.fair_share),
         }
@@ -73,6 +76,10 @@ impl AdmissionControl {
     #[inline]
     pub(crate) fn output_budget(&self) -> &Arc<OutputBudget> {
         &self.output_budget
+    }
+
+    pub(crate) fn input_budget(&self) -> &InputBudget {
+        &self.input_budget
     }
 
     /// Returns the memory budget for large requests, if one is configured.

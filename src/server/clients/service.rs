@@ -32,8 +32,8 @@ use crate::error::Code;
 use crate::limits::{CLOSED_APART_MS, READ_SAMPLE, WITHOUT_LOGIN_SWEEP_MS};
 use crate::metrics::Metrics;
 use crate::net::{
-    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, LargeBudget, NetEvent, OutputBudget,
-    OutputStatus, Service, TaskWaker, WordAnswer,
+    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, InputBudget, LargeBudget, NetEvent,
+    OutputBudget, OutputStatus, Service, TaskWaker, WordAnswer,
 };
 use crate::os::clock;
 use crate::proto::ConnectRequest;
@@ -430,6 +430,14 @@ impl Service for ClientService {
     #[inline]
     fn output_budget(&self) -> Option<&Arc<OutputBudget>> {
         Some(self.admission.output_budget())
+    }
+
+    fn reused_output(&self, conn: &Conn) -> usize {
+        conn.reused_output()
+    }
+
+    fn input_budget(&self) -> Option<&InputBudget> {
+        Some(self.admission.input_budget())
     }
 
     fn lend_buffer(&self, conn: &Conn, buffer: &mut Vec<u8>) {

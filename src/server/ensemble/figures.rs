@@ -208,7 +208,7 @@ impl MemberMetrics {
             return;
         }
         let lag_ms = u64::try_from(lag.age.as_millis()).unwrap_or(u64::MAX);
-        self.metrics.own.apply_lag_ms.set(lag_ms);
+        self.metrics.own.apply_lag_seconds.set(lag.age.as_secs());
         self.metrics.own.apply_backlog_bytes.set(lag.bytes as u64);
         self.metrics.own.lagging.set(lag.level as u64);
         match lag.level {

@@ -23,7 +23,10 @@ use crate::config::settings;
 use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
 use crate::limits::SUBMITTED_PACKETS;
-use crate::limits::{APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS};
+use crate::limits::{
+    APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES,
+    LINK_OUTBOX_BYTES, STALLED_BACKLOG_BYTES,
+};
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use crate::net::peering::{PeerAuth, PortError};
@@ -40,6 +43,8 @@ use crate::server::runtime::executor::Submit as _;
 use crate::server::runtime::start::{Handles, Starting};
 use crate::storage::{Dirs, StorageRules};
 use crate::types::ServerId;
+use crate::types::capacity::buffer_within;
+use crate::zab::leader::LagLimits;
 use crate::zab::quorum::Quorum;
 
 /// Returns this server's id, as read from the `myid` file.
@@ -91,10 +96,19 @@ pub(crate) fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) 
     // Add `flushDelay`, because it delays writes even on a healthy disk.
     let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
         + Duration::from_millis(settings.storage.flush_delay);
-    let share = usize::try_from(memory::limit().bytes / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
+    let limit = memory::limit().bytes;
+    let buffer = |full| buffer_within(limit, full, settings.limits.jute_maxbuffer);
+    let share = usize::try_from(limit / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
     let apply_backlog = share.clamp(*APPLY_BACKLOG_BYTES.start(), *APPLY_BACKLOG_BYTES.end());
-    let replica = ReplicaConfig { apply_backlog, ..replica };
+    let replica = ReplicaConfig { apply_backlog, held_history: buffer(replica.held_history), ..replica };
     MemberConfig {
+        stalled_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
+        slow_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
+        pace: LagLimits {
+            queue: buffer(LEARNER_QUEUE_BYTES),
+            gap: buffer(LEARNER_GAP_BYTES as usize) as u64,
+            ..LagLimits::default()
+        },
         peer_silence: silence,
         disk_stall_timeout: disk_patience,
         last_seen: quorum.last_seen.clone(),
@@ -252,8 +266,10 @@ fn connect(
             executor.inbox.push(link_message(event));
         }
     });
-    let links =
-        Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), on_event, metrics);
+    let outbox_bytes =
+        buffer_within(memory::limit().bytes, LINK_OUTBOX_BYTES, settings.limits.jute_maxbuffer);
+    let config = LinksConfig { outbox_bytes, ..LinksConfig::of(settings, me) };
+    let links = Links::start(config, Arc::clone(auth), Arc::new(store), on_event, metrics);
     Ok((election, links.map_err(bound)?))
 }
 

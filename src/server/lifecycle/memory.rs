@@ -27,6 +27,7 @@ pub(crate) struct MemoryMonitor {
     limits: MemoryLimits,
     low_warnings: IntervalLimiter,
     refusal_warnings: IntervalLimiter,
+    watch_warnings: IntervalLimiter,
 }
 
 impl MemoryMonitor {
@@ -43,6 +44,7 @@ impl MemoryMonitor {
             limits: MemoryLimits::discover(),
             low_warnings: IntervalLimiter::default(),
             refusal_warnings: IntervalLimiter::default(),
+            watch_warnings: IntervalLimiter::default(),
         };
         // Without its thread, the allocator returns freed pages only while the server is busy. The thread cannot
         // start with the process, because `use_krb5_conf` must run before any second thread exists.
@@ -64,6 +66,7 @@ impl MemoryMonitor {
             if let Some(shared) = state.shared() {
                 let used = shared.store().tree.footprint();
                 self.report(used);
+                self.report_watches();
                 self.forget_deleted_namespaces(shared);
                 free_snapshot_leftovers(shared);
             }
@@ -103,6 +106,17 @@ impl MemoryMonitor {
         own.memory_data_bytes.set(used);
         own.memory_low.set(is_low.into());
         own.memory_refused_writes.add(refused);
+    }
+
+    fn report_watches(&self) {
+        let refused = self.guard.watches.take_refusals();
+        if refused > 0 && self.watch_warnings.allow(WARNINGS, clock::mono()) {
+            warn!(
+                "watches are being refused for lack of memory: find the client with the most watches in the \
+                 console and restart it, or add memory"
+            );
+        }
+        self.metrics.own.memory_refused_watches.add(refused);
     }
 
     fn forget_deleted_namespaces(&self, shared: &Shared) {

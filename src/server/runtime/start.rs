@@ -227,6 +227,7 @@ impl Starting {
         facts.set_bound_ports(plain.as_ref().map(|b| b.port), secure.as_ref().map(|b| b.port));
         warn_if_file_limit_is_low(&settings, open_files);
         let mut replica = replica_config(&settings)?;
+        replica.output_pressure = Some(components.admission.output_budget().pressure());
         replica.providers.default_realm = names.default_realm().map(str::to_owned);
         warnings::warn_all(&settings, &metrics)?;
         let sasl = access::mechanisms(&settings, &names, &metrics)?;

@@ -1,8 +1,8 @@
-//! Tests ensembles whose tree grows to the limit of their memory.
+//! Tests ensembles whose tree, buffers or watches grow to the limit of their memory.
 
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::OpCode;
+use oxkeeper::proto::{MultiOp, OpCode, Request};
 use rustix::process::Signal;
 
 use super::run_exclusively;
@@ -13,6 +13,7 @@ use crate::support::ensemble::{Group, Plan};
 use crate::support::raw_client::{Wire, set_record};
 
 const VALUE: usize = 450_000;
+const LARGE: usize = 1_000_000;
 
 fn start(adjust: impl Fn(&mut Member)) -> Group {
     // An election on an overloaded machine would disconnect the clients, which do not reconnect.
@@ -100,4 +101,120 @@ fn the_capacity_of_a_quorum_counts_whichever_member_leads() {
     let mut create = |path| client.create(path, &vec![0; VALUE], 0).unwrap();
     wait_until(&group, "the followers' capacity counts", || create("/third") == 0);
     assert_eq!([create("/fourth"), create("/fifth")], [0, -1]);
+}
+
+/// Starts members with little memory, and creates `/large`. Returns a client of the leader and its port.
+fn start_small() -> (Group, Wire, u16) {
+    let mut group = start(|member| {
+        member.resource_limits = vec![format!("--data={}", 256 << 20)];
+        member.lines = vec!["maxClientCnxns=0".to_owned()];
+    });
+    let mut client = connect(&mut group);
+    assert_eq!(client.create("/large", &vec![7; LARGE], 0).unwrap(), 0);
+    let leader = group.leader(SETTLE).unwrap();
+    let port = group.member(leader).port();
+    (group, client, port)
+}
+
+fn crowd(port: u16, clients: usize) -> Vec<Wire> {
+    (0..clients).map(|_| Wire::connect(port, 120_000).unwrap()).collect()
+}
+
+fn in_parallel(clients: Vec<Wire>, run: impl Fn(Wire) + Sync) {
+    std::thread::scope(|scope| {
+        for client in clients {
+            scope.spawn(|| run(client));
+        }
+    });
+}
+
+fn put_reads(client: &mut Wire, out: &mut Vec<u8>, path: &str, reads: usize) {
+    for _ in 0..reads {
+        client.put(out, OpCode::GetData, |w| {
+            w.string(Some(path));
+            w.bool(false);
+        });
+    }
+}
+
+#[test]
+fn a_crowd_of_large_writes_passes_stalled_senders_and_a_paused_follower() {
+    let _turn = run_exclusively();
+    let (mut group, _client, port) = start_small();
+    let mut stalled = crowd(port, 10);
+    for client in &mut stalled {
+        client.send(&(LARGE as u32).to_be_bytes()).unwrap();
+    }
+    let writers = crowd(port, 250);
+    let follower = group.members.iter_mut().find(|member| member.port() != port).unwrap();
+    follower.signal(Signal::STOP);
+    let data = vec![8; LARGE];
+    in_parallel(writers, |mut client| {
+        client.stream().set_read_timeout(Some(SETTLE)).unwrap();
+        client.stream().set_write_timeout(Some(SETTLE)).unwrap();
+        assert_eq!(client.ask(OpCode::SetData, |w| set_record(w, "/large", &data)).unwrap().err, 0);
+    });
+    follower.signal(Signal::CONT);
+}
+
+#[test]
+fn replies_that_together_exceed_the_memory_reach_the_clients_that_read() {
+    let _turn = run_exclusively();
+    let (_group, mut client, port) = start_small();
+    let mut paused = crowd(port, 150);
+    for client in &mut paused {
+        let mut out = Vec::new();
+        put_reads(client, &mut out, "/large", 10);
+        client.send(&out).unwrap();
+    }
+    in_parallel(crowd(port, 10), |mut client| {
+        let request = Request::GetData { path: "/large".into(), watch: false };
+        let parts = vec![MultiOp { op: OpCode::GetData, request }; 30];
+        let reply = client.request(OpCode::MultiRead, &Request::MultiRead(parts)).unwrap();
+        assert_eq!((reply.err, reply.body.len()), (0, 30 * (9 + 4 + LARGE + 68) + 9));
+    });
+    assert!(client.get("/large").unwrap() == Some(vec![7; LARGE]));
+}
+
+#[test]
+fn queued_reads_of_a_znode_that_another_session_enlarges_all_arrive() {
+    let _turn = run_exclusively();
+    let (mut group, mut writer, port) = start_small();
+    let mut reader = connect(&mut group);
+    assert_eq!(writer.create("/small", b"", 0).unwrap(), 0);
+    let signal_followers = |group: &mut Group, signal| {
+        group
+            .members
+            .iter_mut()
+            .filter(|member| member.port() != port)
+            .for_each(|member| member.signal(signal));
+    };
+    signal_followers(&mut group, Signal::STOP);
+    let leader = group.members.iter().find(|member| member.port() == port).unwrap();
+    for (client, path, bytes, reads) in [(&mut writer, "/small", LARGE, 0), (&mut reader, "/large", 0, 300)] {
+        let mut out = Vec::new();
+        client.put(&mut out, OpCode::SetData, |w| set_record(w, path, &vec![8; bytes]));
+        put_reads(client, &mut out, "/small", reads);
+        client.send(&out).unwrap();
+        wait_until(&group, "the requests are queued", || {
+            leader.metric("outstanding_requests").is_some_and(|queued| queued as usize > reads)
+        });
+    }
+    signal_followers(&mut group, Signal::CONT);
+    assert_eq!(reader.reply().unwrap().err, 0);
+    for _ in 0..300 {
+        assert_eq!(reader.reply().unwrap().body.len(), 4 + LARGE + 68);
+    }
+}
+
+#[test]
+fn a_client_that_fills_the_memory_with_watches_is_refused_alone() {
+    let _turn = run_exclusively();
+    let (mut group, mut client, _) = start_small();
+    let watch = |client: &mut Wire, path: String| {
+        client.request(OpCode::Exists, &Request::Exists { path: path.into(), watch: true }).unwrap().err
+    };
+    let mut codes = (0..100).map(|n| watch(&mut client, format!("/{n}{}", "w".repeat(LARGE))));
+    assert_eq!(codes.find(|code| *code != -101), Some(-127));
+    assert_eq!(watch(&mut connect(&mut group), "/large".to_owned()), 0);
 }
