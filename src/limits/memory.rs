@@ -16,6 +16,9 @@ pub(crate) const MEMORY_WARNING_PERCENT: u64 = 80;
 /// Share of the capacity up to which small updates and registrations of services are still accepted.
 pub(crate) const MEMORY_SMALL_WRITES_PERCENT: u64 = 105;
 
+/// Share of the capacity up to which the holder of a lock may write small znodes beside it.
+pub(crate) const MEMORY_LOCK_HOLDER_PERCENT: u64 = 110;
+
 /// Maximum memory of a znode that counts as small, in bytes. Hadoop's locks take less than 1 KiB.
 pub(crate) const SMALL_ZNODE_BYTES: u64 = 2 << 10;
 

@@ -6,14 +6,19 @@
 //! A full tree must not prevent a failover. A reserve for small writes would not ensure that, because the
 //! client that has filled the tree with small znodes would fill the reserve too. The writes of an election are
 //! therefore recognized by their shape, and always accepted: a small ephemeral under a parent with few
-//! children, and small siblings of it that the same session writes, such as the breadcrumb of Hadoop's
-//! elector. A client that adds znodes in a loop stops matching after a few of them.
+//! children, and the breadcrumb that Hadoop's elector writes beside it. Other small siblings of a lock have
+//! only a reserve, because they outlive the session, and a job may take any number of locks in turn.
 
 use super::pending_memory::{RequestGrowth, WritePriority};
 use super::{Admission, AdmissionError, NO_SPACE, parent_of};
-use crate::limits::{ELECTION_ZNODES, MEMORY_SMALL_WRITES_PERCENT, SMALL_ZNODE_BYTES};
+use crate::limits::{
+    ELECTION_ZNODES, MEMORY_LOCK_HOLDER_PERCENT, MEMORY_SMALL_WRITES_PERCENT, SMALL_ZNODE_BYTES,
+};
 use crate::tree::znode_bytes;
 use crate::types::capacity::DataCapacity;
+
+/// The znode that Hadoop's `ActiveStandbyElector` must write before it becomes active.
+const BREADCRUMB: &str = "/ActiveBreadCrumb";
 
 /// What an operation does to the memory of its znode, in bytes.
 #[derive(Clone, Copy)]
@@ -62,6 +67,7 @@ impl Admission<'_> {
         let allowed = match growth.priority {
             WritePriority::Election => return Ok(()),
             _ if growth.bytes <= 0 => return Ok(()),
+            WritePriority::LockHolder => self.capacity().percent(MEMORY_LOCK_HOLDER_PERCENT),
             // A request that adds less than a znode counts as small, whatever its parts are.
             WritePriority::Ordinary if growth.bytes as u64 >= znode_bytes(0) => self.capacity().0,
             _ => self.capacity().percent(MEMORY_SMALL_WRITES_PERCENT),
@@ -103,11 +109,13 @@ impl Admission<'_> {
         let parent = tree.find(parent);
         let holds_lock =
             is_election && tree.ephemeral_nodes(session).any(|lock| Some(lock.parent()) == parent);
+        let beside_lock =
+            if path.ends_with(BREADCRUMB) { WritePriority::Election } else { WritePriority::LockHolder };
         match change {
             MemoryChange::CreateEphemeral(..=SMALL_ZNODE_BYTES) if is_election => WritePriority::Election,
             MemoryChange::CreateEphemeral(..=SMALL_ZNODE_BYTES) if has_few_ephemerals => WritePriority::Small,
-            MemoryChange::Create(..=SMALL_ZNODE_BYTES) if holds_lock => WritePriority::Election,
-            MemoryChange::Update { to: ..=SMALL_ZNODE_BYTES, .. } if holds_lock => WritePriority::Election,
+            MemoryChange::Create(..=SMALL_ZNODE_BYTES) if holds_lock => beside_lock,
+            MemoryChange::Update { to: ..=SMALL_ZNODE_BYTES, .. } if holds_lock => beside_lock,
             MemoryChange::Update { to: ..=SMALL_ZNODE_BYTES, .. } => WritePriority::Small,
             _ => WritePriority::Ordinary,
         }

@@ -10,7 +10,9 @@ pub(super) enum WritePriority {
     Ordinary,
     /// An update of a small znode, or a small ephemeral by which a service registers.
     Small,
-    /// The lock of an election, or a small znode that its holder writes beside it.
+    /// A small znode that the holder of a lock writes beside it.
+    LockHolder,
+    /// The lock of an election, or the breadcrumb of Hadoop's elector.
     #[default]
     Election,
 }

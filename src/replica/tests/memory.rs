@@ -48,12 +48,12 @@ fn an_election_works_however_full_the_tree_is_but_a_loop_is_stopped() {
     let elector = w.connect();
     assert_eq!(w.create(&elector, "/ha/lock", EPHEMERAL), 0);
     assert_eq!(w.create(&job, "/ha/lock", EPHEMERAL), Code::NodeExists.number());
-    assert_eq!(w.create(&job, "/ha/breadcrumb", 0), REFUSED);
-    assert_eq!(w.create(&elector, "/ha/breadcrumb", 0), 0);
+    assert_eq!(w.create(&job, "/ha/ActiveBreadCrumb", 0), REFUSED);
+    assert_eq!(w.create(&elector, "/ha/ActiveBreadCrumb", 0), 0);
     for (conn, bytes, code) in
         [(&elector, 99, 0), (&elector, 9999, REFUSED), (&job, 99, 0), (&job, 100, REFUSED)]
     {
-        assert_eq!(w.ask(conn, OpCode::SetData, &set("/ha/breadcrumb", &vec![0; bytes])).0.err, code);
+        assert_eq!(w.ask(conn, OpCode::SetData, &set("/ha/ActiveBreadCrumb", &vec![0; bytes])).0.err, code);
     }
 }
 
@@ -83,4 +83,21 @@ fn a_multi_is_judged_by_its_net_effect() {
         assert_eq!(headers(&w.frames(&conn)), [(1, code)]);
     }
     assert!(["/app", "/new", "/fence"].iter().all(|path| w.shared.store().tree.find(path).is_none()));
+}
+
+#[test]
+fn a_job_that_takes_one_lock_after_another_is_stopped() {
+    let mut w = NodeHarness::plain();
+    let job = w.connect();
+    set_capacity(&w, 20_000);
+    let mut parent = String::new();
+    assert!((0..200).any(|_| {
+        let lock = format!("{parent}/lock");
+        assert_eq!(w.create(&job, &lock, EPHEMERAL), 0);
+        parent.push_str("/a");
+        let code = w.create(&job, &parent, 0);
+        assert_eq!(w.ask(&job, OpCode::Delete, &delete(&lock)).0.err, 0);
+        code == REFUSED
+    }));
+    assert!((21_000..22_200).contains(&w.shared.store().tree.footprint()));
 }
