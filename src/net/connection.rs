@@ -258,7 +258,7 @@ where
             // socket, and the connection may keep reading until the backlog reaches the high-water mark.
             let sent = self.send(cx, scratch);
             self.service.note_unsent(self.registration.client(), self.write_buffer.len() - self.write_offset);
-            self.update_output_budget(sent.is_pending());
+            self.update_output_budget(sent.is_pending() || self.has_more_chunks);
             let killed = self.registration.waker().killed();
             match sent {
                 Poll::Ready(Err(e)) => return Poll::Ready(CloseReason::Io(e)),
@@ -326,6 +326,10 @@ where
                 break;
             }
         }
+        // Every other connection may produce a large reply too before this one is written.
+        if self.backlog() >= OUTGOING_HIGH_WATER {
+            self.update_output_budget(true);
+        }
         // The connection is yielding voluntarily and may have more work, so nothing else is certain to wake
         // it. Reschedule the task, which lets the thread's other connections run first.
         cx.waker().wake_by_ref();
@@ -356,19 +360,22 @@ where
         }
     }
 
-    /// Charges the waiting output to the shared budget while the socket is full.
+    /// Charges the output to the shared budget while it waits for the socket or for the next poll.
     #[inline]
-    fn update_output_budget(&mut self, is_full: bool) {
-        let was_full = std::mem::replace(&mut self.is_charged, is_full);
+    fn update_output_budget(&mut self, is_waiting: bool) {
+        let was_waiting = std::mem::replace(&mut self.is_charged, is_waiting);
         let Some(budget) = self.service.output_budget() else { return };
-        if is_full {
+        if is_waiting {
             let client = self.registration.client();
-            // The written part of the buffer still takes memory.
-            let bytes = self.write_buffer.len() + self.service.unshared_output(client);
-            let own = bytes.saturating_sub(self.write_offset + self.service.reused_output(client));
+            let unwritten = self.write_buffer.len() - self.write_offset;
+            let queued = self.service.unshared_output(client);
+            // A large buffer keeps all of its memory until its last byte is written.
+            let capacity = self.write_buffer.capacity();
+            let bytes = queued + if capacity > OUTGOING_HIGH_WATER { capacity } else { unwritten };
+            let own = unwritten + queued.saturating_sub(self.service.reused_output(client));
             let has_written = std::mem::take(&mut self.has_written);
             budget.charge(self.registration.id(), self.registration.waker(), bytes, own, has_written);
-        } else if was_full {
+        } else if was_waiting {
             budget.release(self.registration.id());
         }
     }

@@ -6,7 +6,7 @@
 //! and its own backlog is beyond what flow control allows. Meanwhile, new replies share their data: see
 //! `replica::values`.
 //!
-//! A connection whose socket accepts all output never touches the budget.
+//! A connection whose output is written at once never touches the budget.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;

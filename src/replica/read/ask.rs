@@ -5,6 +5,7 @@ use crate::auth::{AclChecks, Identities};
 use crate::error::Code;
 use crate::jute::Writer;
 use crate::jute::records::write_stat;
+use crate::limits::REPLY_ITEM_BYTES;
 use crate::proto::OpCode;
 use crate::replica::conn::Conn;
 use crate::replica::shared::Shared;
@@ -81,6 +82,8 @@ pub(crate) fn readable_node<'s>(
 
 /// Appends the body of a `getData` reply: the znode's data followed by its stat.
 pub(crate) fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
+    // Otherwise the stat would double a buffer that has just grown to fit large data.
+    out.reserve(node.data_len() + REPLY_ITEM_BYTES);
     let mut w = Writer::new(out);
     w.buffer(node.data());
     write_stat(&mut w, &node.stat());

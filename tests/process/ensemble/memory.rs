@@ -173,6 +173,15 @@ fn replies_that_together_exceed_the_memory_reach_the_clients_that_read() {
         let reply = client.request(OpCode::MultiRead, &Request::MultiRead(parts)).unwrap();
         assert_eq!((reply.err, reply.body.len()), (0, 30 * (9 + 4 + LARGE + 68) + 9));
     });
+    in_parallel(crowd(port, 150), |mut client| {
+        let mut out = Vec::new();
+        put_reads(&mut client, &mut out, "/large", 10);
+        client.send(&out).unwrap();
+        for _ in 0..10 {
+            assert_eq!(client.reply().unwrap().body.len(), 4 + LARGE + 68);
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    });
     assert!(client.get("/large").unwrap() == Some(vec![7; LARGE]));
 }
 
