@@ -154,8 +154,14 @@ impl World {
         self.stray.as_ref().filter(|stray| stray.who == who).map(|stray| stray.mistake)
     }
 
-    /// Checks an observation against the rules for a stray member. Returns whether it is about that member.
+    /// Checks an observation against the rules for a stray member. Returns whether the checkers must skip it.
     pub(super) fn check_stray(&self, seen: &Observation<'_>) -> bool {
+        // A member that repeats a vote for its clone seems to overstate its own history.
+        if let Observation::Voted { who, .. } = seen
+            && self.machines.iter().any(|machine| machine.clone_of == Some(*who))
+        {
+            return true;
+        }
         let Some(stray) = &self.stray else { return false };
         let name = id(stray.who);
         match *seen {
