@@ -17,12 +17,9 @@ pub(crate) const LEADER_LINKS: usize = 4096;
 /// in that time.
 pub(crate) const LEADER_ENDED_SESSIONS: usize = 65_536;
 
-/// During an election, a client connection is kept open for at most its session timeout divided by this
-/// value. After that, the connection is closed.
-///
-/// Clients give up anyway when they get no reply for a third of the timeout (kazoo, counted from its ping) or
-/// for two thirds of it (the Java and C clients).
-pub(crate) const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
+/// A member without a leader closes a client's connection while the session timeout divided by this value is
+/// still left before the session can expire. ZooKeeper's clients allow themselves the same time to reconnect.
+pub(crate) const RECONNECT_SHARE_OF_TIMEOUT: u32 = 3;
 
 /// The hold of a local session also ends when the member's last confirmed contact with the ensemble is as old
 /// as the session timeout divided by this value. A client that has had no reply since that contact may time
@@ -106,10 +103,10 @@ pub(crate) const PING_INTERVAL_MS: u64 = 100;
 /// How long a disk operation may take before the disk counts as stalled, in milliseconds. If `peerSilenceMs`
 /// is greater, that value is used instead.
 pub(crate) const DISK_STALL_TIMEOUT_MS: u64 = 1000;
-/// The multiple of the disk stall timeout that an established leader waits before it steps down. A leader can
-/// afford to wait longer, because transactions are still committed without the leader's disk if a quorum of
-/// followers logs them.
-pub(crate) const LEADER_DISK_STALL_FACTOR: u32 = 5;
+/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. An established leader
+/// then steps down, and any member stops counting on taking part in an election. Until then, transactions are still
+/// committed without this disk if a quorum of other members logs them.
+pub(crate) const LONG_DISK_STALL_FACTOR: u32 = 5;
 /// Maximum bytes of transactions that may queue up for a stalled disk. When this limit is reached, the member
 /// ends its role as leader or learner. A serving learner does so even if its disk is merely slow.
 pub(crate) const STALLED_BACKLOG_BYTES: usize = 256 << 20;

@@ -77,6 +77,14 @@ pub const ELECTION_REDIAL_MS: u64 = 50;
 /// is not dialed again until there is a new notification for it.
 pub(crate) const ELECTION_REDIALS: u32 = 5;
 
+/// The shortest and the longest time for which a question of the pre-vote may stay unanswered before its connection
+/// is renewed, in milliseconds.
+pub(crate) const ELECTION_RENEWAL_MS: [u64; 2] = [1000, 16_000];
+
+/// How long an election connection may be idle before TCP sends a keepalive, in seconds. Firewalls and NAT gateways
+/// forget idle connections after a few minutes, or after one minute at the earliest.
+pub(crate) const ELECTION_KEEPALIVE_SECONDS: u64 = 30;
+
 /// Number of election notifications that are accepted from one member in a burst. Beyond it, reading slows
 /// down to [`ELECTION_NOTES_PER_SECOND`]. An election needs only a few.
 pub(crate) const ELECTION_NOTES_BURST: u64 = 200;

@@ -107,6 +107,8 @@ own! {
     apply_backlog_bytes Gauge "On a follower or observer, the memory used by committed transactions that are not applied yet.";
     lagging Gauge "1 while this member applies transactions too late to count as synchronized, 2 while it also refuses \
          clients for that reason, otherwise 0.";
+    cut_off Gauge "1 while this member keeps its role but has had no confirmed contact with a leader and a quorum \
+         for `peerSilenceMs`, otherwise 0.";
     output_held Counter "Number of times that this member held back replies and watch events for a client \
          because it could not confirm that it was still in contact with the ensemble.";
     site_generation Gauge "Number of site promotions so far. While the number is odd, the voters are the members listed in \

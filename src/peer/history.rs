@@ -9,6 +9,7 @@ use crate::lineage::HistorySummary;
 const NUMBER_BYTES: usize = 4;
 
 const SNAPSHOT_REQUEST: &[u8] = b"SNAP";
+const TRUNCATION_OFFER: &[u8] = b"TRNC";
 
 impl Packet {
     /// Appends the sender's history to LEADERINFO, DIFF, TRUNC or SNAP.
@@ -27,11 +28,24 @@ impl Packet {
     }
 
     pub(crate) fn has_snapshot_request(&self) -> bool {
-        let rest = self.data.as_deref().and_then(|data| data.get(NUMBER_BYTES..));
-        rest.is_some_and(|rest| rest.starts_with(SNAPSHOT_REQUEST))
+        self.has_marker(SNAPSHOT_REQUEST)
     }
 
-    fn extended(self, append: impl FnOnce(&mut Vec<u8>)) -> Packet {
+    /// Makes ACKEPOCH offer to truncate the log even if the leader's history continues in a later epoch.
+    pub(crate) fn with_truncation_offer(self) -> Packet {
+        self.extended(|data| data.extend_from_slice(TRUNCATION_OFFER))
+    }
+
+    pub(crate) fn has_truncation_offer(&self) -> bool {
+        self.has_marker(TRUNCATION_OFFER)
+    }
+
+    fn has_marker(&self, marker: &[u8]) -> bool {
+        let rest = self.data.as_deref().and_then(|data| data.get(NUMBER_BYTES..));
+        rest.is_some_and(|rest| rest.starts_with(marker))
+    }
+
+    pub(super) fn extended(self, append: impl FnOnce(&mut Vec<u8>)) -> Packet {
         let mut data = self.data.as_deref().unwrap_or_default().to_vec();
         append(&mut data);
         Packet { data: Some(data.into()), ..self }

@@ -18,11 +18,13 @@ mod notification;
 mod packet;
 pub mod payload;
 mod ping;
+mod probe;
 
 pub use error::BadPacket;
-pub use heartbeat::Heartbeat;
-pub(crate) use heartbeat::{HistoryPosition, ReplicationLag};
+pub(crate) use heartbeat::ReplicationLag;
+pub use heartbeat::{Heartbeat, HistoryPosition};
 pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};
 pub use packet::{Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
 pub(crate) use ping::{KEEP_ALIVE, Ping, PingRound, Pong};
+pub use probe::{Opinion, Probe, Stance, Trust};

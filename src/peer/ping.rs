@@ -1,7 +1,7 @@
 //! Oxkeeper's extension of the PING packets of the quorum protocol.
 //!
 //! ```text
-//! ping   zxid: round              data: "OXP1"   interval in ms (4)   vouched round or -1 (8)   later additions
+//! ping   zxid: round              data: "OXP1"   interval in ms (4)   vouched round or -1 (8)   flags (1), if any
 //! pong   zxid: flags | round      data: sessions, as in ZooKeeper
 //! ```
 //!
@@ -21,6 +21,11 @@ use std::time::Duration;
 
 /// Marks the data of an extended ping. Later versions keep the marker and append their fields.
 const MARKER: &[u8] = b"OXP1";
+
+/// The offset of the flags in the data of a ping.
+const FLAGS_OFFSET: usize = 16;
+/// The flag by which a leader reports that it has not heard from a quorum within `peerSilenceMs`.
+const QUORUM_LOST: u8 = 1;
 
 /// The bits of a pong's zxid that hold the round. The other bits are flags, and unknown flags are ignored.
 const ROUND_MASK: i64 = (1 << 52) - 1;
@@ -76,6 +81,16 @@ impl Ping {
         writer.i32(i32::try_from(self.interval.as_millis()).unwrap_or(i32::MAX));
         writer.i64(self.vouched.map_or(-1, PingRound::bits));
         Packet::with(PacketKind::Ping, Zxid(self.round.bits()), data.into())
+    }
+
+    /// Like [`Ping::to_packet`], for a leader that hears no quorum.
+    pub(crate) fn to_packet_without_quorum(self) -> Packet {
+        self.to_packet().extended(|data| data.push(QUORUM_LOST))
+    }
+
+    pub(crate) fn reports_quorum_lost(packet: &Packet) -> bool {
+        let flags = packet.data.as_deref().and_then(|data| data.get(FLAGS_OFFSET));
+        flags.is_some_and(|flags| flags & QUORUM_LOST != 0)
     }
 
     /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper or from an earlier release of

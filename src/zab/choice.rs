@@ -96,6 +96,28 @@ fn choose_within_history(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -
     }
 }
 
+/// Replaces the choice of a snapshot by a truncation, for a learner that has offered this. `before` is the
+/// sender's last transaction before the learner's last zxid, if the sender can continue from there.
+///
+/// The typical case is a deposed leader with proposals that no other member received. Those were made in an
+/// established epoch. Every later leader's history consists of the initial history of that epoch, some of its
+/// proposals, and later epochs, so the learner has `before` too. A snapshot would cost the learner all of its
+/// client connections.
+pub(super) fn prefer_truncation(choice: SyncMode, peer: Zxid, before: Option<Zxid>) -> SyncMode {
+    match before {
+        Some(to)
+            if choice == SyncMode::Snapshot
+                && to.counter() != 0
+                && peer.counter() != 0
+                && to < peer
+                && !mutant::on("deposed-leader-gets-snapshot") =>
+        {
+            SyncMode::Trunc { to }
+        }
+        _ => choice,
+    }
+}
+
 /// Builds the sync stream for `choice`, up to the last committed transaction.
 ///
 /// If the log on disk was searched, `floor` is the zxid after which reading the log has to start. The log

@@ -66,6 +66,9 @@ pub(super) struct LearnerPeer {
     pub last_heard: Instant,
     /// The last zxid of the learner's log, as reported in ACKEPOCH.
     pub last_zxid: Zxid,
+    /// Whether the learner has verified that its history is the leader's, apart from uncommitted transactions at
+    /// the end.
+    pub offers_truncation: bool,
     /// The learner has every transaction up to this one on disk.
     pub acked: Zxid,
     /// The last committed transaction that was sent before NEWLEADER. The ACK of NEWLEADER acknowledges
@@ -103,6 +106,7 @@ impl LearnerPeer {
             stage: PeerStage::Connected,
             last_heard: now,
             last_zxid: Zxid::ZERO,
+            offers_truncation: false,
             acked: Zxid(i64::MIN),
             synced_to: Zxid(i64::MIN),
             snapshot: false,

@@ -10,14 +10,14 @@ use crate::types::{Instant, mutant};
 use std::time::Duration;
 
 /// The number of intervals into which a limit is divided.
-const STRIKES: u32 = 4;
+pub(super) const STRIKES: u32 = 4;
 
 /// A peer must miss at least this many pings before it is considered silent, regardless of either member's
 /// settings.
 const MISSED_PINGS: u32 = 4;
 
 /// The silence limit for a peer with which pings are exchanged every `ping_interval`.
-pub(super) fn peer_limit(configured: Duration, ping_interval: Duration) -> Duration {
+pub(crate) fn peer_limit(configured: Duration, ping_interval: Duration) -> Duration {
     configured.max(ping_interval * MISSED_PINGS)
 }
 
@@ -56,6 +56,10 @@ impl SilenceTimer {
         let is_charged = mutant::on("own-pause-is-silence") && now.since(self.checked) >= limit;
         self.strikes = self.strikes.saturating_add(if is_charged { STRIKES } else { 1 });
         self.checked = now;
+    }
+
+    pub(super) fn strikes(&self) -> u32 {
+        self.strikes
     }
 
     /// Whether the silence has lasted for at least the limit multiplied by `times`.

@@ -68,6 +68,18 @@ pub fn cut_off_with_longer_timeouts(plan: &mut Plan) {
     plan.shape.timeouts_grow = true;
 }
 
+/// Members crash and are back at once. A client whose member has lost power does not notice that.
+pub fn restarts_beside_idle_clients(plan: &mut Plan) {
+    small(plan, 0);
+    idle_clients(plan, &[&[0], &[1], &[2], &[0], &[1], &[2]]);
+    for fault in plan.faults.iter_mut().flatten() {
+        if let FaultKind::Cut { directions, .. } = &fault.what {
+            *fault =
+                Fault { lasts: 50 * MS, what: FaultKind::Crash { who: directions[0].0, op: None }, ..*fault };
+        }
+    }
+}
+
 /// Only observers are cut off. In four out of five seeds they are connected to followers, so the leader
 /// cannot detect this directly.
 pub fn cut_off_observers(plan: &mut Plan) {
@@ -99,7 +111,12 @@ pub fn deposed_leader(plan: &mut Plan) {
 
 #[test]
 fn clients_of_a_member_that_is_cut_off_give_up_before_their_sessions_expire() {
-    run_each(&[cut_off_voters, cut_off_with_longer_timeouts, cut_off_observers]);
+    run_each(&[
+        restarts_beside_idle_clients,
+        cut_off_voters,
+        cut_off_with_longer_timeouts,
+        cut_off_observers,
+    ]);
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod crowds;
 mod cut_off;
 mod damaged;
 mod dialling;
+mod disturbances;
 mod faults;
 mod heap;
 mod history;

@@ -3,7 +3,8 @@
 //!
 //! Connections behave like TCP streams. A partition is modelled as a *cut* of one direction between two
 //! members. Data that is sent in a cut direction is held back, as if the sender's kernel kept retransmitting
-//! it, until the cut heals or the connection ends.
+//! it, until the cut heals or the connection ends. With `Shape::tcp_backoff`, it is released only at the
+//! first retransmission after the cut has healed.
 //!
 //! # Invariants
 //!
@@ -48,18 +49,21 @@ pub struct QuorumConnection {
     pub snapshot: Option<crate::history::Log>,
     /// The data from each end that a cut is holding back. `None` marks the end of the stream.
     pub held: [VecDeque<Option<Vec<u8>>>; 2],
+    /// When the oldest data in `held` was sent.
+    pub held_since: [Option<Time>; 2],
 }
 
 /// A message on an election connection, in runs that simulate dialling.
 pub struct Segment {
     pub connection: u64,
     pub payload: Payload,
+    pub sent: Time,
 }
 
 pub enum Payload {
     /// The first message on a connection, which identifies the member that dialled.
     Hello,
-    /// A notification or a heartbeat.
+    /// A notification, a probe or a heartbeat.
     Frame(Bytes),
     Close,
 }
@@ -82,6 +86,13 @@ pub struct Net {
     pub unsent: BTreeMap<(MemberIndex, MemberIndex), Vec<Segment>>,
     /// For each direction, the arrival time of the most recent message to the election port.
     last_note: BTreeMap<(MemberIndex, MemberIndex), Time>,
+    /// For each sender and election connection that is waiting to retransmit, the time of that retransmission.
+    pub resumes: BTreeMap<(MemberIndex, u64), Time>,
+    /// The election connections up to this number carry nothing.
+    pub forgotten_up_to: u64,
+    pub blocked_quorum_port: Option<MemberIndex>,
+    pub do_dials_fail: bool,
+    pub handshake_delay: Time,
     rng: SplitMix64,
 }
 
@@ -100,6 +111,11 @@ impl Net {
             waiting: BTreeMap::new(),
             unsent: BTreeMap::new(),
             last_note: BTreeMap::new(),
+            resumes: BTreeMap::new(),
+            forgotten_up_to: 0,
+            blocked_quorum_port: None,
+            do_dials_fail: false,
+            handshake_delay: 0,
             rng: SplitMix64::new(seed),
         }
     }
@@ -112,6 +128,11 @@ impl Net {
     /// Returns whether both directions work, which a TCP connection requires.
     pub fn connects(&self, from: MemberIndex, to: MemberIndex, port: Port) -> bool {
         self.reaches(from, to, port) && self.reaches(to, from, port)
+    }
+
+    /// Returns whether `from` can open a connection to the quorum port of `to`.
+    pub fn accepts(&self, from: MemberIndex, to: MemberIndex) -> bool {
+        self.connects(from, to, Port::Quorum) && self.blocked_quorum_port != Some(to) && !self.do_dials_fail
     }
 
     /// Cuts the direction from `from` to `to` on one port.
@@ -176,6 +197,7 @@ impl Net {
             last_arrival: [0; 2],
             snapshot: None,
             held: [VecDeque::new(), VecDeque::new()],
+            held_since: [None; 2],
         };
         self.pipes.insert(self.next, pipe);
         self.next
@@ -208,6 +230,17 @@ impl QuorumConnection {
     pub fn life(&self, end: usize) -> u32 {
         if end == 0 { self.lives.0 } else { self.lives.1 }
     }
+}
+
+/// Returns the first time from `now` on at which Linux retransmits data that was first sent at `sent`.
+pub fn retransmission(sent: Time, now: Time) -> Time {
+    let mut pause = 200 * MS;
+    let mut at = sent;
+    while at < now {
+        at += pause;
+        pause *= 2;
+    }
+    at
 }
 
 /// Draws from an exponential distribution with the given mean. The result is capped at 20 times the mean.

@@ -82,6 +82,10 @@ pub enum Expect {
     Serves(MemberIndex),
     /// This member is not serving clients.
     NotServing(MemberIndex),
+    /// This member is serving clients as a follower.
+    Follows(MemberIndex),
+    /// No client is connected to this member.
+    NoClients(MemberIndex),
 }
 
 /// The ensemble, its settings and the workload of a run.
@@ -111,6 +115,10 @@ pub struct Shape {
     /// If set, every member has two addresses, and the address with this index never answers. Requires
     /// `dials`.
     pub silent_address: Option<usize>,
+    /// Whether a connection resumes only at its next retransmission after a cut has healed, as in TCP.
+    pub tcp_backoff: bool,
+    /// The session timeouts from which the clients choose, in milliseconds.
+    pub session_timeouts: [i32; 3],
     /// Whether the random fault schedule may include reconfigurations.
     pub reconfigures: bool,
     pub clients: usize,
@@ -191,6 +199,8 @@ impl Shape {
             guards_data: false,
             dials: seed % 7 == 5,
             silent_address: (seed % 28 == 26).then_some((seed / 28 % 2) as usize),
+            tcp_backoff: false,
+            session_timeouts: [3000, 4000, 8000],
             reconfigures: rng.below(4) == 0,
             clients,
             pipeline_depth: [1, 1, 4][rng.below(3) as usize],
@@ -259,6 +269,10 @@ pub struct Plan {
     /// The longest time for which a running member may be out of service. This is set only in scenarios whose
     /// faults allow such a bound.
     pub longest_outage: Option<Time>,
+    /// The longest time for which a connected majority may be without a leader (I17).
+    pub leader_within: Option<Time>,
+    /// The time from which no member may change its role (I18).
+    pub stable_from: Option<Time>,
     pub allowed_disruption: Disruption,
     /// The conditions that must hold at given times, in ascending order of time.
     pub expectations: Vec<(Time, Expect)>,
@@ -291,6 +305,8 @@ impl Plan {
             faults: None,
             starts: Vec::new(),
             longest_outage: None,
+            leader_within: None,
+            stable_from: None,
             allowed_disruption: Disruption::Timeouts,
             expectations: Vec::new(),
             print: false,
@@ -302,12 +318,16 @@ impl Plan {
     }
 
     /// Returns the plan that the search over many seeds runs. Unlike [`Plan::of`], on which scripted scenarios
-    /// build, it includes operators' mistakes.
+    /// build, it includes operators' mistakes, blips and lasting partitions.
     pub fn searched(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
         plan.shape.guards_data = seed % 4 >= 2;
         if seed % 11 == 10 {
             crate::mistakes::any(&mut plan);
+        } else if seed % 17 == 16 {
+            crate::disturbances::any(&mut plan);
+        } else {
+            plan.shape.tcp_backoff = seed % 3 != 0;
         }
         plan
     }

@@ -4,9 +4,10 @@
 //! the liveness phase, when the checker is disabled. `mutant_search.rs` runs the proofs.
 
 use crate::cut_off::cut_off_voters;
+use crate::disturbances::{follower_blip, forgotten_connections};
 use crate::heap::SECOND;
-use crate::plan::Plan;
-use crate::scenarios::{calm, slow_disks, snapshots};
+use crate::plan::{Disruption, Plan};
+use crate::scenarios::{calm, clients_move_to_a_lagging_member, slow_disks, snapshots};
 
 /// A run that shows that one checker is needed.
 pub struct Proof {
@@ -42,22 +43,37 @@ fn without_ephemerals(plan: &mut Plan) {
     plan.length = 20 * SECOND;
 }
 
+/// The scenario's own expectations would be reported as I15.
+fn forgotten_connections_with_a_bound(plan: &mut Plan) {
+    forgotten_connections(plan);
+    plan.leader_within = Some(3 * SECOND);
+    plan.expectations.clear();
+}
+
+/// A disconnect would be reported as I15.
+fn follower_blip_with_disconnects(plan: &mut Plan) {
+    follower_blip(plan);
+    plan.allowed_disruption = Disruption::Timeouts;
+}
+
 /// One proof for each checker.
 pub const ALL: &[Proof] = &[
     proof(1, "informed-otherwise", 0, calm),
     proof(2, "ping-ahead", 0, calm),
     proof(3, "accepted-forgotten", 3, any),
     proof(4, "ack-before-sync", 0, slow_and_calm),
-    proof(5, "epoch-before-history", 7, any),
+    proof(5, "epoch-before-history", 0, any),
     proof(6, "observer-unlogged", 0, calm),
     proof(7, "serves-before-synced", 0, any),
-    proof(8, "session-forgotten", 2, snapshots),
+    proof(8, "session-forgotten", 21, snapshots),
     proof(9, "digest-misloaded", 0, snapshots),
     proof(10, "touches-unheard", 0, without_ephemerals),
-    proof(11, "lagging-server-taken", 17, any),
+    proof(11, "lagging-server-taken", 0, clients_move_to_a_lagging_member),
     proof(12, "answer-of-another", 0, calm),
     proof(13, "event-lost", 0, any),
     proof(14, "emptied-disk-trusted", 10, any),
     proof(15, "settled-silent", 2, any),
     proof(16, "cut-off-member-answers", 0, cut_off_voters),
+    proof(17, "silent-connection-kept", 0, forgotten_connections_with_a_bound),
+    proof(18, "suspicion-ends-role", 0, follower_blip_with_disconnects),
 ];

@@ -8,11 +8,15 @@ use crate::crowds::{
     closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
     long_acl, long_multi, sequence_overflow,
 };
-use crate::cut_off::{cut_off_observers, cut_off_voters, cut_off_with_longer_timeouts, deposed_leader};
+use crate::cut_off::{
+    cut_off_observers, cut_off_voters, cut_off_with_longer_timeouts, deposed_leader,
+    restarts_beside_idle_clients,
+};
 use crate::dialling::{
     last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
 };
-use crate::heap::{MS, SECOND};
+use crate::disturbances;
+use crate::heap::{MS, SECOND, Time};
 use crate::holding::{
     changes_of_leader, clients_move_before_an_election, followers_rejoin, minority_with_longer_log,
 };
@@ -96,17 +100,26 @@ pub fn flips_in_long_logs(plan: &mut Plan) {
     (plan.shape.snap_count, plan.shape.window) = (100_000, 500);
 }
 
-/// A member is down for so long that the leader sends it a snapshot, which was taken at the end of an epoch.
-/// A bit of that snapshot flips later.
-pub fn flips_in_a_received_snapshot(plan: &mut Plan) {
+/// A follower's sync fails, and its process restarts while the unsynced pages are still cached.
+fn restart_after_a_failed_sync(plan: &mut Plan) {
     use crate::faults::{Fault, FaultKind};
-    let who = plan.seed as usize % plan.shape.voters;
-    (plan.shape.window, plan.shape.snap_count, plan.shape.zxids_left) = (5, 100_000, None);
-    plan.faults = Some(vec![
-        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: FaultKind::Crash { who, op: None } },
-        Fault { at: 34 * SECOND, lasts: SECOND, what: FaultKind::PowerCut },
-        Fault { at: 65 * SECOND, lasts: SECOND, what: FaultKind::Flip { who, log: false, dies: true } },
-    ]);
+    let mut faults = Vec::new();
+    for round in 0..6 {
+        let at = (3 + 3 * round) * SECOND;
+        faults.push(Fault {
+            at,
+            lasts: 2 * SECOND,
+            what: FaultKind::DiskFails { who: 0, op: 1 + round % 3 },
+        });
+        faults.push(Fault {
+            at: at + 500 * MS,
+            lasts: 100 * MS,
+            what: FaultKind::Crash { who: 0, op: None },
+        });
+    }
+    plan.faults = Some(faults);
+    plan.image_every = 1;
+    plan.length = 22 * SECOND;
 }
 
 /// A member is down for so long that the leader sends it a snapshot, and its disk fails at about that time.
@@ -164,6 +177,71 @@ pub fn leader_restarts_unnoticed(plan: &mut Plan) {
     ]);
     // Many seeds are needed before a crash leaves such a hole, so each run is kept short.
     plan.length = 10 * SECOND;
+}
+
+/// Clients keep leaving members whose packets to the others are delayed for `delay`, one member after another.
+fn clients_leave_delayed_members(plan: &mut Plan, delay: Time) {
+    use crate::faults::{Fault, FaultKind};
+    crate::last_copy::scripted(plan, Vec::new());
+    let period = delay + 300 * MS;
+    let mut faults = Vec::new();
+    for round in 0..60 * SECOND / period {
+        let at = 2 * SECOND + round * period;
+        let who = round as usize % 3;
+        let directions = (0..3).filter(|other| *other != who).map(|other| (who, other)).collect();
+        faults.push(Fault { at, lasts: delay, what: FaultKind::Cut { directions, port: None } });
+        faults.push(Fault { at: at + 200 * MS, lasts: 0, what: FaultKind::Disconnect });
+    }
+    plan.faults = Some(faults);
+    plan.length = 64 * SECOND;
+    plan.shape.voters = 3;
+    plan.shape.clients = 8;
+    plan.shape.pipeline_depth = 6;
+    plan.shape.think_time = 30 * MS;
+    plan.shape.local_sessions = false;
+    plan.shape.read_only = false;
+}
+
+/// Some clients leave a member just after they have asked it to close their sessions.
+fn closes_are_delayed(plan: &mut Plan) {
+    clients_leave_delayed_members(plan, 700 * MS);
+}
+
+/// Some clients close their upgraded sessions while a write that they left at another member is still delayed.
+fn writes_outlive_their_sessions(plan: &mut Plan) {
+    clients_leave_delayed_members(plan, 4 * SECOND);
+    plan.shape.liveness.silence = [None; 2];
+    plan.shape.local_sessions = true;
+}
+
+/// One follower gets its commits late, and clients keep moving to it.
+pub fn clients_move_to_a_lagging_member(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
+    let slow = |from| Fault {
+        at: 2 * SECOND,
+        lasts: 20 * SECOND,
+        what: FaultKind::Slow { from, to: 0, extra: 400 * MS },
+    };
+    let moves = (3..20).map(|at| Fault { at: at * SECOND, lasts: 0, what: FaultKind::Disconnect });
+    plan.faults = Some((1..plan.shape.voters).map(slow).chain(moves).collect());
+    plan.length = 22 * SECOND;
+}
+
+/// A member with a foreign directory takes part in a restart of all members, and hears of the others late.
+fn stray_member_hears_late(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
+    plan.shape.dials = false;
+    mistakes::with(plan, Mistake::LateForeignDirectory);
+    let faults = plan.faults.get_or_insert_default();
+    let Some(&Fault { at, what: FaultKind::Mistake { who, .. }, .. }) = faults.get(2) else { return };
+    faults.push(Fault { at, lasts: MS, what: FaultKind::RestartAll });
+    for from in (0..plan.shape.voters).filter(|from| *from != who) {
+        faults.push(Fault {
+            at,
+            lasts: 5 * SECOND,
+            what: FaultKind::Slow { from, to: who, extra: 2 * SECOND },
+        });
+    }
 }
 
 /// An observer is removed from the configuration and then runs an election, which puts it in the same
@@ -295,7 +373,7 @@ pub const ALL: &[Scenario] = &[
         "ZOOKEEPER-2560: a torn record at the end keeps a server from starting",
         "torn-tail-refused",
         &["I14"],
-        27,
+        21,
     ),
     row(
         "empty members elect each other before the member with the data is heard",
@@ -330,8 +408,8 @@ pub const ALL: &[Scenario] = &[
         .shaped(|plan| mistakes::with(plan, Mistake::EnsembleOfOne)),
     row("a member stands for election after a standalone start", "standalone-tail-trusted", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
-    row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 12)
-        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+    row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 0)
+        .shaped(stray_member_hears_late),
     row("a member stands against a majority with another history", "outnumbered-member-votes", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
     row("a member stands after it has refused a leader", "refusing-member-votes", &["I14"], 0)
@@ -390,15 +468,9 @@ pub const ALL: &[Scenario] = &[
         "a failed sync is forgotten by a restart, and a power cut takes what was promised",
         "failed-sync-forgotten",
         &["I4"],
-        7064,
-    ),
-    row(
-        "a damaged snapshot is passed over although the logs lack what it held",
-        "damaged-snapshot-skipped",
-        &["I8", "I9"],
         0,
     )
-    .shaped(flips_in_a_received_snapshot),
+    .shaped(restart_after_a_failed_sync),
     row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 0)
         .shaped(disk_fails_during_snapshot_transfer),
     // Quorums, elections, liveness.
@@ -415,7 +487,7 @@ pub const ALL: &[Scenario] = &[
     row("the election waits for the vote of the silent leader", "silent-vote-awaited", &["I15"], 0)
         .shaped(silence::isolated_leader),
     row("a leader that hears no quorum leads for syncLimit", "silent-quorum-awaited", &["I15"], 0)
-        .shaped(silence::isolated_leader),
+        .shaped(disturbances::blocked_winner),
     row("one silent follower deposes the leader", "one-silent-follower-deposes", &["I15"], 0)
         .shaped(silence::deaf_follower),
     row("a member takes its own pause for the silence of others", "own-pause-is-silence", &["I15"], 0)
@@ -434,15 +506,44 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::slow_disks_elect),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
-    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 137)
+    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 316)
         .shaped(leader_restarts_unnoticed),
     row("CORDS (FAST '17): a leader without a quorum leads on", "leads-without-quorum", &["I15"], 1),
+    row("one suspicious follower leaves its leader", "suspicion-ends-role", &["I18"], 0)
+        .shaped(disturbances::blips),
+    row("a leader steps down in a blip", "unheard-leader-steps-down", &["I18"], 0)
+        .shaped(disturbances::blips),
+    row("followers elect before TCP has resumed the leader's links", "backoff-unawaited", &["I18"], 0)
+        .shaped(disturbances::blips),
+    row("a leader without a quorum keeps the hub of a star", "lost-quorum-unreported", &["I15"], 0)
+        .shaped(disturbances::star),
+    row("a candidate that reaches no quorum wins for ever", "unreachable-member-stands", &["I15"], 4)
+        .shaped(disturbances::star),
+    row("a slow handshake is taken for an unreachable leader", "slow-handshake-is-silence", &["I15"], 0)
+        .shaped(disturbances::slow_handshakes),
+    row(
+        "an election waits on connections that a firewall has forgotten",
+        "silent-connection-kept",
+        &["I15"],
+        0,
+    )
+    .shaped(disturbances::forgotten_connections),
+    row("a deposed leader needs a snapshot", "deposed-leader-gets-snapshot", &["I15"], 0)
+        .shaped(disturbances::leader_blip),
+    row("a blip disconnects clients that could have waited", "clients-released-early", &["I15"], 12)
+        .shaped(disturbances::blips),
+    row("a member that is cut off keeps its clients for too long", "cut-off-clients-kept", &["I15"], 1)
+        .shaped(disturbances::cut_off_with_idle_clients),
+    row("a member with a stalled disk holds its clients", "stalled-member-holds", &["I15"], 0)
+        .shaped(disturbances::frozen_follower),
+    row("the members around the hub of a star never join it", "isolated-member-never-joins", &["I15"], 0)
+        .shaped(disturbances::star),
     // Sessions, clients, watches.
     row("sessions that are heard of elsewhere expire", "touches-unheard", &["I10"], 0),
     row("ZOOKEEPER-1208: a local session's ephemerals outlive it", "upgrade-untold", &["I10"], 0)
         .shaped(local_sessions),
-    row("a session that has ended writes as if it were a local one", "ended-session-writes", &["I10"], 113)
-        .shaped(local_sessions),
+    row("a session that has ended writes as if it were a local one", "ended-session-writes", &["I10"], 0)
+        .shaped(writes_outlive_their_sessions),
     row(
         "sessions that end together hold up their leader until it is deposed",
         "crowd-ends-at-once",
@@ -554,7 +655,7 @@ pub const ALL: &[Scenario] = &[
         "the leader does not notice a silent observer behind a relay",
         "silent-observer-unreported",
         &["I16"],
-        10,
+        30,
     )
     .shaped(cut_off_observers),
     row("the next leader expires a resumed session too early", "longer-timeout-unlogged", &["I16"], 0)
@@ -570,10 +671,12 @@ pub const ALL: &[Scenario] = &[
         "a restarted learner hides activity that it never reported",
         "rejoin-closes-report-gap",
         &["I16"],
-        11815,
-    ),
-    row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 14894),
-    row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 0)
+        139,
+    )
+    .shaped(restarts_beside_idle_clients),
+    row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 4)
+        .shaped(closes_are_delayed),
+    row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 3)
         .shaped(deposed_leader),
     row(
         "a commit overtakes a sync that waits for its round of pings",
@@ -583,7 +686,7 @@ pub const ALL: &[Scenario] = &[
     )
     .shaped(confirmed_syncs),
     row("a leader that cannot hear its followers is elected again", "deaf-leader-stands-again", &["I15"], 0)
-        .shaped(crate::silence::deaf_leader),
+        .shaped(disturbances::blocked_winner),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",
@@ -591,7 +694,8 @@ pub const ALL: &[Scenario] = &[
         &["I11"],
         0,
     ),
-    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 17),
+    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 0)
+        .shaped(clients_move_to_a_lagging_member),
     row("watches that are set again miss what changed", "set-watches-silent", &["I13"], 0),
     row("ZOOKEEPER-3145: watchers are not told", "event-lost", &["I13"], 0),
     row("a one-shot watch fires twice", "one-shot-stays", &["I13"], 0),

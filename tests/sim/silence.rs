@@ -10,11 +10,11 @@ use crate::net::{MemberIndex, Port};
 use crate::plan::{Expect, Liveness, Plan};
 
 /// The time at which the fault begins in most scenarios.
-const AT: Time = 5 * SECOND;
+pub const AT: Time = 5 * SECOND;
 
 /// Sets up a fast network, fast disks and the default liveness settings of a real server. Returns the member
 /// that will be the first leader.
-fn healthy(plan: &mut Plan) -> MemberIndex {
+pub fn healthy(plan: &mut Plan) -> MemberIndex {
     scripted(plan, Vec::new());
     let shape = &mut plan.shape;
     shape.network_delay = shape.network_delay.min(MS);
@@ -33,24 +33,24 @@ fn healthy(plan: &mut Plan) -> MemberIndex {
     shape.voters - 1
 }
 
-fn add(plan: &mut Plan, at: Time, lasts: Time, what: FaultKind) {
+pub fn add(plan: &mut Plan, at: Time, lasts: Time, what: FaultKind) {
     plan.faults.get_or_insert_default().push(Fault { at, lasts, what });
 }
 
-fn isolate(who: MemberIndex, voters: usize) -> FaultKind {
+pub fn isolate(who: MemberIndex, voters: usize) -> FaultKind {
     let others = (0..voters).filter(|other| *other != who);
     FaultKind::Cut { directions: others.flat_map(|other| [(who, other), (other, who)]).collect(), port: None }
 }
 
 /// The leader is cut off in both directions. The other members must replace it without waiting for
-/// `syncLimit` or for its vote, and the leader must step down.
+/// `syncLimit` or for its vote, and the leader must join them when it is back.
 pub fn isolated_leader(plan: &mut Plan) {
     let leader = healthy(plan);
     add(plan, AT, 4 * SECOND, isolate(leader, plan.shape.voters));
     plan.expectations = vec![
         (AT, Expect::Leaders(1)),
         (AT + 1090 * MS, Expect::Leaders(2)),
-        (AT + 1090 * MS, Expect::NotServing(leader)),
+        (AT + 4500 * MS, Expect::Follows(leader)),
         (plan.length, Expect::Leaders(2)),
     ];
 }
@@ -80,7 +80,7 @@ pub fn deaf_follower(plan: &mut Plan) {
         directions.push((0, leader));
     }
     add(plan, AT, 8 * SECOND, FaultKind::Cut { directions, port: None });
-    plan.expectations = vec![(AT + 2 * SECOND, Expect::NotServing(0)), (plan.length, Expect::Leaders(1))];
+    plan.expectations = vec![(AT + 7 * SECOND, Expect::NotServing(0)), (plan.length, Expect::Leaders(1))];
 }
 
 /// The leader receives nothing on its quorum port, while the election port still works in both directions.
@@ -88,7 +88,7 @@ pub fn deaf_leader(plan: &mut Plan) {
     let leader = healthy(plan);
     let directions = (0..leader).map(|follower| (follower, leader)).collect();
     add(plan, AT, 8 * SECOND, FaultKind::Cut { directions, port: Some(Port::Quorum) });
-    plan.expectations = vec![(AT + 2 * SECOND, Expect::Leaders(2)), (plan.length, Expect::Leaders(2))];
+    plan.expectations = vec![(AT + 2500 * MS, Expect::Leaders(2)), (plan.length, Expect::Leaders(2))];
 }
 
 /// One follower of an idle ensemble is cut off. Half a second later, the leader is asked to transfer

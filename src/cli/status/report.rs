@@ -21,7 +21,8 @@ use crate::zab::quorum::server_id;
 
 /// Metrics that, while above zero, mean that a member cannot be counted towards a quorum. Each comes with the
 /// problem to report.
-const DISABLING: [(&str, &str); 5] = [
+const DISABLING: [(&str, &str); 6] = [
+    ("oxkeeper_cut_off", "it has lost contact with the ensemble; check the network between the members"),
     ("oxkeeper_disk_stalled", "its disk does not respond"),
     ("unrecoverable_error_count", "its storage has failed"),
     ("oxkeeper_relearning", "it has no data that it can trust, and is waiting to synchronize from a leader"),

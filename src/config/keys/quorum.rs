@@ -51,12 +51,12 @@ table! {
                  for it starts another election. With -1, only initLimit applies.";
         ELECTION_HOLD_MS: i64 =
             "electionHoldMs" "zookeeper.electionHoldMs" from(0), "5000" "ms" WORKS, "Oxkeeper only. How long a member keeps client connections open while it has no leader, up \
-                 to a quarter of each connection's session timeout. With 0 they are closed immediately, as \
+                 to two thirds of each connection's session timeout. With 0 they are closed immediately, as \
                  in ZooKeeper.";
         PEER_SILENCE_MS: i64 =
             "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "A new election starts if \
-                 the followers hear nothing from an Oxkeeper leader for this long, or if the leader does not \
-                 hear from a quorum for this long. The effective minimum is 400. This also limits how long \
+                 a quorum of voters that can reach each other has heard nothing from an Oxkeeper leader for \
+                 this long. The effective minimum is 400. This also limits how long \
                  an elected leader's disk may stall. With 0, only syncLimit and initLimit apply. Members \
                  that run ZooKeeper are always subject to those two limits only.";
         EMPTY_MEMBER_WAIT: i64 =
@@ -90,7 +90,8 @@ table! {
         QUORUM_CNXN_TIMEOUT_MS: i64 =
             "quorumCnxnTimeoutMs" "zookeeper.quorumCnxnTimeoutMs" ANY_INT, "-1" "ms" WORKS, "Timeout for the handshake on an election connection. -1 means syncLimit ticks.";
         TCP_KEEP_ALIVE: bool =
-            "tcpKeepAlive" "zookeeper.tcpKeepAlive" BOOL, "false" "" WORKS, "Enable TCP keepalive on election connections.";
+            "tcpKeepAlive" "zookeeper.tcpKeepAlive" BOOL, "true" "" WORKS, "Send TCP keepalives on idle election connections every 30 seconds, so that \
+                 firewalls do not forget them. ZooKeeper's default is false.";
         ELECTION_PORT_BIND_RETRY: i64 =
             "electionPortBindRetry" "zookeeper.electionPortBindRetry" from(0), "3" "attempts" WORKS, "Number of attempts to bind the election port. 0 means unlimited.";
         "forward_learner_requests_to_commit_processor_disabled" "zookeeper.forward_learner_requests_to_commit_processor_disabled" BOOL, "false" "" no_effect("requests from learners never share a queue with the leader's reads"), "Make requests from learners bypass the commit processor of ZooKeeper's leader.";

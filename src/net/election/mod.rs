@@ -43,7 +43,7 @@ use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::jute::Writer;
 use crate::limits::ELECTION_THREADS;
-use crate::peer::{Heartbeat, Notification};
+use crate::peer::{Heartbeat, Notification, Probe};
 use crate::types::ServerId;
 
 use address_book::AddressBook;
@@ -64,6 +64,11 @@ pub enum ElectionEvent {
         /// The sender.
         from: ServerId,
         heartbeat: Heartbeat,
+    },
+    Probe {
+        /// The sender.
+        from: ServerId,
+        probe: Probe,
     },
     /// The connection to this member was lost, or an attempt to connect to it failed.
     PeerLost(ServerId),
@@ -169,6 +174,17 @@ impl ElectionNetwork {
     pub(crate) fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
         let frame = framed(|body| heartbeat.encode(body));
         self.shared.peers.post(to, |channel| channel.post_heartbeat(frame));
+        dial::begin_if_needed(&self.shared, to);
+    }
+
+    /// Queues a question or an answer of the pre-vote, without replacing a queued notification.
+    pub(crate) fn send_probe(&self, to: ServerId, probe: &Probe) {
+        let frame = framed(|body| probe.encode(body));
+        let now = self.shared.peers.clock().now();
+        self.shared.peers.post(to, |channel| match probe.is_question {
+            true => channel.post_question(frame, now),
+            false => channel.post_answer(frame),
+        });
         dial::begin_if_needed(&self.shared, to);
     }
 }

@@ -1,4 +1,4 @@
-//! Sends and receives notifications and heartbeats on an established election connection.
+//! Sends and receives notifications, probes and heartbeats on an established election connection.
 //!
 //! # Invariants
 //!
@@ -19,11 +19,12 @@ use tracing::{debug, info, warn};
 use super::config::ElectionConfig;
 use super::{ElectionContext, ElectionEvent};
 use crate::limits::{
-    ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
+    ELECTION_KEEPALIVE_SECONDS, ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS,
+    PEER_NOTIFICATION_BYTES,
 };
 use crate::net::peering::{PeerConnection, describe_io_error};
 use crate::os::clock;
-use crate::peer::{BadPacket, Heartbeat, Notification};
+use crate::peer::{BadPacket, Heartbeat, Notification, Probe};
 use crate::types::{Rate, ServerId, TokenBucket};
 
 /// The reason why an election connection ended.
@@ -51,7 +52,10 @@ pub(crate) fn set_socket_options(stream: &TcpStream, config: &ElectionConfig) {
     let millis = u32::try_from(ELECTION_WRITE_MS).unwrap_or(u32::MAX);
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
     if config.keep_alive {
+        let idle = Duration::from_secs(ELECTION_KEEPALIVE_SECONDS);
         let _ = rustix::net::sockopt::set_socket_keepalive(stream, true);
+        let _ = rustix::net::sockopt::set_tcp_keepidle(stream, idle);
+        let _ = rustix::net::sockopt::set_tcp_keepintvl(stream, idle);
     }
 }
 
@@ -117,6 +121,7 @@ async fn run(
                         // call-back request sent to that address.
                         shared.peers.history(peer).answered();
                     }
+                    shared.peers.received(peer);
                     event.into_iter().for_each(|event| shared.emit(event));
                     pace_message(&mut bucket).await;
                 }
@@ -150,6 +155,9 @@ fn next_message(
     }
     conn.read_buffer.advance(4);
     let body = conn.read_buffer.split_to(length);
+    if let Some(probe) = Probe::decode(&body) {
+        return Ok(Some(Some(ElectionEvent::Probe { from, probe })));
+    }
     Ok(Some(match Heartbeat::decode(&body) {
         Some(heartbeat) => Some(ElectionEvent::Heartbeat { from, heartbeat }),
         None => Notification::decode(&body)?.map(|note| ElectionEvent::Notification { from, note }),

@@ -149,6 +149,11 @@ impl PeerTable {
         self.contact.notified()
     }
 
+    /// See [`Channel::received`].
+    pub(crate) fn received(&self, from: ServerId) {
+        self.with(from, |peer| peer.channel.received());
+    }
+
     /// See [`Channel::reached`].
     pub(crate) fn reached(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.reached())

@@ -68,7 +68,9 @@ impl Node {
         loop {
             match timeout(LIMIT, self.events.recv()).await.expect("in time").expect("an event") {
                 ElectionEvent::Notification { from, note } => return (from.0, note.election_epoch),
-                ElectionEvent::PeerLost(_) | ElectionEvent::Heartbeat { .. } => {}
+                ElectionEvent::PeerLost(_)
+                | ElectionEvent::Heartbeat { .. }
+                | ElectionEvent::Probe { .. } => {}
             }
         }
     }

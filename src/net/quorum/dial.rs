@@ -81,6 +81,7 @@ async fn connect_with_retries(
         let left = deadline.saturating_duration_since(Instant::now());
         let dialled = connect(&addresses, left, &pauses, &history).await?;
         history.connected(&dialled);
+        shared.emit(LinkEvent::Progress { link });
         let Dialled { stream, host, to: at, has_alternative } = dialled;
         if let Some(found) = shared.links.lock().get_mut(&link) {
             found.unanswered = has_alternative.then(|| (at, Arc::clone(&history)));

@@ -6,7 +6,7 @@ use crate::lineage::{Conflict, LineageTracker};
 use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
-use crate::zab::{DurableState, ElectionConfig, Membership, Proposal};
+use crate::zab::{DurableState, ElectionConfig, Membership, Proposal, peer_limit};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub struct MemberConfig {
     pub sync_limit: u32,
     /// The maximum interval between two rounds of pings while this member is the leader.
     pub ping_interval: Duration,
-    /// `peerSilenceMs`: how long a peer may stay silent before it is considered lost. If this is `None`, only
+    /// `peerSilenceMs`: how long a peer may stay silent before the pre-vote may end the role. If this is `None`, only
     /// `syncLimit` applies, and a leader does not step down merely because its disk is stalled.
     pub peer_silence: Option<Duration>,
     /// How long the disk may go without completing a pending operation before it is considered stalled.
@@ -137,6 +137,17 @@ impl MemberConfig {
             election_hold: Duration::from_secs(5),
             seed,
         }
+    }
+
+    /// The time between two rounds of pings. ZooKeeper's leader pings twice per tick, and the interval must never
+    /// be longer than that.
+    pub(super) fn effective_ping_interval(&self) -> Duration {
+        self.ping_interval.min(self.tick / 2)
+    }
+
+    /// The silence limit that applies unless a leader has reported its own ping interval.
+    pub(super) fn silence_limit(&self) -> Option<Duration> {
+        self.peer_silence.map(|silence| peer_limit(silence, self.effective_ping_interval()))
     }
 
     pub(super) fn membership(&self) -> Membership {

@@ -14,8 +14,10 @@ use super::second_site::SecondSite;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Conflict, Fingerprint, HistorySummary, LineageTracker};
+use crate::peer::Stance;
 use crate::replica::{DiskOp, Node};
 use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
+use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
 
 /// The state that all phases share. The member passes it to the current phase with every call.
@@ -33,6 +35,7 @@ pub(super) struct MemberContext {
     /// The election is needed in every phase, because a member that has a role still answers the
     /// notifications of LOOKING members.
     pub election: Election,
+    pub pre_vote: PreVote,
     /// Determines whether the data on disk may count in an election.
     pub history: HistoryState,
     /// Tracks the committed part of the log, which no leader may remove.
@@ -66,6 +69,11 @@ impl MemberContext {
 
     pub(crate) fn report(&mut self, change: RoleChange) {
         self.outbox.push(MemberOutput::Role(change));
+    }
+
+    pub(crate) fn viewpoint(&self, stance: Stance, now: Instant) -> Viewpoint {
+        let current_epoch = *self.promises.current_epoch.get();
+        Viewpoint { stance, current_epoch, quorums: self.membership.quorums(), now }
     }
 
     /// Records a configuration that a leader has proposed. Returns whether it is new to this member.

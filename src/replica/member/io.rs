@@ -7,7 +7,7 @@ use super::last_copy::LastCopyWarning;
 use super::links::OpenSnapshot;
 use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use crate::config::quorum::Ensemble;
-use crate::peer::{Heartbeat, Notification, Packet};
+use crate::peer::{Heartbeat, Notification, Packet, Probe};
 use crate::replica::{DiskDone, DiskOp, Input};
 use crate::types::{LinkId, ServerId, ServerRole, Zxid};
 use crate::zab::sites::{Promotion, PromotionReport};
@@ -24,6 +24,8 @@ pub enum MemberInput {
     /// A heartbeat that arrived on an election connection. In an ensemble that spans two sites, it reports
     /// the state of the sender, which can be in either site.
     Heartbeat { from: ServerId, heartbeat: Heartbeat },
+    /// A question or an answer of the pre-vote that arrived on an election connection.
+    Probe { from: ServerId, probe: Probe },
     /// The election connection to the given member was lost, or could not be established.
     PeerLost(ServerId),
     /// The link requested by [`MemberOutput::Dial`] is established.
@@ -40,7 +42,8 @@ pub enum MemberInput {
     /// A packet arrived.
     Packet { link: LinkId, packet: Packet },
     /// Part of a snapshot or of a log range was sent or received. The I/O layer must report this at least
-    /// once per tick during a transfer, so that a long transfer is not mistaken for an unresponsive peer.
+    /// once per tick during a transfer, so that a long transfer is not mistaken for an unresponsive peer. It
+    /// also reports this when a dial has opened its TCP connection, because the handshakes may take long.
     Progress { link: LinkId },
     /// A [`LinkItem::Log`] or [`LinkItem::Snapshot`] has been sent completely.
     Sent { link: LinkId },
@@ -70,6 +73,8 @@ pub enum MemberOutput {
     Notify { to: ServerId, note: Notification },
     /// Send a heartbeat over the election connection.
     Heartbeat { to: ServerId, heartbeat: Heartbeat },
+    /// Send a question or an answer of the pre-vote over the election connection.
+    Probe { to: ServerId, probe: Probe },
     /// Open a link to the leader, or to a relaying follower.
     Dial {
         link: LinkId,

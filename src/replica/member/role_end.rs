@@ -6,6 +6,7 @@ use crate::replica::{BadProposal, CannotPropose, Divergence};
 use crate::types::{Generation, ServerId};
 use crate::zab::leader::{QuorumLoss, StepDownReason};
 use crate::zab::learner::LeaveReason;
+use crate::zab::pre_vote::Verdict;
 use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::VecDeque;
 
@@ -61,8 +62,10 @@ pub enum RoleEnd {
     JoinFailed { master: ServerId, phase: &'static str, cause: String },
     #[error("the connection to {master} ended during {phase}: {cause}")]
     LinkLost { master: ServerId, phase: &'static str, cause: String },
-    #[error("nothing was received from {0} within peerSilenceMs")]
-    MasterSilent(ServerId),
+    #[error("{master} has been silent or without a quorum for peerSilenceMs, and {verdict}")]
+    MasterSilent { master: ServerId, verdict: Verdict },
+    #[error("no quorum of voters responded within peerSilenceMs, and {0}")]
+    QuorumSilent(Verdict),
     /// The ZAB learner gave up, for example because the leader timed out or sent an unexpected packet.
     #[error(transparent)]
     LeftLeader(LeaveReason),
@@ -82,6 +85,14 @@ pub enum RoleEnd {
 }
 
 impl RoleEnd {
+    /// Returns whether the role's peers were silent for all of `syncLimit`.
+    pub(super) fn is_sync_timeout(&self) -> bool {
+        matches!(
+            self,
+            RoleEnd::LeftLeader(LeaveReason::Timeout { .. }) | RoleEnd::NoQuorum(QuorumLoss::SyncLimit)
+        )
+    }
+
     /// Returns whether client connections may stay open until the next role starts. This is the case if the
     /// member expects to serve again soon, from the same tree.
     pub(crate) fn allows_hold(&self) -> bool {
@@ -96,7 +107,8 @@ impl RoleEnd {
             | RoleEnd::LeaderPassedOver(_)
             | RoleEnd::JoinFailed { .. }
             | RoleEnd::LinkLost { .. }
-            | RoleEnd::MasterSilent(_)
+            | RoleEnd::MasterSilent { .. }
+            | RoleEnd::QuorumSilent(_)
             | RoleEnd::LeftLeader(_)
             | RoleEnd::NoQuorum(_)
             | RoleEnd::SteppedDown(_)

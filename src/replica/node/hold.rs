@@ -29,7 +29,7 @@
 use super::hold_state::{HoldStage, HoldState};
 use super::{Node, Parts};
 use crate::disk::Durable;
-use crate::limits::{HOLD_SHARE_OF_TIMEOUT, LOCAL_HOLD_SHARE_OF_TIMEOUT};
+use crate::limits::LOCAL_HOLD_SHARE_OF_TIMEOUT;
 use crate::proto::OpCode;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
@@ -119,12 +119,10 @@ impl Node {
         if longest.is_zero() || mutant::on("connections-end-with-role") {
             return Vec::new();
         }
-        // A held client gets no replies, not even to pings. Hold it for only a fraction of its session
-        // timeout, so that it still has time to reach another server before the session expires.
         let deadline = |conn: &Arc<Conn>| {
             let session = conn.session()?;
             let timeout = Duration::from_millis(session.timeout_ms().into());
-            let mut at = now + longest.min(timeout / HOLD_SHARE_OF_TIMEOUT);
+            let mut at = (now + longest).min(self.reconnect_deadline(timeout));
             // The next leader's history shows whether a global session has moved or expired. Nothing records
             // that the client of a local session has given up, so only time can rule that out. The time
             // counts from the last contact, because this process may have been paused since then.
@@ -235,7 +233,7 @@ impl Node {
         self.hold.as_ref()?.deadlines.last().map(|(at, _)| *at)
     }
 
-    /// Closes the connections whose hold deadline has passed. Their clients still have most of their session
+    /// Closes the connections whose hold deadline has passed. Their clients still have a third of their session
     /// timeout left to find a member that has a leader.
     pub(crate) fn close_overdue(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
@@ -247,6 +245,13 @@ impl Node {
         }
         let overdue = hold.deadlines.split_off(first_overdue);
         self.drop_held(overdue.iter().map(|(_, conn)| conn), TOOK_TOO_LONG);
+    }
+
+    /// Closes the connections that are still held, because this member will not serve again soon.
+    pub(crate) fn release_held_clients(&mut self, why: &'static str, now: Now) {
+        if self.hold_deadline().is_some() {
+            self.close_held(why, now);
+        }
     }
 
     /// Closes all held connections and ends the hold. The postponed history is applied without waiting for an
@@ -273,7 +278,11 @@ impl Node {
     }
 
     /// Closes the connections in `conns` that are still open, and reports their number in a single event.
-    fn drop_held<'c>(&mut self, conns: impl IntoIterator<Item = &'c Arc<Conn>>, why: &'static str) {
+    pub(super) fn drop_held<'c>(
+        &mut self,
+        conns: impl IntoIterator<Item = &'c Arc<Conn>>,
+        why: &'static str,
+    ) {
         let mut connections = 0;
         for conn in conns.into_iter().filter(|conn| conn.phase() != ConnPhase::Closed) {
             self.wakeups.drop_conn(&self.shared, conn, why);

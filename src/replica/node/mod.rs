@@ -20,6 +20,7 @@
 //! * Each input causes at most one bounded step of work. If work is left, [`Node::poll_timeout`] returns a
 //!   deadline that has already passed, and [`Node::handle_timeout`] continues the work.
 
+mod cut_off;
 mod ensemble;
 mod hold;
 mod hold_state;

@@ -3,7 +3,7 @@
 //! | path | status 200 | status 503 |
 //! |---|---|---|
 //! | `/livez` | the process is running | the server has stopped serving permanently |
-//! | `/readyz` | the server accepts reads and writes | the server is not serving, is about to stop, lags too far, or is read-only |
+//! | `/readyz` | the server accepts reads and writes | the server is not serving, is cut off, is about to stop, lags too far, or is read-only |
 //! | `/leaderz` | the server is ready, and is the leader or standalone | the server is not ready or not the leader |
 //!
 //! # Invariants
@@ -19,7 +19,7 @@ use crate::types::ServerRole;
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
 pub(crate) fn probe(path: &str, state: &ServerState, metrics: &Metrics) -> Option<Reply> {
-    let mode = state.serving().filter(|_| !state.is_draining()).map(|_| {
+    let mode = state.serving().filter(|_| !state.is_draining() && metrics.own.cut_off.get() == 0).map(|_| {
         state.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     });
     let (well, word) = match path {

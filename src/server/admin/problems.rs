@@ -99,6 +99,11 @@ fn problems_from_metrics(metrics: &Metrics) -> impl Iterator<Item = (&'static st
             "check its CPU and the watches of its clients",
         ),
         (
+            own.cut_off.get(),
+            "this member has lost contact with the ensemble",
+            "check the network between the members",
+        ),
+        (
             own.disk_stalled.get(),
             "the disk is not responding",
             "check the devices that hold dataDir and dataLogDir",

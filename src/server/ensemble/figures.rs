@@ -257,6 +257,24 @@ impl MemberMetrics {
         self.metrics.own.leader_refused.set(refuses.into());
     }
 
+    /// Publishes whether the member is cut off, and logs each change.
+    pub(crate) fn update_cut_off(&self, is_cut_off: bool) {
+        let gauge = &self.metrics.own.cut_off;
+        if gauge.get() == u64::from(is_cut_off) {
+            return;
+        }
+        gauge.set(is_cut_off.into());
+        if is_cut_off {
+            warn!(
+                "no contact with a leader and a quorum for peerSilenceMs; this member keeps its role unless the \
+                 voters agree on an election, and accepts no new clients meanwhile; check the network between \
+                 the members"
+            );
+        } else {
+            info!("this member is no longer waiting for contact in its role");
+        }
+    }
+
     /// Updates the number of damaged file sets that were moved aside. Counting them lists directories, so it
     /// runs on a separate thread.
     pub(crate) fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {

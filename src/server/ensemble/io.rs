@@ -88,6 +88,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         match output {
             MemberOutput::Notify { to, note } => election.send(to, &note),
             MemberOutput::Heartbeat { to, heartbeat } => election.send_heartbeat(to, &heartbeat),
+            MemberOutput::Probe { to, probe } => election.send_probe(to, &probe),
             MemberOutput::Dial { link, to, relay } => {
                 links.dial(link, to, if relay { LinkPort::Observers } else { LinkPort::Quorum });
             }
@@ -232,6 +233,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             self.metrics.count_damaged_sets(&self.log);
         }
         self.metrics.update_lag(member.node().apply_lag());
+        self.metrics.update_cut_off(member.is_cut_off());
         self.metrics.update_disk_stall(member.is_disk_stalled());
         self.metrics.set_leader_refused(member.refuses_leader());
         if let Some(sites) = member.site_status() {

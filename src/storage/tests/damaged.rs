@@ -10,6 +10,7 @@ use crate::disk::mem::MemDisk;
 use crate::storage::snapshot::{SnapshotVisitor, SnapshotWriter, read_snapshot};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
+use crate::types::mutant::assert_detects;
 use std::convert::Infallible;
 
 /// The first transaction of the next epoch. It may follow any earlier zxid, so it does not reveal a gap
@@ -48,6 +49,10 @@ fn recovery_fails_if_an_installed_snapshot_is_damaged() {
 /// lost them from the log. This member never acknowledged them, but later transactions depend on them.
 #[test]
 fn recovery_fails_if_the_log_cannot_rebuild_a_damaged_snapshot() {
+    assert_detects(&["damaged-snapshot-skipped"], recover_without_the_logs_of_a_damaged_snapshot);
+}
+
+fn recover_without_the_logs_of_a_damaged_snapshot() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=7);

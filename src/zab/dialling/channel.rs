@@ -7,6 +7,9 @@
 //! While a notification is waiting to be sent, a failed dial is retried a few times with exponential backoff.
 //! After that the channel is idle until the election resends its notification.
 //!
+//! A connection on which a question of the pre-vote stays unanswered is *renewed*. A firewall may have forgotten it,
+//! or TCP may be pausing between two retransmissions after an outage. It stays in use until the new one is open.
+//!
 //! # Invariants
 //!
 //! * A request for a call-back is never delayed by the backoff, or by an attempt that began while the peer
@@ -14,7 +17,7 @@
 //!   without this member's vote.
 //! * Only the newest notification is sent. A notification that is replaced while it is queued is dropped.
 
-use crate::limits::ELECTION_REDIALS;
+use crate::limits::{ELECTION_REDIALS, ELECTION_RENEWAL_MS};
 use crate::peer::PeerState;
 use crate::types::{Instant, ServerId, mutant};
 use bytes::Bytes;
@@ -102,6 +105,12 @@ pub struct Channel {
     /// The last notification that was sent, if it was a vote.
     last_vote: Option<Bytes>,
     heartbeat: Option<Bytes>,
+    answer: Option<Bytes>,
+    question: Option<Bytes>,
+    /// When the first question since the peer's last message was posted.
+    asked_at: Option<Instant>,
+    /// When the latest renewal began, and how long the next one has to wait after it.
+    renewal: Option<(Instant, Duration)>,
 }
 
 impl Channel {
@@ -115,6 +124,10 @@ impl Channel {
             unsent: None,
             last_vote: None,
             heartbeat: None,
+            answer: None,
+            question: None,
+            asked_at: None,
+            renewal: None,
         }
     }
 
@@ -146,6 +159,36 @@ impl Channel {
         }
     }
 
+    /// Queues an encoded answer of the pre-vote. Without a connection it is dropped, because the peer will ask again.
+    pub fn post_answer(&mut self, frame: Bytes) {
+        self.answer = Some(frame).filter(|_| self.connection != ConnectionState::Down);
+    }
+
+    /// Queues an encoded question of the pre-vote, and renews the connection if it is down or unresponsive.
+    pub fn post_question(&mut self, frame: Bytes, now: Instant) {
+        let [shortest, longest] = ELECTION_RENEWAL_MS.map(Duration::from_millis);
+        self.question = Some(frame);
+        let is_overdue =
+            now.since(*self.asked_at.get_or_insert(now)) >= shortest && !mutant::on("silent-connection-kept");
+        if self.dial != Dial::Idle || !(is_overdue || self.connection == ConnectionState::Down) {
+            return;
+        }
+        // A renewal replaces a connection, which may only be slow. The pause therefore doubles, until it is long
+        // enough for a handshake and an answer.
+        let pause = match self.renewal {
+            Some((at, pause)) if now.since(at) < pause => return,
+            Some((at, pause)) if now.since(at) < 2 * longest => longest.min(2 * pause),
+            _ => shortest,
+        };
+        self.renewal = Some((now, pause));
+        self.dial = Dial::Due;
+    }
+
+    /// Reports that a message has arrived from the peer.
+    pub fn received(&mut self) {
+        self.asked_at = None;
+    }
+
     fn dial_if_needed(&mut self) {
         if self.connection == ConnectionState::Down && self.dial == Dial::Idle {
             self.dial = Dial::Due;
@@ -167,7 +210,9 @@ impl Channel {
                 self.last_vote = (state == PeerState::Looking).then(|| frame.clone());
                 Some(frame)
             }
-            None => self.last_vote.clone().filter(|_| is_fresh).or_else(|| self.heartbeat.take()),
+            None => self.last_vote.clone().filter(|_| is_fresh).or_else(|| {
+                [&mut self.answer, &mut self.question, &mut self.heartbeat].into_iter().find_map(Option::take)
+            }),
         }
     }
 
@@ -227,6 +272,10 @@ impl Channel {
         let (Dial::Connecting { redials, request } | Dial::Greeting { redials, request }) = self.dial else {
             return false;
         };
+        // A dial that fails replaces no connection, so there is no reason to delay the next renewal further.
+        if let Some((_, pause)) = &mut self.renewal {
+            *pause = Duration::from_millis(ELECTION_RENEWAL_MS[0]);
+        }
         self.dial = if self.connection != ConnectionState::Down {
             Dial::Idle
         } else if request != CallBackRequest::None {

@@ -255,6 +255,14 @@ impl Election {
         }
     }
 
+    /// Ends a running round by joining the leader that has sent `note`, without a quorum's confirmation. Discovery
+    /// rejects a leader that is out of date.
+    pub(crate) fn join(&mut self, note: &Notification) {
+        if matches!(self.state, ElectionState::Looking(_)) {
+            self.elect(Candidate::of(note), note.election_epoch);
+        }
+    }
+
     pub(super) fn elect_proposed(&mut self) {
         if let ElectionState::Looking(round) = &self.state {
             let proposed = round.proposed;

@@ -25,7 +25,6 @@ impl Leader {
             LeaderStage::Serving => self.next_half_tick.min(self.rounds.next_regular),
             _ => self.next_half_tick.min(self.stage_deadline),
         };
-        let next = self.quorum_silence_due().map_or(next, |due| next.min(due));
         let next = self.flow.held_until.map_or(next, |until| next.min(until));
         self.hand_over.as_ref().map_or(next, |h| next.min(h.deadline))
     }
@@ -45,7 +44,6 @@ impl Leader {
         if now >= self.next_half_tick && self.stage != LeaderStage::SteppedDown {
             self.half_tick(now);
         }
-        self.check_quorum_silence(now);
         if now >= self.rounds.next_regular && self.stage == LeaderStage::Serving {
             self.begin_regular_round(now);
         }

@@ -1,12 +1,9 @@
-//! Detects the loss of the quorum within `peerSilenceMs`, and decides whether the followers could do without
-//! this leader.
+//! Reports when the leader last heard from a quorum, and whether the followers could do without this leader.
 //!
-//! The leader does not disconnect an individual learner for being silent for `peerSilenceMs`. As long as the
-//! others form a quorum, disconnecting would only force that learner to synchronize again. An individual
-//! learner is still disconnected after `syncLimit`.
+//! The leader itself acts only on `syncLimit`. What happens after `peerSilenceMs` is decided by the
+//! [pre-vote](crate::zab::pre_vote).
 
 use super::peers::{LearnerPeer, PeerStage as At};
-use super::reasons::QuorumLoss;
 use super::{Leader, LeaderStage};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::silence::peer_limit;
@@ -18,33 +15,28 @@ impl Leader {
         self.config.silence.map(|silence| peer_limit(silence, self.config.ping_interval))
     }
 
-    pub(super) fn quorum_silence_due(&self) -> Option<Instant> {
-        Some(self.quorum_silence?.due(self.silence_limit()?))
-    }
-
-    /// Steps down if no quorum has shown a sign of life within the limit.
-    pub(super) fn check_quorum_silence(&mut self, now: Instant) {
-        let (Some(limit), Some(mut timer)) = (self.silence_limit(), self.quorum_silence) else { return };
-        if now < timer.due(limit) {
-            return;
-        }
-        if let Some(heard) = self.quorum_heard(now) {
-            timer.heard(heard);
-        }
-        timer.check(limit, now);
-        self.quorum_silence = Some(timer);
-        if timer.has_lasted(1) && !mutant::on("silent-quorum-awaited") && !mutant::on("leads-without-quorum")
-        {
-            self.give_up_on_quorum(QuorumLoss::PeerSilence);
-        }
+    /// Sets whether the pings report that this leader hears no quorum. The followers that it does reach then
+    /// treat it as silent, so that they can help to replace it.
+    pub(crate) fn set_quorum_lost(&mut self, is_lost: bool) {
+        self.is_quorum_lost = is_lost && !mutant::on("lost-quorum-unreported");
     }
 
     /// The latest time such that the leader has heard from every member of some quorum at that time or later.
-    /// Returns `None` if no quorum is connected.
-    fn quorum_heard(&self, now: Instant) -> Option<Instant> {
-        // A ZooKeeper server may pause for garbage collection, and a follower that is synchronizing is not
-        // pinged. Both count as present for as long as `syncLimit` and `initLimit` let them stay connected.
-        let heard = |peer: &LearnerPeer| if peer.answers.is_native() { peer.last_heard } else { now };
+    /// Returns `None` if no quorum is connected. `answered` returns a follower's latest sign of life on the election
+    /// connection, or `None` if the follower sends none.
+    pub(crate) fn quorum_heard(
+        &self,
+        answered: impl Fn(ServerId) -> Option<Instant>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let heard = |peer: &LearnerPeer| match answered(peer.server) {
+            _ if peer.answers.is_native() => peer.last_heard,
+            // A follower that is synchronizing is not pinged, and sends nothing while it waits for its disk.
+            Some(at) => at.max(peer.last_heard),
+            // A ZooKeeper server may pause for garbage collection. It counts as present for as long as `syncLimit`
+            // and `initLimit` let it stay connected.
+            None => now,
+        };
         let mut voters: Vec<(Instant, ServerId)> =
             self.connected_followers().map(|peer| (heard(peer), peer.server)).collect();
         voters.push((now, self.config.me));
@@ -52,6 +44,10 @@ impl Leader {
             return voters.iter().map(|(heard, _)| *heard).min();
         }
         self.quorums.highest_reached(voters)
+    }
+
+    pub(crate) fn connected_voters(&self) -> BTreeSet<ServerId> {
+        self.connected_followers().map(|peer| peer.server).collect()
     }
 
     fn connected_followers(&self) -> impl Iterator<Item = &LearnerPeer> {

@@ -51,7 +51,6 @@ pub use syncs::SyncOrigin;
 use super::peers::{self, LearnerPeer, LearnerPeers};
 use super::quorum::Quorums;
 use super::responses::Responses;
-use super::silence::SilenceTimer;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::disk::Durable;
@@ -169,9 +168,8 @@ pub struct Leader {
     /// Alternates with every half tick, so that the quorum is checked once per tick.
     whole_tick: bool,
     rounds: Rounds,
-    /// Measures for how long the leader has not heard from a quorum. It starts with the first answer of a
-    /// follower that is an Oxkeeper server.
-    quorum_silence: Option<SilenceTimer>,
+    /// See [`Leader::set_quorum_lost`].
+    is_quorum_lost: bool,
     /// Set when something has changed that may allow a commit. `poll_output` then applies the commit rule.
     recheck_commits: bool,
     hand_over: Option<HandOver>,
@@ -222,7 +220,7 @@ impl Leader {
             next_half_tick: now + half,
             whole_tick: false,
             rounds: Rounds::default(),
-            quorum_silence: None,
+            is_quorum_lost: false,
             recheck_commits: false,
             hand_over: None,
             paused: None,

@@ -90,8 +90,6 @@ pub enum QuorumLoss {
     NotSynchronized,
     #[error("no quorum of voters responded within syncLimit")]
     SyncLimit,
-    #[error("no quorum of voters responded within peerSilenceMs")]
-    PeerSilence,
 }
 
 /// Why a hand-over cannot start.

@@ -12,7 +12,6 @@ use super::{Leader, LeaderStage};
 use crate::peer::{Ping, PingRound, Pong};
 use crate::types::capacity::DataCapacity;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
-use crate::zab::SilenceTimer;
 use std::collections::VecDeque;
 
 /// A round that a quorum has answered. During a reconfiguration, that is a quorum of both configurations.
@@ -123,7 +122,7 @@ impl Leader {
     fn ping(&mut self, link: LinkId) {
         let vouched = self.peers.get(link).and_then(|peer| peer.answers.vouched());
         let ping = Ping { round: self.rounds.last, interval: self.config.ping_interval, vouched };
-        self.send(link, ping.to_packet());
+        self.send(link, if self.is_quorum_lost { ping.to_packet_without_quorum() } else { ping.to_packet() });
     }
 
     /// Records a learner's answer to a ping.
@@ -134,9 +133,6 @@ impl Leader {
         peer.answers.record(pong, self.rounds.upcoming());
         peer.answers.capacity = Pong::capacity(zxid).or(peer.answers.capacity);
         peer.record_lag(zxid);
-        if pong.is_native && !peer.observer {
-            self.quorum_silence.get_or_insert(SilenceTimer::new(now));
-        }
         if self.rounds.confirmed.is_some_and(|confirmed| confirmed.round < pong.round) {
             self.count_answers(now);
         }

@@ -25,7 +25,7 @@ use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
-use crate::zab::choice::{SyncMode, choose, choose_by_log, sync_stream};
+use crate::zab::choice::{SyncMode, choose, choose_by_log, prefer_truncation, sync_stream};
 use crate::zab::quorum::Quorums;
 use crate::zab::types::LogView;
 use bytes::Bytes;
@@ -38,9 +38,11 @@ impl Leader {
         let from_log = self.peers.try_use_log(link) && self.config.from_log;
         let Some(peer) = self.peers.get_mut(link) else { return };
         let last = peer.last_zxid;
+        let is_in_window = (self.window.start()..self.window.end()).contains(&last);
+        let before = (peer.offers_truncation && is_in_window).then(|| self.window.around(last).0).flatten();
         let choice = match self.config.force_snapshot {
             true => SyncMode::Snapshot,
-            false => choose(&self.window, last, from_log),
+            false => prefer_truncation(choose(&self.window, last, from_log), last, before),
         };
         if choice == SyncMode::SearchLog {
             peer.stage = At::SearchingLog;
@@ -53,7 +55,9 @@ impl Leader {
     /// Continues `begin_sync` with the result of the search in the log.
     pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::SearchingLog) else { return };
-        self.start_stream(link, choose_by_log(peer.last_zxid, view), view.floor, now);
+        let before = view.floor.filter(|_| peer.offers_truncation && view.affordable);
+        let choice = prefer_truncation(choose_by_log(peer.last_zxid, view), peer.last_zxid, before);
+        self.start_stream(link, choice, view.floor, now);
     }
 
     /// Queues a learner's sync stream. NEWLEADER follows immediately, unless the learner has to catch up

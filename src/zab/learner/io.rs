@@ -128,8 +128,6 @@ pub enum LearnerOutput {
         /// The observer's last zxid.
         zxid: Zxid,
     },
-    /// Disconnect from the leader or relay, because it has been silent for `peerSilenceMs`.
-    MasterSilent,
     /// Disconnect from the leader, for the given reason.
     Leave(LeaveReason),
 }

@@ -45,7 +45,6 @@ pub(crate) use owners::{MOVED_MARK, MOVED_OP};
 pub(crate) use reasons::{LeaveReason, RelayHangupReason};
 pub(crate) use relay::RelayConfig;
 
-use super::silence::SilenceTimer;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::config::quorum::Ensemble;
@@ -125,7 +124,8 @@ pub struct Learner {
     epoch: u32,
     /// The time from which the leader's silence is measured for `initLimit` and `syncLimit`.
     last_heard: Instant,
-    silence: SilenceTimer,
+    /// See [`Learner::last_sign_of_life`].
+    last_sign_of_life: Instant,
     pings: Pings,
     /// The last transaction that was appended to the log, whether or not it has reached the disk.
     last_appended: Zxid,
@@ -157,7 +157,7 @@ impl Learner {
             stage: LearnerStage::Registering,
             epoch: 0,
             last_heard: now,
-            silence: SilenceTimer::new(now),
+            last_sign_of_life: now,
             pings: Pings::default(),
             last_appended: *promises.last_zxid.get(),
             reported_commit: window.end(),
@@ -184,8 +184,9 @@ impl Learner {
             }
             LearnerInput::Packet(packet) => {
                 self.last_heard = now;
-                self.silence.heard(now);
-                self.receive_packet(packet)
+                let outcome = self.receive_packet(packet);
+                self.record_sign_of_life(now);
+                outcome
             }
             LearnerInput::Progress => {
                 self.last_heard = now;
@@ -298,8 +299,7 @@ impl Learner {
             LearnerStage::Serving => {
                 let silent = self.last_heard + self.config.tick * self.config.sync_limit;
                 let relay = self.relay.as_ref().and_then(Relay::poll_timeout);
-                let check = self.silence_limit().map(|limit| self.silence.due(limit));
-                [Some(silent), relay, check].into_iter().flatten().min()
+                Some(relay.map_or(silent, |relay| relay.min(silent)))
             }
             _ => Some(self.last_heard + self.config.tick * self.config.init_limit),
         }
@@ -322,7 +322,6 @@ impl Learner {
         } else if now >= due {
             return self.leave(LeaveReason::Timeout { setting: name });
         }
-        self.check_silence(now);
         if self.stage == LearnerStage::Serving {
             self.relay_timeout(now);
         }

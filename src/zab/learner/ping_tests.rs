@@ -18,16 +18,6 @@ impl Rig {
         self.learner.handle(LearnerInput::Packet(ping.to_packet()), self.now);
         std::iter::from_fn(|| self.learner.poll_output()).collect()
     }
-
-    /// Fires timeouts until the learner leaves. Returns how long that took.
-    fn time_until_leaving(&mut self) -> Duration {
-        let start = self.now;
-        while self.learner.is_serving() {
-            self.now = self.learner.poll_timeout().unwrap();
-            self.learner.timeout(self.now);
-        }
-        self.now - start
-    }
 }
 
 #[test]
@@ -63,25 +53,26 @@ fn sessions_are_collected_twice_a_tick_and_only_a_complete_report_names_the_roun
 
 #[test]
 fn the_silence_limit_applies_only_to_oxkeeper_leaders_and_is_at_least_four_pings() {
-    for (silence, is_native, expected) in [(1000, true, 1000), (1, true, 400), (1000, false, 5000)] {
+    for (silence, is_native, expected) in
+        [(1000, true, Some(1000)), (1, true, Some(400)), (1000, false, None)]
+    {
         let mut rig = rig();
         rig.learner.config.silence = Some(Duration::from_millis(silence));
         if is_native {
             rig.ping(1, None);
         }
-        assert_eq!(rig.time_until_leaving(), Duration::from_millis(expected));
+        assert_eq!(rig.learner.silence_limit(), expected.map(Duration::from_millis));
     }
 }
 
 #[test]
 fn part_of_a_packet_is_a_sign_of_life_in_both_directions() {
     let mut rig = rig();
-    rig.learner.config.silence = Some(Duration::from_secs(1));
     assert_eq!(rig.feed(LearnerInput::Progress), [""; 0], "a ZooKeeper leader gets no unsolicited pings");
     rig.ping(1, None);
     rig.now = rig.now + 2 * INTERVAL;
     assert_eq!(rig.feed(LearnerInput::Progress), ["> Ping 0x4000000000000000"]);
-    assert_eq!(rig.time_until_leaving(), Duration::from_secs(1));
+    assert_eq!(rig.learner.last_sign_of_life(), rig.now);
 }
 
 #[test]

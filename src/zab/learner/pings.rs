@@ -2,11 +2,11 @@
 //!
 //! `zab/answers.rs` describes the leader's side, and what it means to *vouch* for an answer.
 
-use super::{Learner, LearnerOutput, LearnerStage};
+use super::{Learner, LearnerOutput};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
 use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::capacity::DataCapacity;
-use crate::types::{Instant, Zxid, mutant};
+use crate::types::{Instant, Zxid};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,6 +28,8 @@ pub(super) struct Pings {
     next_report: Instant,
     /// Whether the answers report that this member lags.
     is_lagging: bool,
+    /// Whether the last ping reported that the leader hears no quorum.
+    is_quorum_lost: bool,
 }
 
 impl Pings {
@@ -85,25 +87,25 @@ impl Learner {
     /// The limit for `peerSilenceMs`. It applies only to an Oxkeeper leader, because other leaders do not
     /// guarantee frequent pings. Each ping carries the leader's ping interval, so the limit is correct even
     /// if the two members are configured differently.
-    pub(super) fn silence_limit(&self) -> Option<Duration> {
+    pub(crate) fn silence_limit(&self) -> Option<Duration> {
         Some(peer_limit(self.config.silence?, self.pings.last?.interval))
     }
 
-    /// Disconnects from a leader that has been silent for too long. The leader is not deposed by this, and
-    /// keeps leading for as long as it still has a quorum.
-    pub(super) fn check_silence(&mut self, now: Instant) {
-        let Some(limit) = self.silence_limit() else { return };
-        self.silence.check(limit, now);
-        if self.silence.has_lasted(1) && !mutant::on("silent-leader-awaited") {
-            self.stage = LearnerStage::Left;
-            self.out.push_back(LearnerOutput::MasterSilent);
+    /// When data last arrived from a leader that had not reported the loss of its quorum.
+    pub(crate) fn last_sign_of_life(&self) -> Instant {
+        self.last_sign_of_life
+    }
+
+    pub(super) fn record_sign_of_life(&mut self, now: Instant) {
+        if !self.pings.is_quorum_lost {
+            self.last_sign_of_life = now;
         }
     }
 
     /// Handles the arrival of part of a large packet. The leader's pings are queued after that packet and
     /// cannot be answered yet, so the learner sends a keep-alive instead.
     pub(super) fn handle_progress(&mut self, now: Instant) {
-        self.silence.heard(now);
+        self.record_sign_of_life(now);
         if self.has_native_leader() {
             self.send(KEEP_ALIVE);
         }
@@ -118,6 +120,7 @@ impl Learner {
         };
         let now = self.last_heard;
         self.pings.receive(ping, now);
+        self.pings.is_quorum_lost = Ping::reports_quorum_lost(packet);
         let zxid = Pong { round: ping.round, is_native: true }.to_zxid();
         // Collecting the active sessions visits every connection, which is too expensive to do for each of
         // these frequent pings.

@@ -129,7 +129,6 @@ pub(super) fn show(output: LearnerOutput) -> String {
         LearnerOutput::Serve { epoch } => format!("serve {epoch}"),
         LearnerOutput::Revalidated(r) => format!("revalidated {} {}", r.session, r.valid),
         LearnerOutput::Synced => "synced".into(),
-        LearnerOutput::MasterSilent => "silent".to_owned(),
         LearnerOutput::WantTouches { zxid } => format!("touches for {zxid}"),
         LearnerOutput::ConfigSeen(e) => format!("config {:x} seen", e.version),
         LearnerOutput::ConfigActive { ensemble, .. } => format!("config {:x} active", ensemble.version),

@@ -118,6 +118,7 @@ impl ScriptedMember {
                 }
                 ElectionEvent::Notification { .. }
                 | ElectionEvent::Heartbeat { .. }
+                | ElectionEvent::Probe { .. }
                 | ElectionEvent::PeerLost(_) => {}
             }
         }

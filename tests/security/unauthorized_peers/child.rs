@@ -73,6 +73,7 @@ async fn run_server(known: &ChildSite) {
         ElectionEvent::Notification { from, note } => {
             println!("event notification {from} round {}", note.election_epoch)
         }
+        ElectionEvent::Probe { from, .. } => println!("event probe {from}"),
         ElectionEvent::Heartbeat { from, .. } => println!("event heartbeat {from}"),
         ElectionEvent::PeerLost(_) => {}
     };

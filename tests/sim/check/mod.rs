@@ -1,4 +1,4 @@
-//! The checkers for the invariants I1 to I16, with one file per invariant.
+//! The checkers for the invariants I1 to I18, with one file per invariant.
 //!
 //! The world reports each relevant step to every checker as an [`Observation`]. All checkers are enabled
 //! unless the plan disables some.
@@ -27,6 +27,8 @@ mod i13_watches;
 mod i14_disk_faults;
 mod i15_recovers;
 mod i16_one_holder;
+mod i17_leader_in_time;
+mod i18_no_needless_election;
 
 pub use i10_sessions::sessions_in;
 
@@ -34,7 +36,7 @@ use crate::book::Bookkeeping;
 use crate::clients::{Client, PendingRequest};
 use crate::heap::Time;
 use crate::history::History;
-use crate::net::MemberIndex;
+use crate::net::{MemberIndex, Net};
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::peer::{Notification, Packet};
 use oxkeeper::proto::ReplyHeader;
@@ -151,6 +153,10 @@ pub enum Observation<'a> {
     },
     /// One `tickTime` of virtual time has passed.
     Tick,
+    /// The current state of the network, in a run that limits the time without a leader to `bound`.
+    Network { net: &'a Net, voters: usize, bound: Time },
+    /// From now on, no fault of the run justifies a change of role.
+    Stable,
     /// A liveness requirement was not met, for example because the ensemble did not recover in time after the
     /// faults ended.
     Stuck {
@@ -216,6 +222,8 @@ impl Checks {
             Box::new(i14_disk_faults::DiskFaults),
             Box::new(i15_recovers::Recovers),
             Box::new(i16_one_holder::OneHolder::default()),
+            Box::new(i17_leader_in_time::LeaderInTime::default()),
+            Box::new(i18_no_needless_election::NoNeedlessElection::default()),
         ];
         Checks { list, only, off }
     }

@@ -154,7 +154,7 @@ fn length(rng: &mut SplitMix64, what: &FaultKind) -> Time {
 }
 
 /// Draws a network partition, which may be symmetric or one-way. Returns the directions to cut.
-fn partition(rng: &mut SplitMix64, n: usize) -> Vec<(MemberIndex, MemberIndex)> {
+pub fn partition(rng: &mut SplitMix64, n: usize) -> Vec<(MemberIndex, MemberIndex)> {
     let one_way = rng.below(3) == 0;
     let lone = rng.below(n as u64) as usize;
     let side: Vec<bool> = (0..n).map(|_| rng.below(2) == 0).collect();

@@ -12,7 +12,7 @@
 mod draw;
 mod shrink;
 
-pub use draw::draw;
+pub use draw::{draw, partition};
 pub use shrink::shrink;
 
 use crate::heap::{SECOND, Time};
@@ -59,6 +59,14 @@ pub enum FaultKind {
     /// Traffic is blocked in the given directions, each written as (sender, receiver). If `port` is `None`,
     /// both ports are affected.
     Cut { directions: Vec<(MemberIndex, MemberIndex)>, port: Option<Port> },
+    /// A firewall drops new connections to a member's quorum port. The member can still connect to others.
+    BlockQuorumPort { who: MemberIndex },
+    /// A firewall forgets the existing election connections, and drops their packets. New ones pass.
+    ForgetConnections,
+    /// No new connection between members can be opened, as if DNS or the KDC were down and nothing were cached.
+    DialsFail,
+    /// A slow name server or KDC delays each handshake on the quorum port by `extra`.
+    SlowHandshakes { extra: Time },
     /// The quorum connections of a member are reset. Data that is still in transit may be lost.
     Reset { who: MemberIndex },
     /// Messages in one direction are delayed by `extra`.

@@ -416,7 +416,7 @@ impl Member {
                 self.ops.push_back(Op::Install(history));
             }
             LearnerOutput::Serve { epoch } => self.settle(PeerState::Following, epoch),
-            LearnerOutput::Leave(_) | LearnerOutput::MasterSilent => {
+            LearnerOutput::Leave(_) => {
                 if let Role::Following { link: Some(link), .. } = self.role {
                     self.outputs.push_back(Output::Send(link, Frame::Closed));
                 }

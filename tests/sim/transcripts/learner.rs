@@ -153,7 +153,6 @@ fn show(output: LearnerOutput) -> String {
         LearnerOutput::Serve { epoch } => format!("serves in epoch {epoch}"),
         LearnerOutput::Revalidated(r) => format!("session {} lives: {}", r.session, r.valid),
         LearnerOutput::Synced => "answers a sync".to_owned(),
-        LearnerOutput::MasterSilent => "leaves a silent leader".to_owned(),
         LearnerOutput::WantTouches { zxid } => format!("is asked for its sessions at {}", format_zxid(zxid)),
         LearnerOutput::ConfigSeen(e) => format!("configuration {:x} is proposed", e.version),
         LearnerOutput::ConfigActive { ensemble, .. } => {

@@ -13,7 +13,7 @@ use super::dials::Purpose;
 use super::{Event, World};
 use crate::book::id;
 use crate::heap::MS;
-use crate::net::{MemberIndex, Payload, Port, Segment};
+use crate::net::{MemberIndex, Payload, Port, Segment, retransmission};
 use oxkeeper::limits::{ELECTION_REDIAL_MS, ELECTION_WRITE_MS};
 use oxkeeper::zab::dialling::{Channel, DialStep, Incoming};
 use std::time::Duration;
@@ -109,8 +109,15 @@ impl World {
     }
 
     fn transmit(&mut self, from: MemberIndex, to: MemberIndex, connection: u64, payload: Payload) {
-        self.net.unsent.entry((from, to)).or_default().push(Segment { connection, payload });
-        if !self.flush_segments(from, to) {
+        let is_forgotten = connection <= self.net.forgotten_up_to;
+        if !is_forgotten {
+            self.net.unsent.entry((from, to)).or_default().push(Segment {
+                connection,
+                payload,
+                sent: self.heap.now(),
+            });
+        }
+        if is_forgotten || !self.flush_segments(from, to) {
             self.heap.after(ELECTION_WRITE_MS * MS, Event::Unacknowledged { who: from, to, connection });
         }
     }
@@ -121,7 +128,16 @@ impl World {
             return false;
         }
         for segment in self.net.unsent.remove(&(from, to)).unwrap_or_default() {
-            let at = self.net.note_arrival(from, to, self.heap.now());
+            let now = self.heap.now();
+            let mut at = self.net.note_arrival(from, to, now);
+            if self.plan.shape.tcp_backoff {
+                // Only the oldest segment of a connection is retransmitted, and the others follow it.
+                let resumes = self.net.resumes.entry((from, segment.connection)).or_default();
+                if *resumes < now {
+                    *resumes = retransmission(segment.sent, now);
+                }
+                at = at.max(*resumes);
+            }
             self.heap.at(at, Event::Segment { from, to, segment });
         }
         true
@@ -130,14 +146,15 @@ impl World {
     /// Simulates `TCP_USER_TIMEOUT`: drops the connection if any of its segments are still held back. The
     /// other end is not notified.
     pub(super) fn time_out_connection(&mut self, who: MemberIndex, to: MemberIndex, connection: u64) {
-        let Some(unsent) = self.net.unsent.get_mut(&(who, to)) else { return };
-        if unsent.extract_if(.., |segment| segment.connection == connection).count() > 0 {
+        let unsent = self.net.unsent.entry((who, to)).or_default();
+        let dropped = unsent.extract_if(.., |segment| segment.connection == connection).count();
+        if dropped > 0 || connection <= self.net.forgotten_up_to {
             self.connection_ended(who, to, connection);
         }
     }
 
     pub(super) fn segment_arrives(&mut self, from: MemberIndex, to: MemberIndex, segment: Segment) {
-        let Segment { connection, payload } = segment;
+        let Segment { connection, payload, .. } = segment;
         match (payload, self.peer(to, from)) {
             (Payload::Close, _) => self.connection_ended(to, from, connection),
             (Payload::Hello, Some(peer)) => {
@@ -146,6 +163,7 @@ impl World {
                 self.run_channel(to, from);
             }
             (Payload::Frame(frame), Some(peer)) if peer.connection == Some(connection) => {
+                peer.channel.received();
                 self.receive_note(from, to, &frame);
             }
             // The receiver has no such connection, so its kernel responds with a reset.

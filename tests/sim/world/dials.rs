@@ -91,10 +91,12 @@ impl World {
 
     fn send_syn(&mut self, who: MemberIndex, number: u64, address: Address, patience: Time) {
         let Some(&mut Dial { to, purpose, .. }) = self.dial_mut(who, number) else { return };
-        let port = if purpose == Purpose::Election { Port::Election } else { Port::Quorum };
-        let is_answered = self.net.connects(who, to, port)
-            && !self.machines[to].is_off
-            && self.plan.shape.silent_address != Some(address);
+        let is_open = match purpose {
+            Purpose::Election => self.net.connects(who, to, Port::Election) && !self.net.do_dials_fail,
+            Purpose::Link { .. } => self.net.accepts(who, to),
+        };
+        let is_answered =
+            is_open && !self.machines[to].is_off && self.plan.shape.silent_address != Some(address);
         let (wait, event) = if is_answered {
             (self.net.draw_delay(who, to) + self.net.draw_delay(to, who), DialEvent::Answer { address })
         } else {

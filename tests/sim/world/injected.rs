@@ -62,6 +62,10 @@ impl World {
                     ports(port).for_each(|p| self.net.cut(from, to, p));
                 }
             }
+            FaultKind::BlockQuorumPort { who } => self.net.blocked_quorum_port = Some(who),
+            FaultKind::ForgetConnections => self.net.forgotten_up_to = self.net.next_number(),
+            FaultKind::DialsFail => self.net.do_dials_fail = true,
+            FaultKind::SlowHandshakes { extra } => self.net.handshake_delay = extra,
             FaultKind::Reset { who } => self.reset(who),
             FaultKind::Slow { from, to, extra } => self.net.slow(from, to, extra),
             FaultKind::ClockJump { who, ms } => self.machines[who].wall += ms,
@@ -130,6 +134,9 @@ impl World {
                     self.release(to, from);
                 }
             }
+            FaultKind::BlockQuorumPort { .. } => self.net.blocked_quorum_port = None,
+            FaultKind::DialsFail => self.net.do_dials_fail = false,
+            FaultKind::SlowHandshakes { .. } => self.net.handshake_delay = 0,
             FaultKind::Mistake { who, .. } => self.correct_mistake(who),
             FaultKind::WipeMajority => self.heal(),
             FaultKind::Slow { from, to, .. } => self.net.slow(from, to, 0),

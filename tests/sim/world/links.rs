@@ -11,11 +11,11 @@ use crate::book::id;
 use crate::check::{Observation, sessions_in};
 use crate::heap::{MS, SECOND};
 use crate::history::count_up_to;
-use crate::net::{MemberIndex, Port};
+use crate::net::{MemberIndex, Port, retransmission};
 use bytes::BytesMut;
 use oxkeeper::driver::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
 use oxkeeper::peer::codec::write_packet;
-use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind};
+use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind, Probe};
 use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
 use oxkeeper::types::{LinkId, ServerRole, Zxid};
 use std::hash::Hash;
@@ -60,6 +60,23 @@ impl World {
         }
     }
 
+    /// Sends a probe. Without dialling, one that cannot be sent is dropped, like a heartbeat.
+    pub(super) fn probe(&mut self, from: MemberIndex, to: MemberIndex, probe: &Probe) {
+        let mut bytes = Vec::new();
+        probe.encode(&mut bytes);
+        let now = self.now(from).mono;
+        if self.machines.get(to).is_none_or(|machine| machine.clone_of.is_some()) {
+            return;
+        }
+        if self.plan.shape.dials && probe.is_question {
+            self.post(from, to, |channel| channel.post_question(bytes.into(), now));
+        } else if self.plan.shape.dials {
+            self.post(from, to, |channel| channel.post_answer(bytes.into()));
+        } else if self.net.connects(from, to, Port::Election) {
+            self.carry_note(from, to, bytes);
+        }
+    }
+
     /// Sends a message to an election port in a run that does not simulate dialling. In such a run, any two
     /// running members are connected.
     fn carry_note(&mut self, from: MemberIndex, to: MemberIndex, bytes: Vec<u8>) {
@@ -74,10 +91,15 @@ impl World {
         self.heap.at(at, Event::Note { from, to, life, bytes });
     }
 
-    /// Delivers a notification or heartbeat that has arrived at an election port.
+    /// Delivers a notification, probe or heartbeat that has arrived at an election port.
     pub(super) fn receive_note(&mut self, from: MemberIndex, to: MemberIndex, bytes: &[u8]) {
         if let Some(heartbeat) = Heartbeat::decode(bytes) {
             return self.send_input(to, MemberInput::Heartbeat { from: id(from), heartbeat });
+        }
+        if let Some(probe) = Probe::decode(bytes) {
+            self.trace(|| format!("{} hears {}: {probe:?}", id(to), id(from)));
+            let from = self.machines[from].clone_of.unwrap_or(from);
+            return self.send_input(to, MemberInput::Probe { from: id(from), probe });
         }
         match Notification::decode(bytes) {
             Ok(Some(note)) => {
@@ -103,8 +125,14 @@ impl World {
         }
         let wait = 2 * self.net.draw_delay(from, to);
         let life = self.machines[from].life;
-        match self.net.connects(from, to, Port::Quorum) {
-            true => self.heap.after(wait, Event::Dialled { from, to, link, life, relay }),
+        match self.net.accepts(from, to) {
+            true => {
+                if self.net.handshake_delay > 0 {
+                    self.heap.after(wait, Event::Reached { who: from, link, life });
+                }
+                self.heap
+                    .after(wait + self.net.handshake_delay, Event::Dialled { from, to, link, life, relay });
+            }
             // The attempt gets no answer, and fails after `cnxTimeout`.
             false => self.heap.after(5 * SECOND, Event::Refused { who: from, link, life }),
         }
@@ -242,6 +270,7 @@ impl World {
         if !self.net.reaches(from, to, Port::Quorum) {
             if let Some(p) = self.net.pipes.get_mut(&pipe) {
                 p.held[end].push_back(bytes);
+                p.held_since[end].get_or_insert(self.heap.now());
             }
             return;
         }
@@ -254,11 +283,17 @@ impl World {
 
     /// Sends the data that a cut was holding back from `from` to `to`, after that cut has healed.
     pub(super) fn release(&mut self, from: MemberIndex, to: MemberIndex) {
+        let is_healed = self.net.reaches(from, to, Port::Quorum);
         for pipe in self.net.pipes_at(from) {
             let Some(p) = self.net.pipes.get_mut(&pipe) else { continue };
             let end = p.end(from);
             if p.at(1 - end).0 != to {
                 continue;
+            }
+            if let Some(sent) =
+                p.held_since[end].take_if(|_| is_healed).filter(|_| self.plan.shape.tcp_backoff)
+            {
+                p.last_arrival[end] = p.last_arrival[end].max(retransmission(sent, self.heap.now()));
             }
             for bytes in std::mem::take(&mut p.held[end]) {
                 self.write_to_pipe(pipe, from, bytes);

@@ -8,7 +8,7 @@
 
 use super::{INIT_LIMIT, TICK, World};
 use crate::book::id;
-use crate::check::Observation;
+use crate::check::{Observation, View};
 use crate::clients::Phase;
 use crate::heap::{SECOND, Time};
 use crate::history::dump;
@@ -77,6 +77,20 @@ impl World {
         }
     }
 
+    /// Gives I17 and I18 their observations, if the plan asks for these checks.
+    pub(super) fn check_availability(&mut self) {
+        let now = self.heap.now();
+        if self.plan.stable_from.is_some_and(|from| now >= from) {
+            self.see(&Observation::Stable);
+        }
+        let Some(bound) = self.plan.leader_within else { return };
+        let view = View { book: &self.book, history: &self.history, now, tick: TICK, image: None };
+        let seen = Observation::Network { net: &self.net, voters: self.plan.shape.voters, bound };
+        if let Err(what) = self.checks.see(&view, &seen) {
+            panic!("{what}");
+        }
+    }
+
     /// Runs the simulation up to the time of each of the plan's expectations, and checks that expectation.
     pub(super) fn check_expectations(&mut self) {
         for (at, expected) in self.plan.expectations.clone() {
@@ -97,6 +111,10 @@ impl World {
                 Expect::Writes => self.history.last() > committed,
                 Expect::Serves(who) => pages[who].serving,
                 Expect::NotServing(who) => !pages[who].serving,
+                Expect::Follows(who) => pages[who].serving && pages[who].role == ServerRole::Follower,
+                Expect::NoClients(who) => {
+                    self.clients.iter().all(|c| c.at != who || c.phase != Phase::Connected)
+                }
             };
             let failure = (!is_met).then(|| format!("{expected:?} is not met; the leaders were {leaders:?}"));
             self.report_stuck(failure);

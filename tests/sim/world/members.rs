@@ -459,6 +459,7 @@ impl World {
             match output {
                 MemberOutput::Notify { to, note } => self.notify(who, who_of(to), &note),
                 MemberOutput::Heartbeat { to, heartbeat } => self.heartbeat(who, who_of(to), &heartbeat),
+                MemberOutput::Probe { to, probe } => self.probe(who, who_of(to), &probe),
                 MemberOutput::Promoted(report) => self.promoted(who, &report),
                 MemberOutput::Dial { link, to, relay } => self.dial(who, link.0, who_of(to), relay),
                 MemberOutput::Send { link, item } => self.send(who, link.0, item),

@@ -83,6 +83,8 @@ pub enum Event {
     Unacknowledged { who: MemberIndex, to: MemberIndex, connection: u64 },
     /// A request for a quorum connection arrives at `to`, which accepts or refuses it.
     Dialled { from: MemberIndex, to: MemberIndex, link: u64, life: u32, relay: bool },
+    /// A dial to a quorum port has opened its TCP connection, and begins a slow handshake.
+    Reached { who: MemberIndex, link: u64, life: u32 },
     /// Bytes arrive at one end of a quorum connection. `None` means that the other end has closed it.
     Bytes { pipe: u64, end: usize, bytes: Option<Vec<u8>> },
     /// A quorum connection could not be established, or was reset.
@@ -243,7 +245,7 @@ impl World {
         let mut seeds = SplitMix64::new(plan.seed);
         let mut seed = || seeds.below(u64::MAX);
         let clients = (0..plan.shape.clients)
-            .map(|n| Client::new(n, seed(), [3000, 4000, 8000][seed() as usize % 3]))
+            .map(|n| Client::new(n, seed(), plan.shape.session_timeouts[seed() as usize % 3]))
             .map(|client| client.with_growing_timeout(plan.shape.timeouts_grow))
             .collect();
         let members = plan.shape.members();
@@ -394,6 +396,9 @@ impl World {
             Event::Refused { who, link, life } if self.alive(who, life) => {
                 self.link_down(who, link, "refused");
             }
+            Event::Reached { who, link, life } if self.alive(who, life) => {
+                self.send_input(who, MemberInput::Progress { link: LinkId(link) });
+            }
             Event::Sent { who, link, life } if self.alive(who, life) => {
                 self.send_input(who, MemberInput::Sent { link: LinkId(link) });
             }
@@ -418,6 +423,7 @@ impl World {
                 let waits = oldest.map_or(0, |at| (self.heap.now() - at) / MS);
                 self.summary.longest_wait_ms = self.summary.longest_wait_ms.max(waits);
                 self.check_outages();
+                self.check_availability();
                 self.net.sweep();
                 self.heap.after(TICK, Event::Tick);
             }
@@ -433,6 +439,7 @@ impl World {
             | Event::Redial { who, .. }
             | Event::Unacknowledged { who, .. }
             | Event::Refused { who, .. }
+            | Event::Reached { who, .. }
             | Event::Sent { who, .. }
             | Event::DiskWork { who, .. }
             | Event::DiskCompletion { who, .. }

@@ -28,11 +28,13 @@ use super::io::{MemberInput, MemberOutput, RoleChange};
 use super::last_copy::{Eligibility, HistoryState};
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
-use super::second_site::MustNotLead;
+use super::second_site::{MustNotLead, position};
 use crate::disk::Durable;
 use crate::limits::HEARTBEAT_MS;
+use crate::peer::Stance;
 use crate::replica::{DiskOp, TreeSource};
-use crate::types::{Instant, Now, ServerRole, Zxid, mutant};
+use crate::types::{Instant, Now, ServerId, ServerRole, Zxid, mutant};
+use crate::zab::pre_vote::Verdict;
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::time::Duration;
 
@@ -110,6 +112,27 @@ impl Electing {
 
     pub(crate) fn has_withdrawn(&self) -> bool {
         matches!(self.stage, ElectingStage::DiskFull | ElectingStage::Stopped)
+    }
+
+    pub(crate) fn stance(&self, cx: &MemberContext, now: Now) -> Stance {
+        let is_voter = cx.membership.quorums().is_voter(cx.config.me);
+        let may_vote = matches!(allowed_claim(cx), ElectionClaim::Own | ElectionClaim::For(_));
+        if self.has_withdrawn() || !is_voter || !may_vote {
+            return Stance::Unavailable;
+        }
+        let stands = self.is_looking()
+            && self.claim == Some(ElectionClaim::Own)
+            && cx.pre_vote.offers_to_lead(now.mono)
+            && cx.membership.active().weight(cx.config.me) > 0;
+        Stance::Electing { candidacy: stands.then(|| position(&cx.promises)) }
+    }
+
+    /// See [`PreVote::may_join_alone`](crate::zab::pre_vote::PreVote::may_join_alone).
+    pub(crate) fn may_join_alone(&self, leader: ServerId, cx: &MemberContext, now: Now) -> bool {
+        let view = cx.viewpoint(Stance::Electing { candidacy: None }, now.mono);
+        self.is_looking()
+            && is_ordinary_voter(cx)
+            && cx.pre_vote.may_join_alone(leader, cx.voters.connected_non_native(), &view)
     }
 
     /// Returns what the next role starts with: the most recent transactions, and the learners that have
@@ -276,11 +299,11 @@ impl Electing {
             // The delay keeps that from becoming a busy loop.
             RoleEnd::Refused(_) => cx.config.tick,
             RoleEnd::LeaderPassedOver(_) => cx.config.finalize_wait,
+            RoleEnd::QuorumSilent(Verdict::Superseded(_)) => Duration::ZERO,
             // This member was elected but had no quorum of followers. Its election port may be reachable
-            // while its quorum port is not. If it has the longest log, it would then win every election and
-            // never be able to lead. The delay gives the other members time to elect a leader among
-            // themselves.
-            RoleEnd::NoQuorum(_) if !mutant::on("deaf-leader-stands-again") => 2 * cx.config.finalize_wait,
+            // while its quorum port is not, and it may have the longest log. The delay gives the other members
+            // time to elect a leader among themselves, even if they do not take part in the pre-vote.
+            RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_) => 2 * cx.config.finalize_wait,
             _ => spread,
         };
         if pause.is_zero() {
@@ -315,7 +338,7 @@ impl Electing {
     /// Starts a new round with the initial vote that this member is currently allowed to cast.
     fn begin_round(&mut self, cx: &mut MemberContext, now: Now) {
         cx.election.set_quorums(cx.membership.quorums());
-        let claim = *self.claim.insert(allowed_claim(cx));
+        let claim = *self.claim.insert(chosen_claim(cx, now));
         // A member that votes for itself uses its durable `currentEpoch` and last zxid. Votes are compared by
         // epoch, then by zxid, then by server id, so the winner has the most recent history in its quorum.
         cx.election.start_round_with(claim, cx.promises, now.mono);
@@ -345,7 +368,7 @@ impl Electing {
         update_survey(cx, now);
         // Within a round, a vote can only be replaced by a better one. Starting or ceasing to abstain
         // therefore requires a new round.
-        if self.claim != Some(allowed_claim(cx)) {
+        if self.claim != Some(chosen_claim(cx, now)) {
             self.begin_round(cx, now);
         }
     }
@@ -443,6 +466,22 @@ fn reconcile_node(last: &Durable<Zxid>, cx: &mut MemberContext, now: Now) -> boo
     } else {
         cx.node.fast_forward(last)
     }
+}
+
+/// Returns the allowed claim, unless the member may vote for itself but another would make a better leader.
+fn chosen_claim(cx: &mut MemberContext, now: Now) -> ElectionClaim {
+    if !is_ordinary_voter(cx) {
+        return allowed_claim(cx);
+    }
+    let view = cx.viewpoint(Stance::Electing { candidacy: None }, now.mono);
+    cx.pre_vote.claim(position(&cx.promises), cx.voters.connected_non_native(), &view)
+}
+
+/// Returns whether no rule about damaged data, conflicts or sites restricts this member's vote.
+fn is_ordinary_voter(cx: &MemberContext) -> bool {
+    matches!(cx.history, HistoryState::Trusted)
+        && allowed_claim(cx) == ElectionClaim::Own
+        && cx.membership.active().is_voter(cx.config.me)
 }
 
 fn allowed_claim(cx: &MemberContext) -> ElectionClaim {

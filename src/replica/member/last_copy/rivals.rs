@@ -202,6 +202,13 @@ impl VoterHistories {
         self.reports.get(&voter).is_some_and(|report| report.history.is_some())
     }
 
+    /// Returns the connected voters that run ZooKeeper or an earlier release.
+    pub(crate) fn connected_non_native(&self) -> BTreeSet<ServerId> {
+        let others =
+            self.reports.iter().filter(|(_, report)| report.is_connected && report.history.is_none());
+        others.map(|(voter, _)| *voter).collect()
+    }
+
     /// Returns whether a quorum of the other voters has finished an election with this leader.
     pub(crate) fn is_elected(&self, leader: ServerId, quorums: &Quorums) -> bool {
         let supports = |report: &VoterReport| {

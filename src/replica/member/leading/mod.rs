@@ -37,7 +37,7 @@ use crate::zab::leader::{
     HandOverRefusal, Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin,
 };
 use crate::zab::{CommitWindow, Proposal, Vote};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use touches::TouchBacklog;
 
@@ -152,6 +152,29 @@ impl Leading {
     /// Returns the epoch if the leader is established and the node accepts requests.
     pub(crate) fn serving_epoch(&self) -> Option<u32> {
         matches!(self.stage, LeadingStage::Serving).then(|| self.leader.epoch())
+    }
+
+    pub(crate) fn established_epoch(&self) -> Option<u32> {
+        self.leader.is_serving().then(|| self.leader.epoch())
+    }
+
+    /// See [`Leader::quorum_heard`].
+    pub(crate) fn quorum_heard(&self, cx: &MemberContext, now: Now) -> Option<Instant> {
+        let answered = |voter| {
+            cx.voters
+                .is_native(voter)
+                .then(|| cx.pre_vote.last_support(voter, cx.config.me).unwrap_or_default())
+        };
+        self.leader.quorum_heard(answered, now.mono)
+    }
+
+    pub(crate) fn connected_followers(&self) -> BTreeSet<ServerId> {
+        self.leader.connected_voters()
+    }
+
+    /// See [`Leader::set_quorum_lost`].
+    pub(crate) fn set_quorum_lost(&mut self, is_lost: bool) {
+        self.leader.set_quorum_lost(is_lost);
     }
 
     /// Returns whether the followers would form a working quorum without this member. See
@@ -578,8 +601,7 @@ fn leader_config(cx: &MemberContext) -> LeaderConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
-        // ZooKeeper's leader pings twice per tick, and the interval must never be longer than that.
-        ping_interval: config.ping_interval.min(config.tick / 2),
+        ping_interval: config.effective_ping_interval(),
         silence: config.peer_silence,
         force_snapshot: config.force_snapshot,
         from_log: config.snapshot_size_factor >= 0.0,

@@ -30,8 +30,10 @@ pub(super) struct EpochOffer {
 /// What LEADERINFO has shown about the leader's history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LeaderCheck {
-    /// The leader has every committed transaction, or an operator has given up those that it lacks.
+    /// The leader has every committed transaction, and the two histories differ at most in uncommitted ones.
     Passed,
+    /// An operator has given up the committed transactions that the leader lacks.
+    Overruled,
     /// The decision is left to [`check_offer`].
     Inconclusive,
 }
@@ -52,7 +54,7 @@ pub(super) fn check_epoch(
     // A site promotion may discard committed writes on purpose, so the leader of a new generation is always
     // accepted. `preserve_before_promotion` saves a copy of the old history.
     if cx.second_site.unadopted_generation(&cx.promises).is_some() || mutant::on("lacking-leader-followed") {
-        return Ok(LeaderCheck::Passed);
+        return Ok(LeaderCheck::Overruled);
     }
     let Some(theirs) = offer.history else { return Ok(LeaderCheck::Inconclusive) };
     let own = cx.summary();
@@ -72,7 +74,7 @@ pub(super) fn check_epoch(
     // mistake, or that has the files of another restored ensemble, can therefore replace nothing.
     if theirs.lineage.is_chosen_after(own.epoch) {
         cx.outbox.disk(DiskOp::Copy(own.lineage.last()));
-        return Ok(LeaderCheck::Passed);
+        return Ok(LeaderCheck::Overruled);
     }
     Err(refuse(LeaderRefusal { leader, epoch, committed: own.committed }, theirs, cx))
 }

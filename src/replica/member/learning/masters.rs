@@ -16,6 +16,8 @@ pub(crate) struct MasterSelector {
     untried: VecDeque<ServerId>,
     /// The master of the previous attempt, if that attempt ended before synchronization had finished.
     failed: Option<ServerId>,
+    /// The master and the epoch under which this member last served clients as a learner.
+    served: Option<(ServerId, u32)>,
 }
 
 /// The member to connect to, and how long to wait before connecting.
@@ -28,6 +30,15 @@ pub(super) struct MasterChoice {
 impl MasterSelector {
     pub(crate) fn set_failed(&mut self, master: Option<ServerId>) {
         self.failed = master;
+    }
+
+    pub(crate) fn set_served(&mut self, master: ServerId, epoch: u32) {
+        self.served = Some((master, epoch));
+    }
+
+    /// Returns the epoch in which this member last served clients, if it did so through another master.
+    pub(super) fn epoch_served_elsewhere(&self, master: ServerId) -> Option<u32> {
+        self.served.filter(|(previous, _)| *previous != master).map(|(_, epoch)| epoch)
     }
 
     pub(super) fn has_just_failed(&self, master: ServerId) -> bool {

@@ -38,6 +38,7 @@ use crate::peer::{Notification, Packet, PacketKind, PeerState};
 use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
+use crate::zab::pre_vote::Fallback;
 use crate::zab::{CommitWindow, Proposal, Vote};
 use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
@@ -71,6 +72,8 @@ pub(super) struct Learning {
     /// member may keep sending to its clients, is based on this contact until the new leader confirms a later
     /// one.
     earlier_contact: Contact,
+    /// The epoch of the previous role, if this member served its clients through another master then.
+    epoch_served_elsewhere: Option<u32>,
     /// When the last packet from the master arrived.
     last_packet: Instant,
     /// The last transactions of the log when the role started. If the leader makes this member discard any of
@@ -121,6 +124,7 @@ impl Learning {
             leader_check: LeaderCheck::Inconclusive,
             master_lineage: None,
             earlier_contact: cx.node.contact(),
+            epoch_served_elsewhere: masters.epoch_served_elsewhere(choice.master),
             last_packet: now.mono,
             initial_window: window,
             designated: None,
@@ -206,6 +210,55 @@ impl Learning {
     }
 }
 
+/// The evidence for the pre-vote.
+impl Learning {
+    pub(crate) fn leader(&self) -> ServerId {
+        self.vote.leader
+    }
+
+    pub(crate) fn master(&self) -> ServerId {
+        self.uplink.master()
+    }
+
+    pub(crate) fn synchronized_epoch(&self) -> Option<u32> {
+        (self.stage != LearningStage::Synchronizing).then(|| self.learner.epoch())
+    }
+
+    /// Returns `None` if the master does not promise frequent signs of life.
+    pub(crate) fn silence_limit(&self, cx: &MemberContext) -> Option<Duration> {
+        match self.stage {
+            LearningStage::Synchronizing => {
+                cx.config.silence_limit().filter(|_| cx.voters.is_native(self.master()))
+            }
+            LearningStage::CatchingUp | LearningStage::Serving => self.learner.silence_limit(),
+        }
+    }
+
+    /// Returns the time of the master's latest sign of life.
+    pub(crate) fn master_heard(&self, cx: &MemberContext, now: Now) -> Instant {
+        let on_link = self.learner.last_sign_of_life();
+        if self.installing().is_some() || self.uplink.is_waiting_to_begin() {
+            now.mono
+        } else if self.stage == LearningStage::Synchronizing && self.uplink.has_reached_master() {
+            // The link is legitimately quiet while either end waits for a disk or the KDC, or the leader for a
+            // quorum. The master's answers on the election connection show that it is still at work.
+            cx.pre_vote.last_support(self.master(), self.leader()).map_or(on_link, |at| at.max(on_link))
+        } else {
+            on_link
+        }
+    }
+
+    pub(crate) fn fallback(&self) -> Fallback {
+        if self.uplink.is_relayed() {
+            Fallback::OtherRelay(self.master())
+        } else if self.uplink.has_reached_master() {
+            Fallback::KeepLink
+        } else {
+            Fallback::Redial
+        }
+    }
+}
+
 /// Inputs.
 impl Learning {
     pub(crate) fn handle(&mut self, input: LearnerInput, now: Now) {
@@ -254,7 +307,10 @@ impl Learning {
                 self.uplink.connected(now.mono);
                 LearnerInput::Linked
             }
-            MemberInput::Progress { link } if link == uplink => LearnerInput::Progress,
+            MemberInput::Progress { link } if link == uplink => {
+                self.uplink.progressed();
+                LearnerInput::Progress
+            }
             MemberInput::SnapshotReceived { link, zxid } if link == uplink => {
                 LearnerInput::SnapshotReceived(zxid)
             }
@@ -438,6 +494,11 @@ impl Learning {
             {
                 cx.outbox.packet(self.uplink.link(), &packet.with_snapshot_request());
             }
+            LearnerOutput::Send(packet)
+                if packet.kind == PacketKind::AckEpoch && self.leader_check == LeaderCheck::Passed =>
+            {
+                cx.outbox.packet(self.uplink.link(), &packet.with_truncation_offer());
+            }
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
             // so the ZAB learner sends it only after this write has completed.
@@ -486,14 +547,6 @@ impl Learning {
             }
             LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, LinkEnd::Relay(why)),
             LearnerOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
-            LearnerOutput::MasterSilent => {
-                // The election connection to the master probably still looks intact. Mark the master as lost,
-                // so that the next election does not wait for its vote.
-                if !mutant::on("silent-vote-awaited") {
-                    cx.election.lost(self.uplink.master(), now.mono);
-                }
-                return Err(RoleEnd::MasterSilent(self.uplink.master()));
-            }
             LearnerOutput::Leave(why) => return Err(RoleEnd::LeftLeader(why)),
         }
         Ok(())
@@ -518,6 +571,13 @@ impl Learning {
     /// history is committed.
     fn up_to_date(&mut self, cx: &mut MemberContext, now: Now) {
         self.stage = LearningStage::CatchingUp;
+        // The leader regards an observer's previous master as the owner of the held sessions, and would refuse their
+        // writes. Resuming a session changes its owner.
+        if self.epoch_served_elsewhere == Some(self.learner.epoch())
+            && !mutant::on("observer-keeps-old-owner")
+        {
+            cx.node.abandon_hold("this observer now reaches the leader through another member", now);
+        }
         // A node that kept its clients connected has postponed applying the history, because the history
         // could still have been truncated if the leader had failed before becoming established.
         cx.node.release_hold(now);

@@ -17,6 +17,8 @@ enum UplinkState {
     /// The next connection attempt starts at the given time.
     Waiting(Instant),
     Dialling,
+    /// The TCP connection is open, and the TLS and SASL handshakes are in progress.
+    Greeting,
     /// The connection was established at the given time.
     Connected(Instant),
 }
@@ -102,9 +104,25 @@ impl Uplink {
     }
 
     pub(crate) fn connected(&mut self, now: Instant) {
-        if self.state == UplinkState::Dialling {
+        if matches!(self.state, UplinkState::Dialling | UplinkState::Greeting) {
             self.state = UplinkState::Connected(now);
         }
+    }
+
+    pub(crate) fn progressed(&mut self) {
+        if self.state == UplinkState::Dialling && !mutant::on("slow-handshake-is-silence") {
+            self.state = UplinkState::Greeting;
+        }
+    }
+
+    /// Returns whether the master's port has accepted the current attempt.
+    pub(crate) fn has_reached_master(&self) -> bool {
+        matches!(self.state, UplinkState::Greeting | UplinkState::Connected(_))
+    }
+
+    /// Returns whether the first attempt is still being delayed.
+    pub(crate) fn is_waiting_to_begin(&self) -> bool {
+        self.attempts == 0
     }
 
     pub(crate) fn packet_received(&mut self) {
@@ -139,7 +157,9 @@ impl Uplink {
     pub(crate) fn due(&self, now: Instant) -> UplinkAction {
         match self.state {
             UplinkState::Waiting(at) if now >= at => UplinkAction::Dial,
-            UplinkState::Dialling if now >= self.connect_deadline => UplinkAction::GiveUp,
+            UplinkState::Dialling | UplinkState::Greeting if now >= self.connect_deadline => {
+                UplinkAction::GiveUp
+            }
             _ => UplinkAction::Nothing,
         }
     }
@@ -149,7 +169,7 @@ impl Uplink {
     pub(crate) fn poll_timeout(&self, protocol: Instant) -> Instant {
         match self.state {
             UplinkState::Waiting(at) => at,
-            UplinkState::Dialling => self.connect_deadline.min(protocol),
+            UplinkState::Dialling | UplinkState::Greeting => self.connect_deadline.min(protocol),
             UplinkState::Connected(_) => protocol,
         }
     }

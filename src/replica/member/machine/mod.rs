@@ -2,11 +2,12 @@
 //!
 //! This file contains the entry points. The submodules handle the events that concern more than one phase:
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
-//! that has stopped responding, `votes` handles notifications, and `sites` handles a second site.
+//! that has stopped responding, `suspicion` to peers that have, `votes` handles notifications, and `sites` handles a second site.
 
 mod disk;
 mod sites;
 mod stall;
+mod suspicion;
 mod transitions;
 mod votes;
 
@@ -26,14 +27,16 @@ use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::transfer::TransferRequest;
 use crate::peer::{Notification, Packet};
-use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
+use crate::replica::{Conn, Contact, DiskOp, Input, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
+use crate::zab::pre_vote::PreVote;
 use crate::zab::sites::{SiteStatus, Sites};
 use crate::zab::{CommitWindow, Election, Membership};
 use std::sync::Arc;
+use suspicion::LeaseWatch;
 
 #[derive(Debug)]
 enum MemberPhase {
@@ -69,6 +72,7 @@ pub struct Member {
     masters: MasterSelector,
     storage: StorageHealth,
     disk_watchdog: DiskWatchdog,
+    lease_watch: LeaseWatch,
 }
 
 impl Member {
@@ -83,6 +87,7 @@ impl Member {
         let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
+            pre_vote: PreVote::new(config.me, now.mono),
             second_site: SecondSite::new(&config, &promises, now.mono),
             history: HistoryState::from_recovery(integrity, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
@@ -121,6 +126,7 @@ impl Member {
             masters: MasterSelector::default(),
             storage: StorageHealth::new(),
             disk_watchdog: disk_watch,
+            lease_watch: LeaseWatch::new(Instant::default(), now.mono),
         };
         member.process_outputs(now);
         member
@@ -129,6 +135,9 @@ impl Member {
     /// Handles one input.
     pub fn handle(&mut self, input: MemberInput, now: Now) {
         match input {
+            MemberInput::Client(Input::Connect { conn, .. }) if self.is_cut_off() => {
+                self.cx.node.refuse_while_cut_off(&conn);
+            }
             MemberInput::Client(input) => match &mut self.phase {
                 MemberPhase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
                 _ => self.cx.node.handle(input, now),
@@ -137,6 +146,7 @@ impl Member {
             MemberInput::Heartbeat { from, heartbeat } => {
                 self.update_sites(now, |sites| sites.handle_heartbeat(from, heartbeat, now.mono));
             }
+            MemberInput::Probe { from, probe } => self.handle_probe(from, &probe, now),
             MemberInput::PeerLost(peer) => self.handle_peer_lost(peer, now),
             MemberInput::Promote(promotion) => self.promote(promotion, now),
             MemberInput::Disk(done) => self.handle_disk(done, now),
@@ -162,6 +172,9 @@ impl Member {
     pub fn timeout(&mut self, now: Now) {
         self.cx.node.close_overdue(now);
         self.check_disk_stall(now);
+        if self.watch_due().is_some_and(|due| now.mono >= due) {
+            self.watch_peers(now);
+        }
         match &mut self.phase {
             MemberPhase::Electing(electing) => {
                 let readiness = electing.timeout(&mut self.cx, now);
@@ -191,6 +204,7 @@ impl Member {
             MemberPhase::Learning(learning) => learning.poll_timeout(&self.cx),
         };
         let phase = self.cx.node.hold_deadline().map_or(phase, |deadline| deadline.min(phase));
+        let phase = self.watch_due().map_or(phase, |due| phase.min(due));
         let phase = self.disk_watchdog.poll_timeout().map_or(phase, |check| phase.min(check));
         self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
@@ -246,6 +260,7 @@ impl Member {
             }
         }
         self.track_commits(now);
+        self.ask_voters(now);
         // This is outside the loop so that each call renews only a limited number of sessions.
         if let MemberPhase::Leading(leading) = &mut self.phase {
             leading.renew_sessions(&mut self.cx, now);

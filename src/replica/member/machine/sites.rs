@@ -106,10 +106,11 @@ impl Member {
 
     fn send_heartbeat(&mut self, now: Now) {
         let has_withdrawn = self.has_withdrawn();
-        let serves = self.serving_under().is_some();
+        let is_in_contact = !self.is_cut_off();
+        let serves = is_in_contact && self.serving_under().is_some();
         let leads = serves && matches!(self.phase, MemberPhase::Leading(_));
-        let direct =
-            matches!(&self.phase, MemberPhase::Learning(learning) if learning.hears_leader_directly());
+        let direct = is_in_contact
+            && matches!(&self.phase, MemberPhase::Learning(learning) if learning.hears_leader_directly());
         let cx = &mut self.cx;
         // A promotion chooses the most recent copy by these positions, so a member reports its position only
         // if its history can be trusted.

@@ -5,7 +5,7 @@
 //! until then. Once the disk recovers, the member rejoins automatically.
 
 use super::{Member, MemberPhase};
-use crate::limits::LEADER_DISK_STALL_FACTOR;
+use crate::limits::LONG_DISK_STALL_FACTOR;
 use crate::replica::member::leading::Leading;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, mutant};
@@ -17,6 +17,11 @@ impl Member {
         self.disk_watchdog.is_stalled()
     }
 
+    /// Returns whether the disk has been stalled for longer than a slow sync explains.
+    pub(super) fn is_disk_stuck(&self) -> bool {
+        self.disk_watchdog.has_stalled_for(LONG_DISK_STALL_FACTOR)
+    }
+
     pub(super) fn check_disk_stall(&mut self, now: Now) {
         self.disk_watchdog.timeout(now.mono);
         if self.is_outpacing_its_disk() {
@@ -24,6 +29,12 @@ impl Member {
         }
         if !self.disk_watchdog.is_stalled() {
             return;
+        }
+        if self.is_disk_stuck() && !mutant::on("stalled-member-holds") {
+            self.cx.node.release_held_clients(
+                "this server's disk is not responding, so it cannot join a leader",
+                now,
+            );
         }
         // The other members keep committing without this disk, so nothing else limits the memory used by the
         // transactions that are queued for it.
@@ -50,7 +61,7 @@ impl Member {
         let is_overdue = if leading.serving_epoch().is_some() {
             // A quorum of followers keeps committing without the leader's disk, so an established leader can
             // afford to wait longer for a slow sync.
-            self.disk_watchdog.has_stalled_for(LEADER_DISK_STALL_FACTOR) && !mutant::on("frozen-leader-stays")
+            self.disk_watchdog.has_stalled_for(LONG_DISK_STALL_FACTOR) && !mutant::on("frozen-leader-stays")
         } else {
             // This leader is not established yet, so the ensemble is unavailable while it waits. It normally
             // steps down right away, although it cannot know whether the other disks are faster. If its

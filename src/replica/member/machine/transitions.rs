@@ -38,6 +38,7 @@ impl Member {
             return;
         }
         let cx = &mut self.cx;
+        cx.pre_vote.restart(now.mono);
         match state {
             PeerState::Leading => {
                 if let Err(why) = cx.second_site.check_may_lead(&cx.promises) {
@@ -69,7 +70,7 @@ impl Member {
         match cause {
             // The leadership transfer started by `stop` is over, successfully or not, so the shutdown can
             // proceed.
-            RoleEnd::NoQuorum(_) | RoleEnd::SteppedDown(_) | RoleEnd::Stopping
+            RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_) | RoleEnd::SteppedDown(_) | RoleEnd::Stopping
                 if self.cx.transfer.is_stopping() =>
             {
                 self.withdraw(cause, now);
@@ -86,11 +87,21 @@ impl Member {
             MemberPhase::Leading(leading) => leading.serving_epoch(),
             MemberPhase::Learning(learning) => {
                 self.masters.set_failed(learning.unsynced_master());
+                if let Some((_, epoch)) = learning.serving_under() {
+                    self.masters.set_served(learning.master(), epoch);
+                }
                 learning.holdable_epoch()
             }
         };
+        // A member that was cut off for all of `syncLimit` has found no quorum for an election, so its clients are
+        // better off elsewhere.
+        let is_stuck = self.is_cut_off() && cause.is_sync_timeout();
         let delayed_inputs = self.close_role(&cause);
         let cx = &mut self.cx;
+        cx.pre_vote.restart(now.mono);
+        if matches!(cause, RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_)) {
+            cx.pre_vote.record_failed_term(now.mono);
+        }
         // Stop advertising the old role, so that LOOKING members are not directed to a leader that may no
         // longer exist.
         cx.election.resign();
@@ -98,7 +109,9 @@ impl Member {
         // `start_looking` closes them. If the node is still holding them from an earlier role, this role
         // never served, and the original deadlines continue to apply.
         match holdable_epoch {
-            _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.start_looking(now),
+            _ if !cause.allows_hold() || is_stuck || cx.node.divergence().is_some() => {
+                cx.node.start_looking(now)
+            }
             _ if cx.node.is_holding() => cx.node.keep_holding(),
             Some(epoch) => cx.node.hold(epoch, cx.config.election_hold, now),
             None => cx.node.start_looking(now),

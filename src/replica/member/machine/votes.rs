@@ -64,9 +64,19 @@ impl Member {
         }
         // The election also receives notifications while this member has a role, so that it can point LOOKING
         // members to the current leader.
-        let is_ignored = is_voter && self.is_ignored(from, note);
+        let is_ignored = is_voter && self.is_ignored(from, note, now);
+        let is_vote = is_voter && !is_ignored && note.state == PeerState::Looking && !note.abstains();
+        if is_vote && note.history.is_none() {
+            // The sender answers no probes. If its vote completes the pre-vote, the role ends before the election
+            // sees the vote, so that the vote counts in the next round.
+            self.cx.pre_vote.record_vote(from, now.mono);
+            self.watch_peers(now);
+        }
         if !is_ignored {
             self.cx.election.handle(from, note, now.mono);
+            if note.state == PeerState::Leading && note.leader == from && self.may_join_alone(from, now) {
+                self.cx.election.join(note);
+            }
         } else if note.state == PeerState::Looking {
             self.cx.election.announce_role(from);
         }
@@ -102,19 +112,23 @@ impl Member {
         is_first
     }
 
-    /// Returns whether a voter's notification supports a history that conflicts with this member's.
-    fn is_ignored(&self, from: ServerId, note: &Notification) -> bool {
+    /// Returns whether a voter's notification supports a history that conflicts with this member's, a leader that
+    /// this member has just left, or a candidate that it cannot reach.
+    fn is_ignored(&self, from: ServerId, note: &Notification, now: Now) -> bool {
         let cx = &self.cx;
         let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(note.leader);
         if note.state != PeerState::Looking {
             // A rival that a quorum has elected is contacted, so that this member can refuse it or yield.
-            return is_for_rival && !cx.voters.is_elected(note.leader, &cx.membership.quorums());
+            return (is_for_rival && !cx.voters.is_elected(note.leader, &cx.membership.quorums()))
+                || (note.peer_epoch <= i64::from(*cx.promises.current_epoch.get())
+                    && cx.pre_vote.has_abandoned(note.leader, now.mono));
         }
         // This needs no lineage, so it also applies to a candidate that runs ZooKeeper.
         let is_too_short = u32::try_from(note.peer_epoch)
             .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
             && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
-        (is_for_rival || is_too_short) && !mutant::on("rival-votes-counted")
+        let is_for_unreachable = note.leader != from && cx.pre_vote.is_unreachable(note.leader, now.mono);
+        ((is_for_rival || is_too_short) && !mutant::on("rival-votes-counted")) || is_for_unreachable
     }
 
     /// Gives an ensemble its id without an election. A rolling upgrade ends with the last voter joining a leader

@@ -140,7 +140,7 @@ fn local_client() -> (Cluster, Client) {
 #[test]
 fn the_write_of_a_local_session_survives_a_short_pause_but_not_a_long_one() {
     mutant::assert_detects(&["hold-counts-from-waking"], || {
-        for (pause, survives) in [(2, true), (40, false)] {
+        for (pause, survives) in [(2, true), (8, false), (40, false)] {
             let (mut cluster, mut client) = local_client();
             cluster.now.mono = cluster.now.mono + Duration::from_secs(pause);
             cluster.kill(3);

@@ -260,7 +260,9 @@ impl Cluster {
 
     fn execute_output(&mut self, id: i64, output: MemberOutput) {
         match output {
-            MemberOutput::Notify { to, .. } | MemberOutput::Heartbeat { to, .. }
+            MemberOutput::Notify { to, .. }
+            | MemberOutput::Heartbeat { to, .. }
+            | MemberOutput::Probe { to, .. }
                 if !self.reaches(id, to.0) => {}
             MemberOutput::Notify { to, note } => {
                 let mut bytes = Vec::new();
@@ -274,6 +276,9 @@ impl Cluster {
             }
             MemberOutput::Heartbeat { to, heartbeat } => {
                 self.deliver(to.0, MemberInput::Heartbeat { from: ServerId(id), heartbeat });
+            }
+            MemberOutput::Probe { to, probe } => {
+                self.deliver(to.0, MemberInput::Probe { from: ServerId(id), probe })
             }
             MemberOutput::Warning(warning) => self.warnings.push((id, warning)),
             MemberOutput::Promoted(report) => self.reports.push(report),

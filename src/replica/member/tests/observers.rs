@@ -85,3 +85,17 @@ fn without_the_port_observers_learn_from_the_leader() {
     let leader = cluster.elect();
     assert_eq!(master(&cluster, 4), leader);
 }
+
+#[test]
+fn an_observer_that_changes_its_follower_keeps_no_connection_that_cannot_write() {
+    crate::types::mutant::assert_detects(&["observer-keeps-old-owner"], || {
+        let mut cluster = Cluster::with_observers(3, 1, relays);
+        cluster.elect();
+        let client = cluster.connect(4);
+        cluster.kill(master(&cluster, 4));
+        cluster.elect();
+        assert_eq!(client.conn.phase(), crate::replica::ConnPhase::Closed);
+        let mut resumed = cluster.open(4, client.conn.session_id(), 20_000);
+        assert_eq!(cluster.create(&mut resumed, "/a"), Some(0));
+    });
+}

@@ -88,14 +88,16 @@ fn an_answer_is_vouched_for_once_a_later_round_is_confirmed() {
 }
 
 #[test]
-fn only_the_silence_of_oxkeeper_followers_ends_the_leader_early() {
+fn a_zookeeper_follower_counts_as_heard_while_it_is_connected() {
     for is_native in [true, false] {
-        let quorums = Quorums::from(quorum(&[1, 2, 3], &[], 0));
-        let mut rig = Rig::with(quorums, |config| config.silence = Some(2 * TICK));
+        let mut rig = Rig::with(Quorums::from(quorum(&[1, 2, 3], &[], 0)), |_| {});
         rig.establish(&[(A, 2)]);
         rig.pong(A, 1, is_native);
-        let down = "down: no quorum of voters responded within peerSilenceMs".to_owned();
-        assert!(!rig.wait(1500).contains(&down));
-        assert_eq!(rig.wait(500).contains(&down), is_native);
+        let answered = rig.now;
+        rig.wait(2000);
+        assert_eq!(
+            rig.leader.quorum_heard(|_| None, rig.now),
+            Some(if is_native { answered } else { rig.now })
+        );
     }
 }

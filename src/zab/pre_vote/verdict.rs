@@ -1,0 +1,127 @@
+//! The conditions under which a leader or a learner gives up a silent role.
+
+use super::{MAX_DOUBLINGS, PreVote, STRIKES, Viewpoint, serves};
+use crate::peer::{Stance, Trust};
+use crate::types::{Instant, ServerId, mutant};
+use std::collections::BTreeSet;
+
+/// How many times the limit a learner keeps dialing a leader that serves others. TCP sends three SYNs in this
+/// time, and would pause for ever longer after that.
+const UNREACHABLE_LIMITS: u32 = 4;
+
+/// Why a member gives up a role in which it has heard nothing for `peerSilenceMs`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Verdict {
+    #[error("{0} is already serving under a later leader")]
+    Superseded(ServerId),
+    #[error("a quorum of voters agrees to elect a new leader")]
+    QuorumAgrees,
+    #[error("{0} reports that it is not the leader")]
+    LeaderResigned(ServerId),
+    #[error("{0} is still serving, so this member connects again")]
+    OthersServe(ServerId),
+    #[error("a quorum needs voters that cannot join without an election")]
+    VotersWaiting,
+    #[error("too few followers are connected")]
+    FollowersGone,
+}
+
+/// What a learner can try if the ensemble turns out to be serving without it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Fallback {
+    /// Nothing that is better than the link to the leader which it already has.
+    KeepLink,
+    /// Its dial has not been answered, so a new one loses nothing.
+    Redial,
+    /// It is an observer of this relay, and can choose another.
+    OtherRelay(ServerId),
+}
+
+impl PreVote {
+    /// Decides whether a follower or an observer of `leader` leaves it.
+    pub(crate) fn learner_verdict(
+        &self,
+        leader: ServerId,
+        fallback: Fallback,
+        view: &Viewpoint,
+    ) -> Option<Verdict> {
+        if !self.is_silent() || mutant::on("silent-leader-awaited") {
+            return None;
+        }
+        if self.can_elect(view) || mutant::on("suspicion-ends-role") {
+            return Some(Verdict::QuorumAgrees);
+        }
+        // A winner may finish its election later than its supporters, so they wait for as long as its messages
+        // may take.
+        let has_resigned = self.opinion_of(leader, view.now).is_some()
+            && self.last_support(leader, leader).is_none()
+            && (view.is_serving() || self.has_waited_for(leader));
+        let serving = self.opinions(view).find(|(voter, opinion)| {
+            serves(opinion)
+                && match fallback {
+                    Fallback::KeepLink => false,
+                    Fallback::Redial => self.timer.strikes() >= STRIKES * UNREACHABLE_LIMITS,
+                    Fallback::OtherRelay(relay) => *voter != relay && self.has_waited_for(*voter),
+                }
+        });
+        self.ensemble_verdict(leader, view)
+            .or(has_resigned.then_some(Verdict::LeaderResigned(leader)))
+            .or(serving.map(|(voter, _)| Verdict::OthersServe(voter)))
+    }
+
+    /// Decides whether a leader that hears no quorum steps down. `connected` are the followers that have a link.
+    pub(crate) fn leader_verdict(&self, connected: &BTreeSet<ServerId>, view: &Viewpoint) -> Option<Verdict> {
+        if !self.is_silent() || mutant::on("silent-quorum-awaited") || mutant::on("leads-without-quorum") {
+            return None;
+        }
+        let mut loyal = BTreeSet::from([self.me]);
+        let mut waiting = BTreeSet::new();
+        for (voter, opinion) in self.opinions(view) {
+            match opinion.stance {
+                // A member without a leader joins only one that a quorum reports, and a follower that has given up
+                // before it was synchronized cannot reach the quorum port.
+                Stance::Electing { .. } | Stance::InRole { epoch: None, trust: Trust::GivenUp, .. } => {
+                    waiting.extend(Some(voter).filter(|voter| self.has_waited_for(*voter)));
+                }
+                Stance::InRole { leader, .. } if leader == self.me => _ = loyal.insert(voter),
+                Stance::InRole { .. } | Stance::Unavailable => {}
+            }
+        }
+        let is_quorum = |voters: &BTreeSet<ServerId>| view.quorums.contains_quorum(voters);
+        let needs_waiting_voters = !is_quorum(&loyal) && is_quorum(&(&loyal | &waiting));
+        let has_lost_links = view.is_serving() && !is_quorum(&(&loyal | connected));
+        self.ensemble_verdict(self.me, view)
+            .or(needs_waiting_voters.then_some(Verdict::VotersWaiting))
+            .or((has_lost_links || mutant::on("unheard-leader-steps-down")).then_some(Verdict::FollowersGone))
+    }
+
+    /// Returns the evidence that other members have replaced `leader`, or are about to.
+    fn ensemble_verdict(&self, leader: ServerId, view: &Viewpoint) -> Option<Verdict> {
+        self.opinions(view).find_map(|(voter, opinion)| match opinion.stance {
+            Stance::InRole { leader: theirs, epoch: Some(epoch), .. }
+                if epoch > view.current_epoch && (view.is_serving() || theirs != leader) =>
+            {
+                Some(Verdict::Superseded(voter))
+            }
+            // This member may not reach that quorum itself, but its vote can be needed for it.
+            _ => (opinion.can_elect && self.has_waited_for(voter)).then_some(Verdict::QuorumAgrees),
+        })
+    }
+
+    /// Records that the member acts on a verdict, and gives up its role under `leader`.
+    pub(crate) fn abandon(&mut self, leader: ServerId, verdict: Verdict, view: &Viewpoint) {
+        if matches!(verdict, Verdict::OthersServe(_)) {
+            return;
+        }
+        self.abandoned = Some((leader, view.now + self.limit));
+        if !view.is_serving() {
+            self.failed_attempts = MAX_DOUBLINGS.min(self.failed_attempts + 1);
+        }
+    }
+
+    /// Whether this member has only just left `leader`. Members that are about to leave it too still report it
+    /// as their leader, and would lead this member back.
+    pub(crate) fn has_abandoned(&self, leader: ServerId, now: Instant) -> bool {
+        self.abandoned.is_some_and(|(abandoned, until)| abandoned == leader && now < until)
+    }
+}
