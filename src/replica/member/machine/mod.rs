@@ -2,7 +2,8 @@
 //!
 //! This file contains the entry points. The submodules handle the events that concern more than one phase:
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
-//! that has stopped responding, `suspicion` to peers that have, `votes` handles notifications, and `sites` handles a second site.
+//! that has stopped responding, `suspicion` to peers that have, `votes` handles notifications, and `sites`
+//! handles a second site.
 
 mod disk;
 mod sites;
@@ -34,15 +35,27 @@ use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
 use crate::zab::pre_vote::PreVote;
 use crate::zab::sites::{SiteStatus, Sites};
-use crate::zab::{CommitWindow, Election, Membership};
+use crate::zab::{CommitWindow, Election, Membership, SilenceTimer};
 use std::sync::Arc;
-use suspicion::LeaseWatch;
 
 #[derive(Debug)]
 enum MemberPhase {
     Electing(Box<Electing>),
     Leading(Box<Leading>),
     Learning(Box<Learning>),
+}
+
+/// Measures for how long the member's last confirmed contact has not advanced.
+#[derive(Debug)]
+struct LeaseWatch {
+    confirmed: Instant,
+    timer: SilenceTimer,
+}
+
+impl LeaseWatch {
+    fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
+        LeaseWatch { confirmed, timer: SilenceTimer::new(now) }
+    }
 }
 
 /// The condition of the storage, as the disk last reported it.

@@ -4,28 +4,14 @@
 //! *cut off* once its lease has not been renewed for the silence limit. It then accepts no new clients, and lets
 //! each existing one go while the client can still save its session elsewhere.
 
-use super::{Member, MemberPhase};
+use super::{LeaseWatch, Member, MemberPhase};
 use crate::peer::{Probe, Stance, Trust};
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::Eligibility;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Instant, Now, ServerId, mutant};
-use crate::zab::SilenceTimer;
 use crate::zab::pre_vote::Viewpoint;
 use std::time::Duration;
-
-/// Measures for how long the member's last confirmed contact has not advanced.
-#[derive(Debug)]
-pub(super) struct LeaseWatch {
-    confirmed: Instant,
-    timer: SilenceTimer,
-}
-
-impl LeaseWatch {
-    pub(super) fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
-        LeaseWatch { confirmed, timer: SilenceTimer::new(now) }
-    }
-}
 
 impl Member {
     /// Returns whether the member still has its role, but no confirmed contact with a leader and a quorum.
