@@ -507,7 +507,7 @@ fn free_space_is_reported_after_an_epoch_write_hit_a_full_disk() {
     let full =
         |done: &[DiskDone]| matches!(done, [DiskDone::Logged { state: StorageState::Full, waiting: 1, .. }]);
     rig.disk.set_capacity(Some(rig.disk.used()));
-    let done = rig.submit([DiskOp::SetAcceptedEpoch(7)]);
+    let done = rig.submit([DiskOp::SetAcceptedEpoch(17)]);
     assert!(full(&done), "{done:?}");
     let done = rig.worker.check_space();
     assert!(full(&done), "{done:?}");
@@ -523,7 +523,7 @@ fn free_space_is_reported_after_an_epoch_write_hit_a_full_disk() {
     // An epoch write that is not dropped completes when there is space again, and the free space is reported
     // too.
     rig.disk.set_capacity(Some(rig.disk.used()));
-    rig.submit([DiskOp::SetAcceptedEpoch(8)]);
+    rig.submit([DiskOp::SetAcceptedEpoch(18)]);
     rig.disk.set_capacity(None);
     let done = rig.worker.check_space();
     assert!(matches!(done[0], DiskDone::AcceptedEpochSet(_)) && reports_free_space(&done), "{done:?}");

@@ -18,7 +18,7 @@
 
 use super::error::{Result, StorageError};
 use super::names::Dirs;
-use crate::disk::{Disk, DiskFile, Durable, Synced};
+use crate::disk::{Disk, DiskFile, Durable, Synced, is_full};
 use crate::limits::SMALL_FILE_BYTES;
 use crate::types::{Zxid, mutant};
 use std::path::PathBuf;
@@ -127,7 +127,7 @@ impl<D: Disk> Epochs<D> {
         if epoch < known {
             return Err(StorageError::bug(format!("attempt to lower acceptedEpoch from {known} to {epoch}")));
         }
-        self.accepted = self.files.write(ACCEPTED, epoch)?;
+        self.accepted = self.files.update(ACCEPTED, self.accepted, epoch)?;
         Ok(self.accepted)
     }
 
@@ -142,7 +142,7 @@ impl<D: Disk> Epochs<D> {
                 "attempt to change currentEpoch from {current} to {epoch} while acceptedEpoch is {accepted}"
             )));
         }
-        self.current = self.files.write(CURRENT, epoch)?;
+        self.current = self.files.update(CURRENT, self.current, epoch)?;
         Ok(self.current)
     }
 }
@@ -176,6 +176,34 @@ impl<D: Disk> EpochFiles<D> {
             .ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not contain a valid epoch"))
     }
 
+    /// Changes a file from the epoch `old` to `new`.
+    ///
+    /// An election waits for three of these updates in a row, and replacing a file takes two syncs. Usually only
+    /// the last digit changes. A write of one byte cannot be torn, so it is done in place, with a single sync.
+    fn update(&self, name: &str, old: Durable<u32>, new: u32) -> Result<Durable<u32>> {
+        // After a failed replacement, the file has another value, and its name may not be durable.
+        let is_intact = self.read(name) == Ok(Some(*old.get())) && !mutant::on("epoch-unsynced");
+        if is_intact && new == *old.get() {
+            return Ok(old);
+        }
+        if is_intact
+            && new / 10 == old.get() / 10
+            && let Some(mut file) = self.open_in_place(name, *old.get())
+        {
+            let synced = write_last_digit(&mut file, new).and_then(|()| file.sync());
+            let synced = synced.map_err(|e| StorageError::io("cannot write", &self.path(name), &e))?;
+            return Ok(Durable::new(new, &synced));
+        }
+        self.write(name, new)
+    }
+
+    /// Opens a file that contains `epoch`. Returns `None` if it is not writable or was formatted by hand.
+    fn open_in_place(&self, name: &str, epoch: u32) -> Option<D::File> {
+        let path = self.path(name);
+        let text = self.disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
+        self.disk.open_write(&path).ok().filter(|_| text == epoch.to_string().as_bytes())
+    }
+
     fn write(&self, name: &str, epoch: u32) -> Result<Durable<u32>> {
         let path = self.path(name);
         if mutant::on("epoch-unsynced") {
@@ -201,10 +229,24 @@ impl<D: Disk> EpochFiles<D> {
     fn sync(&self, name: &str, epoch: u32) -> Result<Durable<u32>> {
         let path = self.path(name);
         let io = |e: std::io::Error| StorageError::io("cannot sync", &path, &e);
+        // If the sync of an update in place has failed, the kernel may regard the digit as written. Writing it
+        // again makes this sync cover it. A full disk must not prevent the start, though.
+        if let Some(mut file) = self.open_in_place(name, epoch)
+            && let Err(e) = write_last_digit(&mut file, epoch)
+            && !is_full(&e)
+        {
+            return Err(io(e));
+        }
         let _contents = self.disk.open_read(&path).map_err(io)?.sync().map_err(io)?;
         let synced = self.disk.sync_dir(&self.dirs.snap()).map_err(io)?;
         Ok(Durable::new(epoch, &synced))
     }
+}
+
+fn write_last_digit(file: &mut impl DiskFile, epoch: u32) -> std::io::Result<()> {
+    let text = epoch.to_string();
+    let last = text.len() - 1;
+    file.write_all_at(&text.as_bytes()[last..], last as u64)
 }
 
 #[cfg(test)]
@@ -249,6 +291,22 @@ mod tests {
         assert_eq!(load(&tmp, Zxid::new(4, 1)), Ok((4, 4)));
         assert!(load(&[("currentEpoch", "x")], Zxid(0)).is_err());
         assert!(load(&[("acceptedEpoch", "4294967295")], Zxid(0)).is_err());
+    }
+
+    #[test]
+    fn an_update_of_the_last_digit_is_one_write_and_one_sync() {
+        let (disk, dirs) = with(&[("currentEpoch", "007\n"), ("acceptedEpoch", "7")]);
+        let mut epochs = Epochs::load(&disk, &dirs, Zxid(0)).unwrap();
+        for epoch in 8..=21 {
+            let before = disk.ops();
+            epochs.set_accepted(epoch).unwrap();
+            assert_eq!(disk.ops() - before == 2, epoch % 10 != 0, "epoch {epoch}");
+            epochs.set_current(epoch).unwrap();
+            for name in [ACCEPTED, CURRENT] {
+                let text = disk.read_small(&dirs.snap().join(name), 9).unwrap();
+                assert_eq!(text, epoch.to_string().as_bytes());
+            }
+        }
     }
 
     #[test]
