@@ -25,6 +25,8 @@ pub(crate) use heartbeat::ReplicationLag;
 pub use heartbeat::{Heartbeat, HistoryPosition};
 pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};
-pub use packet::{Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
+pub use packet::{
+    Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, SessionMove, Touch,
+};
 pub(crate) use ping::{KEEP_ALIVE, Ping, PingRound, Pong};
 pub use probe::{Opinion, Probe, Stance, Trust};

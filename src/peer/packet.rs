@@ -181,4 +181,20 @@ pub struct Revalidation {
     pub session: SessionId,
     /// Whether the session is still valid.
     pub valid: bool,
+    /// Oxkeeper's extension, which ZooKeeper and earlier releases neither send nor read.
+    pub moved: Option<SessionMove>,
+}
+
+/// Where the move of a session to a new connection is in the leader's history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SessionMove {
+    /// The transaction that records the move. It may not be committed yet.
+    pub zxid: Zxid,
+    /// No write that this leader accepted from the session's earlier connections has a later zxid.
+    pub last_write: Zxid,
+}
+
+impl SessionMove {
+    /// The zxid field of a REVALIDATE request whose sender understands this extension.
+    pub(crate) const UNDERSTOOD: Zxid = Zxid(-2);
 }

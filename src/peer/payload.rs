@@ -5,9 +5,9 @@
 //! * No decoder panics on any input, and none allocates more memory than the size of its input warrants.
 //! * Trailing bytes are ignored where ZooKeeper ignores them, and rejected elsewhere.
 
-use super::{Activation, BadPacket, ForwardedRequest, LearnerInfo, Revalidation, Touch};
+use super::{Activation, BadPacket, ForwardedRequest, LearnerInfo, Revalidation, SessionMove, Touch};
 use crate::jute::{Reader, Writer};
-use crate::types::{ServerId, SessionId};
+use crate::types::{ServerId, SessionId, Zxid};
 use bytes::Bytes;
 
 /// The protocol version of Oxkeeper, and of every ZooKeeper release since 3.4 (ZAB 1.0).
@@ -169,12 +169,20 @@ fn touch(r: &mut Reader<'_>) -> Option<Touch> {
     Some(Touch { session: SessionId(r.i64().ok()?), timeout: r.i32().ok()? })
 }
 
+fn session_move(r: &mut Reader<'_>) -> Option<SessionMove> {
+    Some(SessionMove { zxid: Zxid(r.i64().ok()?), last_write: Zxid(r.i64().ok()?) })
+}
+
 impl Revalidation {
-    /// Encodes the session id and whether the session is valid.
+    /// Encodes the session id, whether the session is valid, and its move.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
             w.i64(self.session.0);
             w.bool(self.valid);
+            if let Some(moved) = self.moved {
+                w.i64(moved.zxid.0);
+                w.i64(moved.last_write.0);
+            }
         })
     }
 
@@ -186,7 +194,9 @@ impl Revalidation {
     pub fn decode(data: &Bytes) -> Result<Revalidation, BadPacket> {
         let mut r = Reader::new(data);
         match (r.i64(), r.bool()) {
-            (Ok(session), Ok(valid)) => Ok(Revalidation { session: SessionId(session), valid }),
+            (Ok(session), Ok(valid)) => {
+                Ok(Revalidation { session: SessionId(session), valid, moved: session_move(&mut r) })
+            }
             _ => Err(short("the reply to a session revalidation is shorter than 9 bytes")),
         }
     }
@@ -272,7 +282,8 @@ mod tests {
         fn payloads_round_trip(a: i64, b: i32, c: i32, more in proptest::collection::vec(any::<u8>(), 0..30), yes: bool, list in proptest::collection::vec((any::<i64>(), any::<i32>()), 0..9)) {
             let request = ForwardedRequest { session: SessionId(a), cxid: b, op: c, record: Bytes::from(more.clone()) };
             prop_assert_eq!(ForwardedRequest::decode(&request.encode()), Ok(request));
-            let word = Revalidation { session: SessionId(a), valid: yes };
+            let moved = yes.then_some(SessionMove { zxid: Zxid(!a), last_write: Zxid(a / 2) });
+            let word = Revalidation { session: SessionId(a), valid: yes, moved };
             prop_assert_eq!(Revalidation::decode(&word.encode()), Ok(word));
             let activation = Activation { leader: ServerId(a), txn: Bytes::from(more) };
             prop_assert_eq!(Activation::decode(&activation.encode()), Ok(activation));

@@ -48,7 +48,9 @@ pub(super) fn applied(
         TxnSource::Client(origin) => origin,
         TxnSource::Own => return report_server_delete(shared, record, applied),
         // Only the member that the client is connected to knows the user, so that member writes the record.
-        TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => return,
+        TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) | TxnSource::Barrier(_) => {
+            return;
+        }
     };
     let Some(asked) = &origin.audited else { return };
     // Otherwise, dropping the `AuditedWrite` would report the write as unconfirmed.

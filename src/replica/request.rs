@@ -174,6 +174,9 @@ pub(super) enum TxnSource {
     /// This leader, which is recording that a client has resumed its session here. The leader answers the
     /// connect request when the transaction is applied.
     SessionResume(Arc<Conn>, Arc<Session>),
+    /// Like `SessionResume`, but the client already has its response. The transaction counts as a request in
+    /// flight on the connection, so the client's reads wait for it.
+    Barrier(Arc<Conn>),
 }
 
 impl TxnSource {
@@ -182,6 +185,7 @@ impl TxnSource {
     pub(crate) fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
             TxnSource::Client(origin) => Some(origin.conn),
+            TxnSource::Barrier(conn) => Some(conn),
             TxnSource::Own | TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => None,
         }
     }

@@ -63,6 +63,9 @@ pub const ALL: &[(&str, &str)] = &[
     ("truncated-write-stays-matched", "a write whose transaction was truncated is not submitted again"),
     ("resubmitted-in-same-epoch", "a write is sent again to a leader that may still have it"),
     ("move-ignored", "a write is submitted again after its client has moved"),
+    ("resume-awaits-commit", "a client resumes its session only after the move is committed"),
+    ("resumed-read-overtakes", "a read on a new connection overtakes a write from the previous one"),
+    ("uncommitted-move-held", "a connection is held through an election although its move may be lost"),
     ("hold-counts-from-waking", "a member that was paused holds local sessions that have long expired"),
     ("overdue-hold-resumes", "a member that was paused during a hold resumes overdue connections"),
     (

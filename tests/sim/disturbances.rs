@@ -181,6 +181,22 @@ pub fn frozen_follower(plan: &mut Plan) {
     plan.expectations = vec![(AT + 6500 * MS, Expect::NoClients(0))];
 }
 
+/// All clients lose their connections, some with writes in flight, while no disk completes a sync.
+pub fn resume_without_disks(plan: &mut Plan) {
+    realistic(plan);
+    plan.shape.session_timeouts = [12_000; 3];
+    plan.shape.clients = 8;
+    plan.shape.small_steps = false;
+    (0..plan.shape.voters).for_each(|who| add(plan, AT, 2200 * MS, FaultKind::Freeze { who }));
+    add(plan, AT + 500 * MS, 0, FaultKind::Disconnect);
+    plan.expectations = vec![(AT + 1500 * MS, Expect::Resumed)];
+}
+
+#[test]
+fn resuming_a_session_waits_for_no_disk() {
+    run_each(&[resume_without_disks]);
+}
+
 #[test]
 fn a_blip_causes_no_election_and_no_disconnect() {
     run_each(&[blips, follower_blip]);

@@ -86,6 +86,8 @@ pub enum Expect {
     Follows(MemberIndex),
     /// No client is connected to this member.
     NoClients(MemberIndex),
+    /// Every client that has a session is connected, except for at most one, whose session may be closing.
+    Resumed,
 }
 
 /// The ensemble, its settings and the workload of a run.
@@ -327,7 +329,7 @@ impl Plan {
         } else if seed % 17 == 16 {
             crate::disturbances::any(&mut plan);
         } else {
-            plan.shape.tcp_backoff = seed % 3 != 0;
+            plan.shape.tcp_backoff = !seed.is_multiple_of(3);
         }
         plan
     }

@@ -536,6 +536,10 @@ pub const ALL: &[Scenario] = &[
         .shaped(disturbances::cut_off_with_idle_clients),
     row("a member with a stalled disk holds its clients", "stalled-member-holds", &["I15"], 0)
         .shaped(disturbances::frozen_follower),
+    row("slow disks keep clients from resuming their sessions", "resume-awaits-commit", &["I15"], 0)
+        .shaped(disturbances::resume_without_disks),
+    row("a read overtakes a write from the previous connection", "resumed-read-overtakes", &["I11"], 0)
+        .shaped(disturbances::resume_without_disks),
     row("the members around the hub of a star never join it", "isolated-member-never-joins", &["I15"], 0)
         .shaped(disturbances::star),
     // Sessions, clients, watches.

@@ -151,6 +151,7 @@ impl Applier {
                 self.read(cx, store, request)
             }
             QueuedRequest::Refused(request, code) => self.refuse(cx, store, &request, code),
+            QueuedRequest::Barrier { conn, .. } => cx.finish_request(&conn),
             QueuedRequest::Write { .. } => unreachable!("a write is answered by its transaction"),
         }
     }

@@ -183,7 +183,10 @@ impl Pipeline {
                             pending.source = TxnSource::Queued;
                         }
                         TxnSource::Queued => pending.source = TxnSource::Queued,
-
+                        TxnSource::Barrier(conn) => {
+                            let header = &pending.record.header;
+                            learner.push_barrier(SessionId(header.client_id), conn, header.zxid);
+                        }
                         TxnSource::Own | TxnSource::Remote | TxnSource::SessionResume(..) => {}
                     }
                     self.entries.push_back(PipelineEntry::Txn(pending));

@@ -148,6 +148,7 @@ impl Applier {
             }
             // The move of the session is now committed, so the connect request can be answered.
             TxnSource::SessionResume(conn, session) => connect::take_over(cx, conn, session, header.zxid),
+            TxnSource::Barrier(conn) => cx.finish_request(&conn),
             TxnSource::Own | TxnSource::Remote | TxnSource::Queued => {}
         }
 

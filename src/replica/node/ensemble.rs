@@ -98,8 +98,8 @@ impl Node {
         self.parts(now).submit(Deferred::Revalidation { from, touch });
     }
 
-    /// Appends the pending responses to [`Node::revalidate`] to `into`. The caller must send each response
-    /// directly after the commit of the zxid that comes with it.
+    /// Appends the pending responses to [`Node::revalidate`] to `into`. The caller must not send a response
+    /// before the commit of the zxid that comes with it.
     pub(crate) fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_revalidations(into);
@@ -213,8 +213,8 @@ impl Node {
 
     /// Handles the leader's decision on whether a client may resume its session on this server.
     pub(crate) fn handle_revalidation_response(&mut self, answer: Revalidation, now: Now) {
-        let committed = self.applier.committed();
-        connect::revalidated(&mut self.parts(now).cx, answer, committed);
+        let Parts { mut cx, applier, .. } = self.parts(now);
+        connect::revalidated(&mut cx, applier, answer);
     }
 
     /// Returns the global sessions that have been active since the last call. The learner sends them in its

@@ -91,6 +91,7 @@ impl Node {
         let mut parts = self.parts(now);
         session::disconnect_unestablished(
             &mut parts.cx,
+            history_end,
             "this server has lost contact with its leader or with a quorum of followers",
         );
         // A partly admitted request was never proposed. It arrived before the deferred inputs, so it must
@@ -332,7 +333,7 @@ impl Node {
         for entry in unanswered {
             match entry.into_request() {
                 Ok(request) => requests.push(request),
-                // A request to create a session is never resubmitted, so it is no longer in flight.
+                // This entry is never resubmitted, so it is no longer in flight.
                 Err(Some(conn)) => self.wakeups.finish_request(&self.shared, &conn),
                 Err(None) => {}
             }

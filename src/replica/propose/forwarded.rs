@@ -61,7 +61,7 @@ impl Admitter {
         // cases.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
         let moved = request.op == MOVED_OP
-            || (is_known && !leader.claim(session, SessionOwner::Learner(from.server)));
+            || (is_known && !leader.claim(session, SessionOwner::Learner(from.server), cx.proposer.last()));
         let has_ended = !is_known && leader.has_ended(session);
         // The leader never sees this client's connection. Report its identities when it may be creating an
         // ephemeral, so that the session can be attributed to a user.

@@ -113,7 +113,10 @@ impl Admitter {
         // Admission refuses it, because it could otherwise be applied after the client's newer writes.
         // Ownership does not matter for a closing session, whose writes are refused as expired.
         let moved = !is_closing(&request.conn)
-            && cx.role.leader_mut().is_some_and(|leader| !leader.claim(session, SessionOwner::Leader));
+            && cx
+                .role
+                .leader_mut()
+                .is_some_and(|leader| !leader.claim(session, SessionOwner::Leader, cx.proposer.last()));
         let requester = Requester { session, xid: request.xid, moved, identities: &request.identities };
         let admitted = self.admit(cx, requester, |admission| admission.admit(op, &request.record));
         self.finish_write(cx, applier, admitted, op, request, moved);
@@ -218,16 +221,20 @@ impl Admitter {
     }
 
     /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].
+    /// Returns its zxid, or `None` if the epoch has none left.
     pub(crate) fn propose_move(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,
         session: SessionId,
         source: TxnSource,
-    ) {
-        if let Some(zxid) = self.next_zxid(cx) {
-            propose(cx, applier, moves::record(session, zxid, cx.now.wall_ms), source, None);
-        }
+    ) -> Option<Zxid> {
+        let Some(zxid) = self.next_zxid(cx) else {
+            cx.abandon(source);
+            return None;
+        };
+        propose(cx, applier, moves::record(session, zxid, cx.now.wall_ms), source, None);
+        Some(zxid)
     }
 
     /// Calls `make` with an [`Admission`] for the next zxid. Returns `None` if the epoch has no zxid left.

@@ -23,6 +23,13 @@ pub(crate) enum SessionOwner {
     Learner(ServerId),
 }
 
+#[derive(Debug)]
+struct Ownership {
+    owner: SessionOwner,
+    /// No write of the session has been admitted with a later zxid.
+    last_write: Zxid,
+}
+
 /// The learner from which the leader received a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LearnerLink {
@@ -35,7 +42,7 @@ pub(crate) struct LearnerLink {
 pub(crate) struct LeaderState {
     epoch: u32,
     /// The owner of each session. The map starts empty in each epoch.
-    owners: HashMap<SessionId, SessionOwner>,
+    owners: HashMap<SessionId, Ownership>,
     /// Global sessions that have ended recently. The leader needs them to distinguish an ended session from a
     /// learner's local session, since the tracker knows neither.
     ended: HashSet<SessionId>,
@@ -78,20 +85,33 @@ impl LeaderState {
         self.membership = Some(standing);
     }
 
-    /// Returns whether `server` owns the session. If the session has no owner yet, as after an election,
-    /// `server` becomes the owner (`SessionTrackerImpl.checkSession`).
-    pub(crate) fn claim(&mut self, session: SessionId, server: SessionOwner) -> bool {
-        *self.owners.entry(session).or_insert(server) == server || mutant::on("moved-session-writes")
+    /// Records that a write from `server` is admitted directly after the transaction `previous`, and returns
+    /// whether `server` owns the session. If the session has no owner yet, as after an election, `server`
+    /// becomes the owner (`SessionTrackerImpl.checkSession`).
+    pub(crate) fn claim(&mut self, session: SessionId, server: SessionOwner, previous: Zxid) -> bool {
+        let ownership = self.ownership(session, server);
+        ownership.last_write = Zxid(previous.0 + 1);
+        ownership.owner == server || mutant::on("moved-session-writes")
+    }
+
+    fn ownership(&mut self, session: SessionId, default: SessionOwner) -> &mut Ownership {
+        self.owners.entry(session).or_insert(Ownership { owner: default, last_write: Zxid::ZERO })
+    }
+
+    /// Returns an upper bound for the zxids of the session's writes in this epoch.
+    pub(crate) fn last_write(&self, session: SessionId) -> Zxid {
+        let ownership = self.owners.get(&session).filter(|_| !mutant::on("resumed-read-overtakes"));
+        ownership.map_or(Zxid::ZERO, |ownership| ownership.last_write)
     }
 
     /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this
     /// never assigns an owner.
     pub(crate) fn is_owned_elsewhere(&self, session: SessionId, server: SessionOwner) -> bool {
-        self.owners.get(&session).is_some_and(|owner| *owner != server) && !mutant::on("moved-session-closes")
+        self.owners.get(&session).is_some_and(|it| it.owner != server) && !mutant::on("moved-session-closes")
     }
 
     pub(crate) fn set_owner(&mut self, session: SessionId, server: SessionOwner) {
-        self.owners.insert(session, server);
+        self.ownership(session, server).owner = server;
     }
 
     /// Records that the transaction which closes a global session has been applied.
@@ -156,7 +176,7 @@ impl LeaderState {
         valid
     }
 
-    /// Queues the response to a revalidation, to be sent directly after the commit of `after`.
+    /// Queues the response to a revalidation, which must not be sent before the commit of `after`.
     pub(crate) fn queue_revalidation(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
         // If the epoch has no zxid left, the session move may not have been logged. The client must not be
         // accepted without that record, so no response is sent before the leader steps down.

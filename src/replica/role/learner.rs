@@ -50,6 +50,9 @@ pub(crate) enum QueuedRequest {
     /// A request that this server refuses with the given code once all earlier requests of the session are
     /// done.
     Refused(Request, Code),
+    /// Makes the requests of a resumed session wait until its move is applied, which sets `done`. It counts as
+    /// a request in flight on the new connection.
+    Barrier { conn: Arc<Conn>, moved_at: Zxid, done: bool },
 }
 
 impl QueuedRequest {
@@ -63,8 +66,8 @@ impl QueuedRequest {
 
     /// Converts the entry back into the original request, so that it can be resubmitted after a hold.
     ///
-    /// A request to create a session is never resubmitted. In that case this returns an error with the
-    /// connection that was waiting for the session, if there is one.
+    /// A barrier or a request to create a session is never resubmitted. In that case this returns an error
+    /// with the connection that was waiting, if there is one.
     pub(crate) fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
         match self {
             QueuedRequest::Write { origin, received, .. } => {
@@ -72,6 +75,7 @@ impl QueuedRequest {
             }
             QueuedRequest::Sync { request, .. } | QueuedRequest::Read(request) => Ok(request),
             QueuedRequest::Refused(request, code) => Ok(Request { refusal: Some(code), ..request }),
+            QueuedRequest::Barrier { conn, .. } => Err(Some(conn)),
         }
     }
 }
@@ -200,6 +204,22 @@ impl LearnerState {
         self.push(session, QueuedRequest::Sync { number: self.last_sync_number, request, done: false });
     }
 
+    pub(crate) fn push_barrier(&mut self, session: SessionId, conn: Arc<Conn>, moved_at: Zxid) {
+        self.push(session, QueuedRequest::Barrier { conn, moved_at, done: false });
+    }
+
+    /// Releases the requests that wait for the move with this zxid.
+    pub(crate) fn move_applied(&mut self, session: SessionId, zxid: Zxid) {
+        for entry in self.queues.get_mut(&session).into_iter().flat_map(|queue| &mut queue.entries) {
+            if let QueuedRequest::Barrier { moved_at, done, .. } = entry
+                && *moved_at == zxid
+            {
+                *done = true;
+                return self.postponed.push_back(session);
+            }
+        }
+    }
+
     /// Matches a proposal to the queued write that caused it. Returns false if the proposal does not belong
     /// to a request from this learner.
     pub(crate) fn match_proposal(&mut self, header: &TxnHeader) -> bool {
@@ -207,6 +227,11 @@ impl LearnerState {
         // Skip entries that get no proposal, and compare only the first unmatched write. Proposals arrive in
         // the order of the writes, so a later write cannot match before this one.
         while let Some(entry) = queue.entries.get(queue.matched) {
+            // An observer receives a proposal only when it is committed, so one from before the move can
+            // arrive after the new connection's first requests.
+            if matches!(entry, QueuedRequest::Barrier { moved_at, .. } if header.zxid <= *moved_at) {
+                return false;
+            }
             if let QueuedRequest::Write { op, xid, .. } = entry {
                 // A write that the leader refused comes back as an error transaction with the same xid.
                 let matches =
@@ -261,8 +286,11 @@ impl LearnerState {
     /// Returns whether the first entry of a session's queue can be answered now. A write is never ready,
     /// because it is answered when its transaction is applied.
     pub(crate) fn is_ready(&self, session: SessionId) -> bool {
-        let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
-        !matches!(first, None | Some(QueuedRequest::Write { .. } | QueuedRequest::Sync { done: false, .. }))
+        match self.queues.get(&session).and_then(|queue| queue.entries.front()) {
+            None | Some(QueuedRequest::Write { .. }) => false,
+            Some(QueuedRequest::Sync { done, .. } | QueuedRequest::Barrier { done, .. }) => *done,
+            Some(QueuedRequest::Read(_) | QueuedRequest::Refused(..)) => true,
+        }
     }
 
     /// Schedules the ready entries of a session to be answered in a later step.
@@ -404,6 +432,7 @@ impl LearnerState {
                 QueuedRequest::Sync { request, .. }
                 | QueuedRequest::Read(request)
                 | QueuedRequest::Refused(request, _) => Some(request.conn),
+                QueuedRequest::Barrier { conn, .. } => Some(conn),
             })
             .collect()
     }

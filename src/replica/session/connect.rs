@@ -10,11 +10,11 @@
 //! * Only a client that presents a session's password can resume the session. The connection that currently
 //!   holds the session is not affected until the password has been verified.
 //! * In an ensemble, a client resumes a global session only after the [transaction that records the
-//!   move](super::moves) has been committed.
+//!   move](super::moves) has been proposed, and the timeout that it is granted has been committed.
 
 use super::disconnect;
 use crate::error::Code;
-use crate::peer::{Revalidation, Touch};
+use crate::peer::{Revalidation, SessionMove, Touch};
 use crate::proto::{ConnectRequest, ConnectResponse, OpCode, error_reply};
 use crate::replica::apply::Applier;
 use crate::replica::conn::{Conn, ConnPhase};
@@ -165,17 +165,8 @@ fn resume(
             // From now on, writes of this session that arrive through a learner are refused.
             leader.set_owner(id, SessionOwner::Leader);
             if !session.is_local() {
-                // Close the old connection before the move is proposed, so that none of its requests can be
-                // ordered after the move. The new connection gets its response when the move is applied.
-                disconnect(cx, id, TAKEN_OVER);
-                return record_move(
-                    cx,
-                    admitter,
-                    applier,
-                    id,
-                    timeout_ms,
-                    TxnSource::SessionResume(conn, session),
-                );
+                let last_write = leader.last_write(id);
+                return move_to_leader(cx, admitter, applier, conn, session, last_write);
             }
         }
         // A local session, or any session on a standalone server, cannot be connected to another member, so
@@ -190,6 +181,34 @@ fn resume(
     }
 }
 
+/// Resumes a global session on one of the leader's own connections.
+fn move_to_leader(
+    cx: &mut Context<'_>,
+    admitter: &mut Admitter,
+    applier: &mut Applier,
+    conn: Arc<Conn>,
+    session: Arc<Session>,
+    last_write: Zxid,
+) {
+    let id = session.id;
+    // Close the old connection before the move is proposed, so that none of its requests can be ordered after
+    // the move.
+    disconnect(cx, id, TAKEN_OVER);
+    if log_timeout(cx, admitter, applier, id, session.timeout_ms()) == LoggedTimeout::Pending {
+        admitter.propose_move(cx, applier, id, TxnSource::SessionResume(conn, session));
+        return;
+    }
+    let source = if last_write > applier.last() {
+        cx.shared.begin_request(&conn, 0);
+        TxnSource::Barrier(conn.clone())
+    } else {
+        TxnSource::Remote
+    };
+    if let Some(zxid) = admitter.propose_move(cx, applier, id, source) {
+        take_over(cx, conn, session, zxid);
+    }
+}
+
 /// Decides, on the leader, whether a learner's client may resume its session, and queues the response.
 pub(crate) fn revalidate(
     cx: &mut Context<'_>,
@@ -201,55 +220,71 @@ pub(crate) fn revalidate(
     let Some(leader) = cx.role.leader_mut() else { return };
     let session = touch.session;
     let valid = leader.revalidate(&mut cx.shared.sessions.lock(), from.server, touch, cx.now.mono);
+    let last_write = leader.last_write(session);
+    let mut answer = Revalidation { session, valid, moved: None };
+    // A refusal waits until the transaction that closes the session is committed.
+    let mut after = cx.proposer.last();
     if valid {
         // If the client was connected to the leader, that connection is now stale. Learners close their stale
         // connections when they apply the move.
         disconnect(cx, session, "its session was resumed on another server");
-        record_move(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs(), TxnSource::Remote);
+        let timeout = log_timeout(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs());
+        let Some(zxid) = admitter.propose_move(cx, applier, session, TxnSource::Remote) else { return };
+        answer.moved = Some(SessionMove { zxid, last_write });
+        after = if timeout == LoggedTimeout::Pending { zxid } else { Zxid::ZERO };
     }
-    // Send the response only after the last proposal, which includes the move, has been committed. Every
-    // future leader then has the move in its history before the client can send a new request.
     if let Some(leader) = cx.role.leader_mut() {
-        leader.queue_revalidation(from.link, Revalidation { session, valid }, cx.proposer.last());
+        leader.queue_revalidation(from.link, answer, after);
     }
 }
 
-/// Proposes the transactions that record, for a future leader, that a session was resumed: one for the
-/// timeout if it has grown, and one for the move itself.
-fn record_move(
+/// Whether every future leader will allow a session the timeout that its client is about to be granted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LoggedTimeout {
+    Committed,
+    /// The client must not get its response before the move is committed.
+    Pending,
+}
+
+/// Proposes a transaction for the timeout of a resumed session if it has grown.
+///
+/// The client relies on the timeout that it is granted, but a future leader knows only the timeout in the log,
+/// and could expire the session too early. A `createSession` for an existing session updates its timeout.
+fn log_timeout(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
     applier: &mut Applier,
     id: SessionId,
     timeout_ms: u32,
-    source: TxnSource,
-) {
-    // The client relies on the timeout that it has just been granted, but a future leader knows only the
-    // timeout in the log. If the new timeout is longer it must be logged, or that leader could expire the
-    // session too early. A `createSession` transaction for an existing session updates its timeout.
+) -> LoggedTimeout {
     let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
-    let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
-    if is_longer && !mutant::on("longer-timeout-unlogged") {
-        admitter.propose_timeout(cx, applier, id, timeout);
+    let logged = cx.shared.store().sessions.get(&id.0).copied();
+    match logged {
+        Some(logged) if timeout > logged && !mutant::on("longer-timeout-unlogged") => {
+            admitter.propose_timeout(cx, applier, id, timeout);
+            LoggedTimeout::Pending
+        }
+        Some(_) if !mutant::on("resume-awaits-commit") => LoggedTimeout::Committed,
+        // The upgrade of a local session is still in flight.
+        _ => LoggedTimeout::Pending,
     }
-    admitter.propose_move(cx, applier, id, source);
 }
 
 /// Completes, on a learner, the connect request that was waiting for the leader's revalidation response.
-/// `committed` is the last zxid that was committed before the response arrived.
-pub(crate) fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
+pub(crate) fn revalidated(cx: &mut Context<'_>, applier: &Applier, answer: Revalidation) {
     let id = answer.session;
-    let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_revalidation(id))
-    else {
-        return;
-    };
-    if answer.valid {
-        // The move is committed, but this learner may not have applied it yet. Passing `committed` prevents
-        // that transaction from closing the new connection when it is applied.
-        take_over(cx, conn, Session::untracked(id, timeout_ms, cx.now.mono), committed);
-    } else {
-        refuse(cx, &conn, id);
+    let Some(learner) = cx.role.learner_mut() else { return };
+    let Some((conn, timeout_ms)) = learner.pop_revalidation(id) else { return };
+    if !answer.valid {
+        return refuse(cx, &conn, id);
     }
+    if let Some(moved) = answer.moved.filter(|moved| moved.last_write > applier.last()) {
+        cx.shared.begin_request(&conn, 0);
+        learner.push_barrier(id, conn.clone(), moved.zxid);
+    }
+    // A leader that names no move either logs none, or has committed it before it responded.
+    let since = answer.moved.map_or(applier.committed(), |moved| moved.zxid);
+    take_over(cx, conn, Session::untracked(id, timeout_ms, cx.now.mono), since);
 }
 
 /// Moves a session to `conn`, sends the connect response, and closes the connection that previously held the

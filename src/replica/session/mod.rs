@@ -19,7 +19,7 @@ use super::request::{PendingTxn, TxnSource};
 use super::store::Store;
 use crate::session::EXPIRED_TIMEOUT;
 use crate::txn::Txn;
-use crate::types::{SessionId, mutant};
+use crate::types::{SessionId, Zxid, mutant};
 use crate::watch::Watches;
 
 /// Removes a connection whose socket has closed. Returns its session id if the caller must end that session
@@ -50,11 +50,15 @@ pub(crate) fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str)
     }
 }
 
-/// Closes the connections that are still waiting for their connect response. Used when a hold begins, so that
-/// their clients try another server.
-pub(crate) fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
+/// Closes the connections that are still waiting for their connect response, or whose [move](moves) comes after
+/// `committed` and may therefore be lost. Used when a hold begins, so that their clients try another server.
+pub(crate) fn disconnect_unestablished(cx: &mut Context<'_>, committed: Zxid, why: &'static str) {
     let mut conns = cx.shared.connections();
     conns.retain(|conn| conn.phase() == ConnPhase::Connecting);
+    if !mutant::on("uncommitted-move-held") {
+        let moving = cx.sessions.moved_after(committed);
+        conns.extend(moving.filter(|conn| conn.phase() == ConnPhase::Established).cloned());
+    }
     // Sort the connections so that the order of the output is deterministic.
     conns.sort_unstable_by_key(|conn| conn.id);
     for conn in conns {
@@ -143,14 +147,14 @@ pub(crate) fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &P
         }
         // A client has resumed this session on a new connection. A connection that has held the session since
         // before that move is stale, and must be closed so that its remaining requests cannot take effect.
-        // The new connection is not affected, because it takes over the session only after this transaction
-        // is committed.
-        Txn::Error { .. }
-            if moves::is_move(&pending.record)
-                && cx.sessions.is_held_since_before(id, pending.record.header.zxid)
-                && !mutant::on("move-ignored") =>
-        {
-            disconnect(cx, id, "its session was resumed on another connection");
+        Txn::Error { .. } if moves::is_move(&pending.record) => {
+            let zxid = pending.record.header.zxid;
+            if cx.sessions.is_held_since_before(id, zxid) && !mutant::on("move-ignored") {
+                disconnect(cx, id, "its session was resumed on another connection");
+            }
+            if let Some(learner) = cx.role.learner_mut() {
+                learner.move_applied(id, zxid);
+            }
         }
         _ => {}
     }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 /// flight, and frees the watches of closed connections.
 pub(crate) struct SessionRegistry {
     ids: SessionIdGenerator,
-    /// The connection that holds each session on this server, and the last committed zxid at the time it took
-    /// over the session. Only a session move after that zxid closes the connection.
+    /// The connection that holds each session on this server, and the zxid of its move, or else the last
+    /// committed zxid when it took over the session. Only a session move after that zxid closes the connection.
     holders: HashMap<SessionId, (Arc<Conn>, Zxid)>,
     /// The number of closes that this server has proposed without a client's request and has not applied yet.
     own_closes: usize,
@@ -41,10 +41,14 @@ impl SessionRegistry {
         self.holders.get(&id).map(|(conn, _)| conn)
     }
 
-    /// Returns whether a connection holds the session and took it over before the transaction `zxid` was
-    /// committed.
+    /// Returns whether a connection holds the session and took it over before the transaction `zxid`.
     pub(super) fn is_held_since_before(&self, id: SessionId, zxid: Zxid) -> bool {
         self.holders.get(&id).is_some_and(|(_, since)| *since < zxid)
+    }
+
+    /// Returns the connections whose move comes after `zxid`, in no particular order.
+    pub(super) fn moved_after(&self, zxid: Zxid) -> impl Iterator<Item = &Arc<Conn>> {
+        self.holders.values().filter(move |(_, since)| *since > zxid).map(|(conn, _)| conn)
     }
 
     pub(super) fn set_holder(&mut self, id: SessionId, conn: Arc<Conn>, since: Zxid) {

@@ -110,6 +110,61 @@ fn a_session_moves_only_after_the_leader_has_revalidated_it() {
     e.assert_equal();
 }
 
+/// Resumes the session of `old` on member `i` while nothing is committed.
+fn resume_without_commit(e: &mut TestEnsemble, i: usize, old: &Conn) -> Arc<Conn> {
+    let id = old.session_id();
+    while e.up(1) {}
+    let conn = e.members[i].send_connect(id.0, password(id).to_vec(), false);
+    e.collect();
+    while e.up(i) | e.down(i) {}
+    assert_eq!(e.members[i].response(&conn).unwrap().session_id, id.0);
+    conn
+}
+
+#[test]
+fn a_resumed_session_reads_before_its_move_is_committed() {
+    for i in 0..3 {
+        let mut e = TestEnsemble::plain(3);
+        let old = e.connect(1);
+        let new = resume_without_commit(&mut e, i, &old);
+        e.send(i, &new, 1, OpCode::GetData, &get("/", false));
+        assert_eq!(e.headers(i, &new), [(1, 0)]);
+        e.run_until_idle();
+        assert_eq!((old.phase(), new.phase()), (ConnPhase::Closed, ConnPhase::Established));
+    }
+}
+
+#[test]
+fn a_resumed_session_reads_the_result_of_its_write_in_flight() {
+    for i in 0..3 {
+        let mut e = TestEnsemble::plain(3);
+        let old = e.connect(1);
+        e.send(1, &old, 2, OpCode::Create, &create("/lock", 0));
+        let new = resume_without_commit(&mut e, i, &old);
+        e.send(i, &new, 1, OpCode::GetData, &get("/lock", false));
+        e.send(i, &new, 2, OpCode::Create, &create("/lock", 0));
+        assert_eq!(e.headers(i, &new), []);
+        e.run_until_idle();
+        assert_eq!(e.headers(i, &new), [(1, 0), (2, Code::NodeExists.number())]);
+        assert_eq!(new.in_flight(), 0);
+    }
+}
+
+#[test]
+fn a_connection_whose_move_may_be_lost_is_not_held() {
+    crate::types::mutant::assert_detects(&["uncommitted-move-held"], || {
+        for i in 0..3 {
+            let mut e = TestEnsemble::plain(3);
+            let bystander = e.connect(i);
+            let old = e.connect(1);
+            let new = resume_without_commit(&mut e, i, &old);
+            let member = &mut e.members[i];
+            member.node.hold(1, Duration::from_secs(5), member.now);
+            assert_eq!((bystander.phase(), new.phase()), (ConnPhase::Established, ConnPhase::Closed));
+        }
+    });
+}
+
 #[test]
 fn a_session_that_moves_to_the_leader_and_back_has_one_writer() {
     let mut e = TestEnsemble::plain(2);
@@ -270,7 +325,9 @@ fn touches_keep_a_session_alive_and_silence_ends_it() {
 fn unsolicited_revalidation_and_sync_responses_are_ignored() {
     let mut e = TestEnsemble::plain(2);
     let now = e.members[1].now;
-    e.members[1].node.handle_revalidation_response(Revalidation { session: SessionId(9), valid: true }, now);
+    e.members[1]
+        .node
+        .handle_revalidation_response(Revalidation { session: SessionId(9), valid: true, moved: None }, now);
     e.members[1].node.handle_sync_response(now);
 }
 

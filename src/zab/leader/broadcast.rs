@@ -121,6 +121,7 @@ impl Leader {
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data)?;
+                self.revalidations.record_request(link, packet.zxid);
                 self.forward_request(LeaderOutput::Revalidate { link, server, touch });
             }
             PacketKind::Request if self.stage == LeaderStage::Serving => {

@@ -32,6 +32,7 @@ mod handover;
 mod io;
 mod liveness;
 mod reasons;
+mod revalidations;
 mod rounds;
 mod sync;
 mod syncs;
@@ -58,6 +59,7 @@ use crate::peer::{Packet, PacketKind, Revalidation};
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
 use flow_control::FlowControl;
 use handover::HandOver;
+use revalidations::Revalidations;
 use rounds::Rounds;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -151,9 +153,7 @@ pub struct Leader {
     /// The `sync` requests that have not been answered, in the order in which they were admitted.
     syncs: VecDeque<PendingSync>,
     responses: Responses,
-    /// The replies to session revalidations, also in order of admission. Each is sent after the commit of the
-    /// zxid stored with it.
-    revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
+    revalidations: Revalidations,
     /// The voters whose accepted epoch is known, including the leader.
     reported_by: BTreeSet<ServerId>,
     /// The voters that have accepted the new epoch, including the leader.
@@ -210,7 +210,7 @@ impl Leader {
             window,
             outstanding: VecDeque::new(),
             syncs: VecDeque::new(),
-            revalidations: VecDeque::new(),
+            revalidations: Revalidations::default(),
             responses: Responses::default(),
             reported_by: BTreeSet::from([config.me]),
             accepted_by: BTreeSet::new(),
@@ -380,11 +380,13 @@ impl Leader {
         self.electorate_version
     }
 
-    /// Sends the reply to a learner's session revalidation directly after the commit of `after`. The rules of
+    /// Sends the reply to a learner's session revalidation, but not before the commit of `after`. The rules of
     /// [`Leader::sync`] apply.
     pub(crate) fn revalidated(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
-        self.revalidations.push_back((after, link, answer));
-        self.answer_revalidations();
+        if let Some(peer) = self.peers.get(link) {
+            self.revalidations.push(link, &peer.answers, answer, after);
+            self.answer_revalidations();
+        }
     }
 
     /// Whether `zxid` was proposed and is no longer outstanding. The start of the epoch counts as committed.
@@ -393,11 +395,10 @@ impl Leader {
     }
 
     fn answer_revalidations(&mut self) {
-        while let Some((after, link, answer)) = self.revalidations.front().copied()
-            && self.has_committed(after)
-        {
-            self.revalidations.pop_front();
-            self.send(link, Packet::with(PacketKind::Revalidate, Zxid(-1), answer.encode()));
+        while let Some(commit) = self.revalidations.next_commit().filter(|zxid| self.has_committed(*zxid)) {
+            for (link, answer) in self.revalidations.take(commit) {
+                self.send(link, Packet::with(PacketKind::Revalidate, Zxid(-1), answer.encode()));
+            }
         }
     }
 
@@ -442,7 +443,7 @@ impl Leader {
     fn forget_link(&mut self, link: LinkId) {
         self.electorate_version += 1;
         self.syncs.retain(|sync| sync.origin != SyncOrigin::Learner(link));
-        self.revalidations.retain(|(_, waiting, _)| *waiting != link);
+        self.revalidations.forget(link);
         self.hand_over_lost(link);
     }
 

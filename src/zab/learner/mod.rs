@@ -49,7 +49,7 @@ use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::config::quorum::Ensemble;
 use crate::limits::LEARNER_HELD_BYTES;
-use crate::peer::{ForwardedRequest, Packet, PacketKind, Touch};
+use crate::peer::{ForwardedRequest, Packet, PacketKind, SessionMove, Touch};
 use crate::types::{Id, Instant, ServerId, Zxid};
 use pings::Pings;
 use relay::Relay;
@@ -349,7 +349,7 @@ impl Learner {
         if let Some(relay) = &mut self.relay {
             relay.record_own_revalidation(touch.session, self.config.me);
         }
-        self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
+        self.send(Packet::with(PacketKind::Revalidate, SessionMove::UNDERSTOOD, touch.encode()));
     }
 
     /// Whether the disk is installing a snapshot or truncating the log. No packets from the leader can be

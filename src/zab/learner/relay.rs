@@ -382,7 +382,7 @@ impl Learner {
                 let touch = Touch::decode(&data).map_err(ObserverViolation::Malformed)?;
                 relay.owners.resumed(touch.session, sender);
                 relay.revalidations.entry(touch.session).or_default().push_back(Some((link, touch.timeout)));
-                self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
+                self.send(Packet::with(PacketKind::Revalidate, packet.zxid, touch.encode()));
             }
             PacketKind::Request => {
                 let request = ForwardedRequest::decode(&data).map_err(ObserverViolation::Malformed)?;

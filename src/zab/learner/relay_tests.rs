@@ -165,7 +165,7 @@ fn replies_are_matched_to_requests_in_order() {
     asks(&mut rig, 5);
     asks(&mut rig, 6);
     let word = |rig: &mut Rig, session, valid| {
-        let data = Revalidation { session: SessionId(session), valid }.encode();
+        let data = Revalidation { session: SessionId(session), valid, moved: None }.encode();
         rig.with(PacketKind::Revalidate, Zxid(-1), data)
     };
     assert_eq!(

@@ -308,7 +308,7 @@ fn a_serving_learner_handles_pings_syncs_and_revalidations() {
     rig.learner.handle(LearnerInput::Packet(Packet::bare(PacketKind::Commit, z(5, 1))), rig.now);
     rig.learner.handle(LearnerInput::Packet(Packet::bare(PacketKind::Sync, Zxid::ZERO)), rig.now);
     assert_eq!(rig.out(), ["commit 0x500000001", "synced"], "a sync sees what came before it");
-    let word = Revalidation { session: SessionId(9), valid: false };
+    let word = Revalidation { session: SessionId(9), valid: false, moved: None };
     assert_eq!(rig.with(PacketKind::Revalidate, Zxid(-1), word.encode()), ["revalidated 0x9 false"]);
     assert!(rig.bare(PacketKind::UpToDate, Zxid(-1))[0].starts_with("leave: "));
 }

@@ -4,17 +4,20 @@
 //! * The writes of a session are committed in the order in which the client sent them, even if it sent them
 //!   to different members. No write is committed twice.
 //! * The requests that a learner forwards are committed in the order in which it forwarded them.
-//! * A write that a client sent on an earlier connection is never proposed after the client has resumed its
-//!   session on a new one.
+//! * A write that a client sent on an earlier connection never takes effect after the state that the first reply
+//!   on its new connection showed. The exception is a new connection that ends with its leader, before any of
+//!   its writes or syncs has succeeded.
 
 use super::{Check, Observation, View};
 use crate::book::id;
+use crate::clients::RequestKind;
 use crate::history::z;
 use crate::net::MemberIndex;
 use oxkeeper::error::Code;
 use oxkeeper::peer::{ForwardedRequest, PacketKind};
-use oxkeeper::proto::xid;
+use oxkeeper::proto::{ReplyHeader, xid};
 use oxkeeper::txn::{Txn, TxnHeader};
+use oxkeeper::types::Zxid;
 use std::collections::{BTreeMap, HashMap};
 
 #[derive(Default)]
@@ -25,11 +28,34 @@ pub struct ClientOrder {
     examined: usize,
     /// The requests that each learner has forwarded since its last change of role.
     forwarded: BTreeMap<MemberIndex, ForwardedRequests>,
-    /// The highest zxid that any member has logged.
-    proposed: i64,
-    /// For each resumed session, the last xid that it sent on earlier connections, and the value of
-    /// `proposed` when it was resumed.
-    resumed: HashMap<i64, (i32, i64)>,
+    /// The latest connection of each global session.
+    resumed: HashMap<i64, Resumption>,
+}
+
+#[derive(Default)]
+struct Resumption {
+    /// The last xid that the client sent on earlier connections.
+    last_xid: i32,
+    epoch: u32,
+    /// The zxid in the first reply on this connection, other than to a ping.
+    first_seen: Option<Zxid>,
+    /// Whether the connection has completed a write or a sync, or has outlived its leader.
+    is_final: bool,
+    /// The last write from an earlier connection that was committed since the client has resumed.
+    stale_write: Option<Zxid>,
+}
+
+impl Resumption {
+    fn check(&self, session: i64) -> Result<(), String> {
+        let (Some(write), Some(seen)) = (self.stale_write, self.first_seen) else { return Ok(()) };
+        if write > seen && (write.epoch() == self.epoch || self.is_final && write.epoch() > self.epoch) {
+            return Err(format!(
+                "an old write of session {session:x} is committed as {write}, although its client has seen \
+                 {seen} on a new connection"
+            ));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Default)]
@@ -49,10 +75,6 @@ impl Check for ClientOrder {
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
             Observation::Delivered { .. } => self.check_history(view),
-            Observation::Appended { zxid, .. } => {
-                self.proposed = self.proposed.max(*zxid);
-                Ok(())
-            }
             Observation::Role { who, .. } => {
                 self.forwarded.remove(who);
                 Ok(())
@@ -87,7 +109,12 @@ impl Check for ClientOrder {
                         client.number
                     ));
                 }
-                Ok(())
+                match &client.session {
+                    Some((session, _)) if counts && header.zxid.0 > 0 => {
+                        self.record_reply(*session, &sent.ask, header)
+                    }
+                    _ => Ok(()),
+                }
             }
             Observation::Connected { client, who, session, last }
                 if *session != 0 && !client.wants_read_only =>
@@ -95,7 +122,9 @@ impl Check for ClientOrder {
                 // Local sessions are excluded. They can be resumed only at the same member, which keeps their
                 // requests in order.
                 if view.history.knows_session(*session) {
-                    self.resumed.insert(*session, (client.last_xid(), self.proposed));
+                    let epoch = view.book.members[*who].epoch;
+                    let resumption = Resumption { last_xid: client.last_xid(), epoch, ..Default::default() };
+                    self.resumed.insert(*session, resumption);
                 }
                 // If a promotion has discarded the client's last zxid, no member will ever reach it, so
                 // members have to accept the client anyway.
@@ -116,6 +145,14 @@ impl Check for ClientOrder {
 }
 
 impl ClientOrder {
+    fn record_reply(&mut self, session: i64, ask: &RequestKind, header: &ReplyHeader) -> Result<(), String> {
+        let Some(resumption) = self.resumed.get_mut(&session) else { return Ok(()) };
+        resumption.first_seen.get_or_insert(header.zxid);
+        let is_ordered = matches!(ask, RequestKind::Write { .. } | RequestKind::Sync);
+        resumption.is_final |= is_ordered && header.err == 0 || header.zxid.epoch() > resumption.epoch;
+        resumption.check(session)
+    }
+
     /// Checks that a committed transaction was not overtaken by a request that the same learner forwarded
     /// later.
     fn check_link_order(&mut self, header: &TxnHeader) -> Result<(), String> {
@@ -138,17 +175,11 @@ impl ClientOrder {
                 continue;
             }
             self.check_link_order(&header)?;
-            if let Some((last_xid, proposed)) = self.resumed.get(&header.client_id)
-                && header.cxid <= *last_xid
-                && header.zxid.0 > *proposed
+            if let Some(resumption) = self.resumed.get_mut(&header.client_id)
+                && header.cxid <= resumption.last_xid
             {
-                let session = header.client_id;
-                let xid = header.cxid;
-                return Err(format!(
-                    "request {xid} of session {session:x} was proposed as {} after its client had moved \
-                     to a new connection",
-                    header.zxid
-                ));
+                resumption.stale_write = Some(header.zxid);
+                resumption.check(header.client_id)?;
             }
             let before = self.last.insert(header.client_id, header.cxid);
             if let Some(before) = before.filter(|b| *b >= header.cxid) {

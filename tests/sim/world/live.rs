@@ -112,6 +112,10 @@ impl World {
                 Expect::Serves(who) => pages[who].serving,
                 Expect::NotServing(who) => !pages[who].serving,
                 Expect::Follows(who) => pages[who].serving && pages[who].role == ServerRole::Follower,
+                Expect::Resumed => {
+                    self.clients.iter().filter(|c| c.session.is_some() && c.phase != Phase::Connected).count()
+                        <= 1
+                }
                 Expect::NoClients(who) => {
                     self.clients.iter().all(|c| c.at != who || c.phase != Phase::Connected)
                 }

@@ -45,7 +45,7 @@ fn pings_revalidations_and_requests_of_learners_are_handled() {
     assert_eq!(rig.packet(A, pong), ["server.2 touches 2"]);
     let asked = Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode());
     assert_eq!(rig.packet(A, asked), ["2 revalidates 0x7"]);
-    rig.leader.revalidated(A, Revalidation { session: SessionId(7), valid: true }, Zxid::ZERO);
+    rig.leader.revalidated(A, Revalidation { session: SessionId(7), valid: true, moved: None }, Zxid::ZERO);
     assert_eq!(rig.out(), ["2< Revalidate 0xffffffffffffffff"]);
     let request = ForwardedRequest { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
     let request = Packet::with(PacketKind::Request, Zxid(-1), request.encode());
