@@ -28,6 +28,7 @@ const ENCTYPES: &str =
 /// A realm with its running KDC.
 pub struct Realm {
     name: String,
+    address: Ipv4Addr,
     /// The KDC port of this realm and of each realm that it has a trust with.
     kdcs: BTreeMap<String, u16>,
     kdc: Option<Process>,
@@ -41,9 +42,18 @@ impl Realm {
     /// # Errors
     /// Fails if MIT Kerberos is not installed. If the KDC does not start, the error contains its log.
     pub fn start(name: &str) -> Result<Realm, String> {
+        Realm::start_at(name, Ipv4Addr::LOCALHOST)
+    }
+
+    /// Like [`Realm::start`], but the KDC listens on `address`, so that network namespaces can reach it.
+    ///
+    /// # Errors
+    /// Fails like [`Realm::start`].
+    pub fn start_at(name: &str, address: Ipv4Addr) -> Result<Realm, String> {
         let dir = Dir::new("realm");
         let kdcs = BTreeMap::from([(name.to_owned(), ports::free())]);
-        let mut realm = Realm { name: name.to_owned(), kdcs, kdc: None, counter: AtomicU32::new(0), dir };
+        let mut realm =
+            Realm { name: name.to_owned(), address, kdcs, kdc: None, counter: AtomicU32::new(0), dir };
         realm.write_krb5_conf();
         realm.write_kdc_conf();
         let secret = realm.secret();
@@ -54,6 +64,10 @@ impl Realm {
 
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    pub fn kdc_port(&self) -> u16 {
+        self.kdcs.get(&self.name).copied().unwrap_or_default()
     }
 
     /// Returns the path of the krb5.conf that the realm's clients and services use.
@@ -103,9 +117,9 @@ impl Realm {
         let mut command = self.command("krb5kdc")?;
         command.args(["-n", "-r", &self.name]).arg("-P").arg(self.path("kdc.pid"));
         let mut kdc = Process::start(command, &self.path("kdc.out")).map_err(|e| format!("krb5kdc: {e}"))?;
-        let port = self.kdcs.get(&self.name).copied().unwrap_or_default();
+        let port = self.kdc_port();
         let deadline = Instant::now() + START;
-        while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
+        while TcpStream::connect((self.address, port)).is_err() {
             if kdc.ended().is_some() || Instant::now() > deadline {
                 return Err(format!("krb5kdc does not serve port {port}:\n{}{}", kdc.log(), self.kdc_log()));
             }
@@ -306,8 +320,9 @@ impl Realm {
     }
 
     fn write_krb5_conf(&self) {
+        let address = self.address;
         let realm =
-            |(name, port): (&String, &u16)| format!("  {name} = {{\n    kdc = 127.0.0.1:{port}\n  }}\n");
+            |(name, port): (&String, &u16)| format!("  {name} = {{\n    kdc = {address}:{port}\n  }}\n");
         let realms: String = self.kdcs.iter().map(realm).collect();
         let name = &self.name;
         let dir = self.dir.path().display();
@@ -327,9 +342,10 @@ impl Realm {
         let enctypes = std::env::var("OXKEEPER_TEST_ENCTYPES").unwrap_or_else(|_| ENCTYPES.to_owned());
         let name = &self.name;
         let dir = self.dir.path().display();
-        let port = self.kdcs.get(name).copied().unwrap_or_default();
+        let address = self.address;
+        let port = self.kdc_port();
         let text = format!(
-            "[kdcdefaults]\n  kdc_listen = 127.0.0.1:{port}\n  kdc_tcp_listen = 127.0.0.1:{port}\n[realms]\n  \
+            "[kdcdefaults]\n  kdc_listen = {address}:{port}\n  kdc_tcp_listen = {address}:{port}\n[realms]\n  \
              {name} = {{\n    database_name = {dir}/principal\n    key_stash_file = {dir}/stash\n    \
              acl_file = {dir}/kadm5.acl\n    max_life = 1d\n    max_renewable_life = 2d\n    \
              supported_enctypes = {enctypes}\n  }}\n[logging]\n  kdc = FILE:{dir}/kdc.log\n  \

@@ -198,6 +198,19 @@ impl Member {
         };
         let command = self.in_namespace(self.with_resource_limits(command));
         self.verdict = (self.kind == Kind::Oxkeeper).then(|| Verdict::before(&command)).transpose()?;
+        self.spawn(command)
+    }
+
+    /// Like [`Member::launch`], but with the caller's command line, and without running `oxkeeper check`.
+    ///
+    /// # Errors
+    /// Fails if the command cannot be started.
+    pub fn launch_command(&mut self, command: Command) -> Result<(), String> {
+        self.verdict = None;
+        self.spawn(self.in_namespace(self.with_resource_limits(command)))
+    }
+
+    fn spawn(&mut self, command: Command) -> Result<(), String> {
         let log = self.home.path().join("log");
         self.process = Some(Process::start(command, &log).map_err(|e| format!("{:?}: {e}", self.kind))?);
         Ok(())

@@ -32,6 +32,7 @@ impl Namespace {
 /// A bridge and the namespaces that are attached to it.
 pub struct Network {
     bridge: String,
+    address: Ipv4Addr,
     namespaces: Vec<Namespace>,
 }
 
@@ -47,9 +48,9 @@ impl Network {
         let tag = format!("{:x}{n:x}", std::process::id());
         // 198.18.0.0/15 is reserved for network testing, so it does not conflict with real networks.
         let net = |host: u8| Ipv4Addr::new(198, 18, (std::process::id() % 250) as u8 ^ n, host);
-        let mut network = Network { bridge: format!("oxb{tag}"), namespaces: Vec::new() };
+        let mut network = Network { bridge: format!("oxb{tag}"), address: net(254), namespaces: Vec::new() };
         ip(&["link", "add", &network.bridge, "type", "bridge"])?;
-        ip(&["addr", "add", &format!("{}/24", net(254)), "dev", &network.bridge])?;
+        ip(&["addr", "add", &format!("{}/24", network.address), "dev", &network.bridge])?;
         ip(&["link", "set", &network.bridge, "up"])?;
         for host in (1..=count).filter_map(|host| u8::try_from(host).ok()) {
             let name = format!("ox{tag}-{host}");
@@ -72,6 +73,11 @@ impl Network {
             network.join(&port)?;
         }
         Ok(network)
+    }
+
+    /// Returns the address of the bridge, at which the members reach services that the test provides.
+    pub fn address(&self) -> Ipv4Addr {
+        self.address
     }
 
     /// Returns a copy of the namespaces, for use by the members.
@@ -131,6 +137,19 @@ impl Network {
             .and_then(|()| {
                 std::fs::write(etc.join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")
             })
+            .map_err(|e| format!("{}: {e}", etc.display()))
+    }
+
+    /// Makes a member ask a name server at [`Network::address`] for all names except `localhost` and its own.
+    ///
+    /// # Errors
+    /// Fails if the files cannot be written.
+    pub fn use_name_server(&self, id: u64, own_name: &str) -> Result<(), String> {
+        let namespace = self.namespace(id);
+        self.set_hosts(id, &[(namespace.address, own_name.to_owned())])?;
+        let etc = namespace.etc();
+        std::fs::write(etc.join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files dns\n")
+            .and_then(|()| std::fs::write(etc.join("resolv.conf"), format!("nameserver {}\n", self.address)))
             .map_err(|e| format!("{}: {e}", etc.display()))
     }
 

@@ -5,6 +5,7 @@
 //! files, so that a test can replace them while a server is running. ZooKeeper and Oxkeeper get the same
 //! configuration lines.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 use rcgen::SanType;
@@ -72,7 +73,15 @@ impl Site {
     /// # Errors
     /// Fails if Kerberos is required but not installed.
     pub fn new(security: Security, hosts: &[String]) -> Result<Site, String> {
-        let realm = if security.needs_realm() { Some(Realm::start(REALM)?) } else { None };
+        Site::with_kdc_at(Ipv4Addr::LOCALHOST, security, hosts)
+    }
+
+    /// Like [`Site::new`], but the KDC listens on `address`.
+    ///
+    /// # Errors
+    /// Fails like [`Site::new`].
+    pub fn with_kdc_at(address: Ipv4Addr, security: Security, hosts: &[String]) -> Result<Site, String> {
+        let realm = if security.needs_realm() { Some(Realm::start_at(REALM, address)?) } else { None };
         let keytab = realm.as_ref().map(|r| r.keytab(&[USER])).transpose()?;
         let mut site = Site { security, realm, pki: None, keytab, dir: Dir::new("site") };
         site.pki = security.tls.then(Pki::new);
@@ -148,8 +157,14 @@ impl Site {
 
     /// Issues a certificate and key for the servers on `host`, replacing any existing ones.
     pub fn issue_certificate(&self, host: &str) {
+        self.issue_certificate_with(host, &[]);
+    }
+
+    /// Like [`Site::issue_certificate`], but the certificate is also valid for `addresses`.
+    pub fn issue_certificate_with(&self, host: &str, addresses: &[IpAddr]) {
         let Some(pki) = &self.pki else { return };
         let text = pki.ca.issue(&format!("server of {host}"), u64::from(rand_serial()), |params| {
+            params.subject_alt_names.extend(addresses.iter().copied().map(SanType::IpAddress));
             if let Ok(name) = subject_alt_name(host)
                 && !params.subject_alt_names.contains(&name)
             {
