@@ -9,11 +9,11 @@ OX      = $(OUT)/$(PROFILE)/oxkeeper
 # Tests that wait for servers share the build of the unit tests: optimising them costs more than it saves.
 PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked
 
-.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process mixed upgrade sim-long bench fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process faults mixed upgrade sim-long bench fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz, package-test)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, faults, fuzz, package-test)"
 
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
@@ -73,6 +73,10 @@ hadoop:     ## run Hadoop, HBase, Kafka and kazoo's suite against secure three-m
 process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
 	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
+
+faults:     ## compare outages with ZooKeeper's under network, disk, DNS and KDC faults (needs root; 25 minutes)
+	@packaging/setup.sh all
+	env $(ARGS) $(PLAIN) --test faults -- --ignored --exact matrix::compare --nocapture
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all

@@ -84,6 +84,8 @@ lacking_for_tests() {
     has curl                                     || pick curl curl
     has nc                                       || pick netcat-openbsd nmap-ncat
     has strace                                   || pick strace strace
+    has ip || [ -x /usr/sbin/ip ]                || pick iproute2 iproute
+    has nft || [ -x /usr/sbin/nft ]              || pick nftables nftables
     python3 -c 'import ensurepip, venv' 2> /dev/null || pick python3-venv python3
     # For the tests of the unit's security score, its sandbox and the man pages.
     has systemd-analyze                          || pick systemd systemd

@@ -1,0 +1,85 @@
+//! Starts Java programs cheaply. The comparison starts hundreds of JVMs, which would spend most of their
+//! processor time on loading classes without a class data sharing archive.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::{Spec, cache};
+use crate::{Result, output_of, store};
+
+const CLIENT_SOURCE: &str = include_str!("Sessions.java");
+const FLAGS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx128m"];
+
+fn dir() -> PathBuf {
+    store::root().join("jvm")
+}
+
+fn archive() -> PathBuf {
+    dir().join("classes.jsa")
+}
+
+fn jars() -> Result<String> {
+    Ok(format!("{}/*", cache::jars("zookeeper-3.9.6")?.display()))
+}
+
+/// Compiles the client program unless it is up to date.
+pub fn compile_client() -> Result<()> {
+    let source = dir().join("Sessions.java");
+    let compiled = dir().join("Sessions.java.compiled");
+    if fs::read_to_string(&compiled).is_ok_and(|text| text == CLIENT_SOURCE) {
+        return Ok(());
+    }
+    fs::create_dir_all(dir())?;
+    fs::write(&source, CLIENT_SOURCE)?;
+    output_of(Command::new("javac").args(["-proc:none", "-cp", &jars()?, "-d"]).arg(dir()).arg(&source))?;
+    Ok(fs::rename(source, compiled)?)
+}
+
+pub fn has_archive() -> bool {
+    archive().exists()
+}
+
+/// Archives the classes that the JVMs of earlier runs have loaded.
+pub fn create_archive() -> Result<()> {
+    let mut classes = BTreeSet::new();
+    for entry in fs::read_dir(dir())? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "loaded") {
+            // Newer JVMs number the classes, and the numbers of different lists would collide.
+            let list = fs::read_to_string(path)?;
+            classes.extend(
+                list.lines().filter_map(|line| line.split(" id: ").next()).map(|line| format!("{line}\n")),
+            );
+        }
+    }
+    let list = dir().join("classes.list");
+    fs::write(&list, classes.into_iter().collect::<String>())?;
+    let mut command = Command::new("java");
+    command.args(FLAGS).args(["-Xshare:dump", "-cp", &jars()?]);
+    command.arg(format!("-XX:SharedClassListFile={}", list.display()));
+    output_of(command.arg(format!("-XX:SharedArchiveFile={}", archive().display()))).map(drop)
+}
+
+/// Returns a `java` command that uses the archive, or records its classes if there is none yet.
+pub fn command() -> Result<Command> {
+    let mut command = Command::new("java");
+    command.args(FLAGS);
+    if has_archive() {
+        command.arg(format!("-XX:SharedArchiveFile={}", archive().display()));
+    } else {
+        command.arg(format!("-XX:DumpLoadedClassList={}/%p.loaded", dir().display()));
+    }
+    // The archive is used only if the class path begins with the one that it was created for.
+    command.arg("-cp").arg(format!("{}:{}:{}", jars()?, cache::java_conf().display(), dir().display()));
+    Ok(command)
+}
+
+pub fn serve_command(spec: &Spec, config: &Path) -> Result<Command> {
+    let mut command = command()?;
+    // With the default of 30 s, each DNS fault would have to begin that much earlier to have an effect.
+    command.arg("-Dsun.net.inetaddr.ttl=3");
+    command.args(&spec.flags).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
+    Ok(command)
+}

@@ -1,0 +1,151 @@
+//! The named scenarios and their goals.
+
+use std::fmt;
+
+use crate::fault::Fault::{Crash, DnsErrors, Lose, Pause, PowerLoss, SlowSyncs};
+use crate::fault::Members::{
+    All, AllExceptFirstFollower, FirstFollower, Followers, FollowersExceptFirst, LastFollower, Leader,
+};
+use crate::fault::{Fault, LASTING, Millis, Packets, Step};
+use Goal::{NoDisconnect, NoElection, NoSnapshot, OutageUnder, ResumeUnder};
+
+/// A requirement on Oxkeeper that applies in addition to the comparison with ZooKeeper.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Goal {
+    OutageUnder(Millis),
+    ResumeUnder(Millis),
+    NoDisconnect,
+    NoElection,
+    NoSnapshot,
+}
+
+impl fmt::Display for Goal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            OutageUnder(limit) => write!(f, "under {} s", limit as f64 / 1000.0),
+            ResumeUnder(limit) => write!(f, "resume under {} s", limit as f64 / 1000.0),
+            NoDisconnect => f.write_str("no disconnect"),
+            NoElection => f.write_str("no election"),
+            NoSnapshot => f.write_str("no snapshot"),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Setup {
+    /// The ticks of ZooKeeper's sample configuration.
+    Default,
+    /// The ticks of Huawei's MRS.
+    LongTicks,
+    /// The ensemble has run for longer than the lifetime of the tickets that its members started with.
+    AgedTickets,
+}
+
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    pub name: String,
+    pub steps: Vec<Step>,
+    pub goals: Vec<Goal>,
+    pub setup: Setup,
+    /// The numbers of members with which the scenario runs.
+    pub sizes: &'static [usize],
+}
+
+impl Scenario {
+    pub fn new(name: &str, steps: &[Step]) -> Scenario {
+        Scenario {
+            name: name.to_owned(),
+            steps: steps.to_vec(),
+            goals: Vec::new(),
+            setup: Setup::Default,
+            sizes: &[3, 5],
+        }
+    }
+
+    pub fn goals(self, goals: &[Goal]) -> Scenario {
+        Scenario { goals: goals.to_vec(), ..self }
+    }
+
+    fn setup(self, setup: Setup) -> Scenario {
+        Scenario { setup, ..self }
+    }
+
+    fn sizes(self, sizes: &'static [usize]) -> Scenario {
+        Scenario { sizes, ..self }
+    }
+}
+
+pub fn named() -> Vec<Scenario> {
+    [blips(), interruptions(), crashes(), partitions(), disks()].concat()
+}
+
+/// Short losses of all packets between the members.
+fn blips() -> Vec<Scenario> {
+    let blip = |length| Lose(Packets::Between(All, All)).during(0..length);
+    let blip_with = |name, fault: Fault| Scenario::new(name, &[fault.in_background(), blip(1500)]);
+    vec![
+        blip_with("blip-dns-silent", Lose(Packets::ToNameServer)),
+        blip_with("blip-kdc-silent", Lose(Packets::ToKdc)).setup(Setup::AgedTickets),
+        blip_with("blip-slow-disks", SlowSyncs(All, 1200)),
+        blip_with("blip-forgotten-connections", Lose(Packets::OldElectionConnections)),
+        blip_with("blip-election-ports-blocked", Lose(Packets::ToElectionPorts)),
+        Scenario::new("blip-3s", &[blip(3000)]).goals(&[NoDisconnect, NoElection]),
+    ]
+}
+
+/// Short interruptions of the contact with the leader.
+fn interruptions() -> Vec<Scenario> {
+    // The followers lose the leader one after the other. If they dial it again, it loses its quorum while
+    // their handshakes are in progress.
+    let redial = [
+        Lose(Packets::NewLinkHandshakes).during(0..2800),
+        Lose(Packets::OldLinksTo(FirstFollower)).during(0..2800),
+        Lose(Packets::OldLinksTo(FollowersExceptFirst)).during(400..2800),
+    ];
+    let redial_goals = [OutageUnder(5000), NoDisconnect];
+    vec![
+        Scenario::new("redial", &redial).goals(&redial_goals),
+        Scenario::new("redial-long-ticks", &redial).goals(&redial_goals).setup(Setup::LongTicks),
+        Scenario::new("leader-cut-2s", &[Lose(Packets::Between(Leader, Followers)).during(0..2000)])
+            .goals(&[NoDisconnect, NoSnapshot]),
+        Scenario::new("leader-paused-2s", &[Pause(Leader).during(0..2000)]),
+    ]
+}
+
+fn crashes() -> Vec<Scenario> {
+    let crash_with = |name, fault: Fault, limit| {
+        Scenario::new(name, &[fault.in_background(), Crash(Leader).lasting()]).goals(&[OutageUnder(limit)])
+    };
+    vec![
+        Scenario::new("crash", &[Crash(Leader).lasting()]).goals(&[OutageUnder(1000)]),
+        Scenario::new("power-loss", &[PowerLoss(Leader).lasting()]).goals(&[OutageUnder(2000)]),
+        crash_with("crash-dns-errors", DnsErrors, 1000),
+        crash_with("crash-dns-silent", Lose(Packets::ToNameServer), 2000),
+        crash_with("crash-kdc-silent", Lose(Packets::ToKdc), 2000).setup(Setup::AgedTickets),
+        crash_with("winner-port-blocked", Lose(Packets::ToQuorumPort(LastFollower)), 5000),
+    ]
+}
+
+/// Lasting network faults that leave a quorum connected.
+fn partitions() -> Vec<Scenario> {
+    let losing = |name, packets| Scenario::new(name, &[Lose(packets).lasting()]);
+    vec![
+        losing("leader-loses-three", Packets::Between(Leader, FollowersExceptFirst))
+            .goals(&[OutageUnder(3000)])
+            .sizes(&[5]),
+        losing("star", Packets::Between(AllExceptFirstFollower, AllExceptFirstFollower))
+            .goals(&[OutageUnder(5000)]),
+        losing("leader-port-blocked", Packets::ToQuorumPort(Leader)).goals(&[OutageUnder(5000)]),
+        losing("one-way-loss", Packets::OneWay { from: Leader, to: Followers }),
+        losing("packet-loss", Packets::Random { percent: 5 }),
+    ]
+}
+
+fn disks() -> Vec<Scenario> {
+    let resume = [SlowSyncs(AllExceptFirstFollower, 2200).in_background(), Crash(FirstFollower).lasting()];
+    vec![
+        Scenario::new("resume-slow-disks", &resume).goals(&[ResumeUnder(1000)]).sizes(&[5]),
+        Scenario::new("leader-disk-stalled", &[SlowSyncs(Leader, LASTING).lasting()]),
+        Scenario::new("follower-disk-stalled", &[SlowSyncs(FirstFollower, LASTING).lasting()]),
+    ]
+}
