@@ -8,6 +8,7 @@ use crate::cases::{self, Case};
 use crate::report::Report;
 use crate::store::{self, Server};
 use crate::support::ensemble::size;
+use crate::support::skip;
 use crate::{Result, jvm, run};
 
 /// The delay between the first runs. Starting up takes far more processor time than the rest of a run.
@@ -23,8 +24,8 @@ enum Scope {
 }
 
 impl Scope {
-    fn from_env() -> Result<Scope> {
-        match env::var("OXKEEPER_FAULTS_RUN").as_deref().unwrap_or("both") {
+    fn parse(name: &str) -> Result<Scope> {
+        match name {
             "both" => Ok(Scope::Both),
             "oxkeeper" => Ok(Scope::Only(Server::Oxkeeper)),
             "zookeeper" => Ok(Scope::Only(Server::ZooKeeper)),
@@ -45,10 +46,16 @@ impl Scope {
 }
 
 #[test]
-#[ignore = "needs root and many minutes; run `make faults`"]
 fn compare() -> Result<()> {
+    if let Ok(task) = env::var(run::TASK) {
+        return run::in_namespaces(&task);
+    }
+    let Ok(scope) = env::var("OXKEEPER_FAULTS_RUN") else {
+        skip::not_run("outages compared with ZooKeeper's", "`make faults` runs them");
+        return Ok(());
+    };
     assert!(rustix::process::geteuid().is_root(), "creating network namespaces needs root");
-    let scope = Scope::from_env()?;
+    let scope = Scope::parse(&scope)?;
     let cases = selected_cases()?;
     let mut runs: Vec<_> = cases.iter().flat_map(|case| Server::BOTH.map(|server| (case, server))).collect();
     runs.retain(|(case, server)| scope.includes(case, *server));

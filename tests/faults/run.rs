@@ -20,7 +20,7 @@ use crate::support::process::Process;
 use crate::{Result, injector, output_of};
 
 /// The environment variable that passes the server and the case to the copy.
-const TASK: &str = "OXKEEPER_FAULTS_TASK";
+pub const TASK: &str = "OXKEEPER_FAULTS_TASK";
 const RUN_LIMIT: Duration = Duration::from_secs(300);
 /// How long to wait for service after the last fault has ended. This caps outages that never end.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
@@ -47,7 +47,7 @@ pub fn execute(case: &Case, server: Server) -> Result<Outcome> {
         "--mount-proc",
         "--kill-child",
     ]);
-    command.arg(env::current_exe()?).args(["--ignored", "--exact", "run::in_namespaces", "--nocapture"]);
+    command.arg(env::current_exe()?).args(["--exact", "matrix::compare", "--nocapture"]);
     command.env(TASK, format!("{} {}", server.name(), case.name())).env("TMPDIR", scratch.path());
     command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH")?));
     let mut process = Process::start(command, &dir.join("run.log"))?;
@@ -57,10 +57,8 @@ pub fn execute(case: &Case, server: Server) -> Result<Outcome> {
         .ok_or_else(|| format!("no result in {}:\n{}", dir.display(), process.log()).into())
 }
 
-#[test]
-#[ignore = "the entry point of the copy that `execute` starts"]
-fn in_namespaces() -> Result<()> {
-    let Ok(task) = env::var(TASK) else { return Ok(()) };
+/// The entry point of the copy that [`execute`] starts.
+pub fn in_namespaces(task: &str) -> Result<()> {
     let (server, case) = task.split_once(' ').ok_or("malformed task")?;
     let server = Server::BOTH.into_iter().find(|known| known.name() == server).ok_or("unknown server")?;
     let case = cases::all().into_iter().find(|known| known.name() == case).ok_or("unknown case")?;
