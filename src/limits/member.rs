@@ -103,9 +103,8 @@ pub(crate) const PING_INTERVAL_MS: u64 = 100;
 /// How long a disk operation may take before the disk counts as stalled, in milliseconds. If `peerSilenceMs`
 /// is greater, that value is used instead.
 pub(crate) const DISK_STALL_TIMEOUT_MS: u64 = 1000;
-/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. An established leader
-/// then steps down, and any member stops counting on taking part in an election. Until then, transactions are still
-/// committed without this disk if a quorum of other members logs them.
+/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. A leader then steps
+/// down if a learner needs its log, and any member stops counting on taking part in an election.
 pub(crate) const LONG_DISK_STALL_FACTOR: u32 = 5;
 /// Maximum bytes of transactions that may queue up for a stalled disk. When this limit is reached, the member
 /// ends its role as leader or learner. A serving learner does so even if its disk is merely slow.

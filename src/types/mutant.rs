@@ -51,6 +51,7 @@ pub const ALL: &[(&str, &str)] = &[
         "a member without a leader closes connections after a quarter of their timeout",
     ),
     ("cut-off-clients-kept", "a member that is cut off keeps its clients until their sessions are at risk"),
+    ("frozen-leader-leaves", "a leader with a frozen disk steps down although it holds nothing up"),
     ("stalled-member-holds", "a member with a stalled disk holds its clients for an election"),
     ("observer-keeps-old-owner", "an observer holds its clients while it changes its master"),
     ("counter-overflows", "a leader's zxid counter overflows into the next epoch (ZOOKEEPER-1277)"),

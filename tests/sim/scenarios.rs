@@ -494,7 +494,9 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::common_pause),
     row("an elected leader with a frozen disk is awaited for initLimit", "frozen-winner-stays", &["I15"], 0)
         .shaped(silence::frozen_winner),
-    row("a leader with a frozen disk keeps leading", "frozen-leader-stays", &["I15"], 0)
+    row("a leader with a frozen disk keeps a learner waiting", "frozen-leader-stays", &["I15"], 0)
+        .shaped(silence::frozen_leader_with_joiner),
+    row("a leader with a frozen disk drops clients that it can serve", "frozen-leader-leaves", &["I15"], 0)
         .shaped(silence::frozen_leader),
     row("a transfer waits for a frozen disk for syncLimit", "frozen-successor-awaited", &["I15"], 0)
         .shaped(silence::frozen_successor),

@@ -135,9 +135,19 @@ pub fn frozen_successor(plan: &mut Plan) {
     plan.expectations = vec![(AT + 2500 * MS, Expect::Writes)];
 }
 
-/// The leader's disk freezes. Its followers keep committing without it, and later elect a new leader.
+/// The leader's disk freezes. Its followers keep committing without it, and no client notices.
 pub fn frozen_leader(plan: &mut Plan) {
     let leader = healthy(plan);
+    add(plan, AT, 8 * SECOND, FaultKind::Freeze { who: leader });
+    plan.expectations = vec![(AT + 5 * SECOND, Expect::Writes), (plan.length, Expect::Leaders(1))];
+}
+
+/// A follower that has restarted needs the log of a leader whose disk is frozen, so the others elect a new one.
+pub fn frozen_leader_with_joiner(plan: &mut Plan) {
+    plan.shape.voters = 5;
+    let leader = healthy(plan);
+    plan.shape.window = 5;
+    add(plan, AT - SECOND, 3 * SECOND, FaultKind::Crash { who: 0, op: None });
     add(plan, AT, 12 * SECOND, FaultKind::Freeze { who: leader });
     plan.expectations = vec![
         (AT + 4 * SECOND, Expect::Leaders(1)),
@@ -192,7 +202,7 @@ fn neither_one_deaf_follower_nor_a_common_pause_deposes_the_leader() {
 
 #[test]
 fn a_member_with_a_frozen_disk_neither_wins_nor_leads() {
-    run_each(&[frozen_winner, frozen_leader, frozen_observer]);
+    run_each(&[frozen_winner, frozen_leader, frozen_leader_with_joiner, frozen_observer]);
 }
 
 #[test]

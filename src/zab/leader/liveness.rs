@@ -54,6 +54,12 @@ impl Leader {
         self.peers.iter().map(|(_, peer)| peer).filter(|peer| peer.stage > At::Connected && !peer.observer)
     }
 
+    /// Whether a learner cannot catch up without this leader's log on disk.
+    pub(crate) fn is_log_awaited(&self) -> bool {
+        let waits = |peer: &LearnerPeer| peer.stage == At::SearchingLog || !peer.is_live();
+        self.peers.iter().any(|(_, peer)| waits(peer))
+    }
+
     /// Whether the followers would form a working quorum without this leader, whose disk has stalled.
     ///
     /// During broadcast, a follower counts only if its disk is evidently faster: it must have acknowledged

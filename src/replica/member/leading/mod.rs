@@ -168,6 +168,10 @@ impl Leading {
         self.leader.quorum_heard(answered, now.mono)
     }
 
+    pub(crate) fn is_log_awaited(&self) -> bool {
+        self.leader.is_log_awaited()
+    }
+
     pub(crate) fn connected_followers(&self) -> BTreeSet<ServerId> {
         self.leader.connected_voters()
     }

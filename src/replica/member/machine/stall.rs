@@ -59,9 +59,12 @@ impl Member {
     /// Returns whether a leader with a stalled disk should step down.
     fn should_step_down(&self, leading: &Leading, now: Now) -> bool {
         let is_overdue = if leading.serving_epoch().is_some() {
-            // A quorum of followers keeps committing without the leader's disk, so an established leader can
-            // afford to wait longer for a slow sync.
-            self.disk_watchdog.has_stalled_for(LONG_DISK_STALL_FACTOR) && !mutant::on("frozen-leader-stays")
+            // A quorum of followers keeps committing without the leader's disk. Stepping down would disconnect
+            // the leader's clients, so it is worthwhile only if a learner is waiting for that disk.
+            let is_obstacle = leading.is_log_awaited()
+                || mutant::on("frozen-leader-leaves")
+                || mutant::on("gives-way-to-slow-disks");
+            is_obstacle && self.is_disk_stuck() && !mutant::on("frozen-leader-stays")
         } else {
             // This leader is not established yet, so the ensemble is unavailable while it waits. It normally
             // steps down right away, although it cannot know whether the other disks are faster. If its
