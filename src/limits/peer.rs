@@ -69,6 +69,18 @@ pub(crate) const SILENT_ADDRESS_DELAY_MS: u64 = AFTER_REFUSAL_MS / 2;
 /// first. The limit is needed because a name may keep resolving to new addresses.
 pub(crate) const SILENT_ADDRESSES: usize = 16;
 
+/// How long a name lookup may delay a connection to a member whose addresses are already known, in
+/// milliseconds. The lookup continues after that time, and its result is still used.
+pub(crate) const NAME_PATIENCE_MS: u64 = 100;
+
+/// Interval at which the names of all members are looked up, in milliseconds. It limits the age of the
+/// addresses that are used if DNS fails. A JVM caches addresses for three times as long.
+pub(crate) const NAME_REFRESH_MS: u64 = 10_000;
+
+/// Interval at which a name is looked up while its addresses do not respond or cannot be bound, in
+/// milliseconds.
+pub(crate) const NAME_RETRY_MS: u64 = 1000;
+
 /// Initial delay before redialing a member for which a notification is waiting, in milliseconds. The delay
 /// doubles with each attempt.
 pub const ELECTION_REDIAL_MS: u64 = 50;

@@ -63,7 +63,7 @@ impl Sockets {
 
     /// Binds those of `addresses` that belong to this machine. The addresses must be ordered as [`resolve`]
     /// returns them.
-    fn bind_local(addresses: &[SocketAddr], stack: IpStack) -> io::Result<Sockets> {
+    pub(crate) fn bind_local(addresses: &[SocketAddr], stack: IpStack) -> io::Result<Sockets> {
         let mut bound: Vec<(SocketAddr, OwnedFd)> = Vec::new();
         let mut not_local = None;
         for mut address in addresses.iter().copied() {

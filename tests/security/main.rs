@@ -3,6 +3,7 @@
 
 mod config_check;
 mod cves;
+mod dns_outage;
 mod doctor;
 mod forged_identities;
 mod kerberos;

@@ -11,6 +11,7 @@
 //!   belongs to a different host than the one that authenticated.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use super::ElectionContext;
 use super::address_book::verified_addresses;
 use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
-use crate::limits::ELECTION_BIND_PAUSE_MS;
+use crate::limits::{ELECTION_BIND_PAUSE_MS, NAME_PATIENCE_MS};
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{InitialDecoded, InitialMessage};
@@ -44,7 +45,7 @@ pub(crate) fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Rese
     }
     let mut tries = 0u32;
     loop {
-        let (bound, failures) = reserve_all(listen);
+        let (bound, failures) = reserve_all(listen, PeerAddress::reserve);
         tries += 1;
         let last = most.is_some_and(|most| tries >= most.max(1));
         if failures.is_empty() || (last && !bound.is_empty()) {
@@ -168,8 +169,32 @@ async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from
         );
         return shared.acceptor.log.closed(from, &why);
     }
-    let said = verified_addresses(initial.addresses, from.ip()).await;
+    admit(shared, conn, initial, &who, from).await;
+}
+
+/// Records the addresses that an authenticated peer has announced, and keeps the connection or calls back.
+async fn admit(
+    shared: &Arc<ElectionContext>,
+    conn: PeerConnection,
+    initial: InitialMessage,
+    who: &PeerAuthStatus,
+    from: SocketAddr,
+) {
+    let server = initial.server;
     let book = &shared.book;
+    let configured = book.configured(server);
+    let mut verifying = pin!(verified_addresses(initial.addresses, &configured, from.ip()));
+    let said = match timeout(Duration::from_millis(NAME_PATIENCE_MS), &mut verifying).await {
+        Ok(said) => said,
+        Err(_) if configured.is_empty() => verifying.await,
+        Err(_) => {
+            // The member has configured addresses, so the election need not wait for DNS.
+            keep_or_call_back(shared, conn, server, who, from);
+            let said = verifying.await;
+            shared.peers.announce(server, said, |id| book.knows(id));
+            return;
+        }
+    };
     if !book.knows(server) {
         info!(%from, %server, "a server that is not in the configuration has connected; it may be about to join");
     }
@@ -179,7 +204,7 @@ async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from
             .log
             .closed(from, "too many servers that are not in the configuration are connected");
     }
-    keep_or_call_back(shared, conn, server, &who, from);
+    keep_or_call_back(shared, conn, server, who, from);
 }
 
 /// Serves a console inquiry and logs a failure.

@@ -69,12 +69,20 @@ impl AddressBook {
     }
 }
 
-/// Returns those of a peer's announced addresses that resolve to `from`, the IP address that it connected
-/// from. Host names are resolved on a blocking thread.
-pub(crate) async fn verified_addresses(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
+/// Returns those of a peer's announced addresses that are `configured` for it, or that resolve to `from`, the
+/// IP address that it connected from. Host names are resolved on a blocking thread.
+pub(crate) async fn verified_addresses(
+    said: Vec<ElectionAddress>,
+    configured: &[ElectionAddress],
+    from: IpAddr,
+) -> Vec<ElectionAddress> {
     let from = from.to_canonical();
     let mut kept = Vec::new();
     for address in said {
+        if configured.contains(&address) {
+            kept.push(address);
+            continue;
+        }
         let found = tokio::net::lookup_host((address.host.as_str(), address.port)).await;
         if found.is_ok_and(|mut found| found.any(|a| a.ip().to_canonical() == from)) {
             kept.push(address);
@@ -114,6 +122,8 @@ mod tests {
         let at = |host: &str| ElectionAddress { host: host.to_owned(), port: 3888 };
         let said = vec![at("127.0.0.1"), at("192.0.2.7"), at("no-such-host.invalid")];
         let from: IpAddr = "::ffff:127.0.0.1".parse().unwrap();
-        assert_eq!(verified_addresses(said, from).await, [at("127.0.0.1")]);
+        assert_eq!(verified_addresses(said, &[], from).await, [at("127.0.0.1")]);
+        let configured = [at("configured.invalid")];
+        assert_eq!(verified_addresses(configured.to_vec(), &configured, from).await, configured);
     }
 }

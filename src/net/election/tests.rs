@@ -449,3 +449,16 @@ async fn a_member_is_reached_although_its_first_address_accepts_and_stays_silent
         }
     }
 }
+
+#[tokio::test]
+async fn idle_connections_send_keepalives_more_than_once_a_minute_by_default() {
+    use rustix::net::sockopt::{socket_keepalive, tcp_keepidle};
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    notifications::set_socket_options(
+        &stream,
+        &ElectionConfig::of(&crate::config::Settings::default(), ServerId(1)),
+    );
+    assert!(socket_keepalive(&stream).unwrap());
+    assert!(tcp_keepidle(&stream).unwrap() < Duration::from_secs(60));
+}

@@ -1,7 +1,9 @@
 //! Connects to a member that may have several host names, each with several addresses.
 //!
-//! Names are resolved on every dial, so that a member is still found after its address has changed. An
-//! [`AddressRace`] decides when each name is resolved and each address is tried. The first connection to
+//! Names are resolved on every dial, so that a member is still found after its address has changed. If
+//! DNS fails or is slow, the last known addresses are used (see [`KnownHost`]).
+//!
+//! An [`AddressRace`] decides when each name is resolved and each address is tried. The first connection to
 //! succeed is used, and the other attempts are canceled. An address that the [`AddressHistory`] records as
 //! silent is tried after a delay.
 
@@ -11,11 +13,11 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::net::TcpStream;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 use super::clock::Clock;
 use super::history::AddressHistory;
-use crate::net::sockets::resolve;
+use super::names::KnownHost;
 use crate::peer::ElectionAddress;
 use crate::zab::dialling::{AddressRace, RaceStep};
 
@@ -98,7 +100,7 @@ async fn attempt(target: DialTarget) -> (DialTarget, AttemptOutcome) {
             Ok(stream) => AttemptOutcome::Connected(stream, to),
             Err(e) => AttemptOutcome::Failed(DialFailure::Connect(e)),
         },
-        None => match lookup(host, port).await {
+        None => match KnownHost::named(&host).addresses(port).await {
             Ok(addresses) => AttemptOutcome::Resolved(addresses),
             Err(e) => AttemptOutcome::Failed(DialFailure::Unresolved(e)),
         },
@@ -106,13 +108,10 @@ async fn attempt(target: DialTarget) -> (DialTarget, AttemptOutcome) {
     (target, outcome)
 }
 
-async fn lookup(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
-    // Handle a literal IP address here, so that it does not wait for a blocking thread while other lookups
-    // hang.
-    if let Ok(ip) = host.parse() {
-        return Ok(vec![SocketAddr::new(ip, port)]);
-    }
-    spawn_blocking(move || resolve(&host, port)).await?
+/// Waits until a name resolves to an address other than those in `tried`, which may be out of date.
+async fn new_addresses(target: DialTarget, tried: Vec<SocketAddr>) -> (DialTarget, AttemptOutcome) {
+    let addresses = KnownHost::named(&target.name.host).changed(target.name.port, &tried).await;
+    (target, AttemptOutcome::Resolved(addresses))
 }
 
 /// Connects to any address of `names` within the time `limit`. An address that fails is retried once after
@@ -177,6 +176,7 @@ pub(crate) async fn connect(
                 }
                 // Addresses that were just added with a delay keep their later start time.
                 race.resolved(&target, addresses.iter().map(at), clock.now());
+                attempts.spawn(new_addresses(target, addresses));
             }
             AttemptOutcome::Failed(failure) => {
                 if let Some(address) = target.address {
@@ -198,6 +198,22 @@ mod tests {
 
     fn at(host: &str, port: u16) -> ElectionAddress {
         ElectionAddress { host: host.to_owned(), port }
+    }
+
+    #[tokio::test]
+    async fn a_dial_that_began_with_an_old_address_finds_the_new_one() {
+        let moved = TcpListener::bind("127.0.0.2:0").await.unwrap();
+        let new = moved.local_addr().unwrap();
+        let (host, answers) = crate::net::peering::names::tests::scripted("moved.invalid");
+        // The dial's first lookup still returns the old address.
+        for address in [([127, 0, 0, 3], 0).into(), new] {
+            answers.send(Ok(vec![address])).unwrap();
+        }
+        let limit = Duration::from_secs(20);
+        let dialled =
+            connect(&[at("moved.invalid", new.port())], limit, &[limit], &AddressHistory::default()).await;
+        assert_eq!(dialled.unwrap().to, new);
+        drop(host);
     }
 
     #[tokio::test]

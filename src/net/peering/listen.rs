@@ -7,6 +7,7 @@ use std::fmt;
 use std::io;
 
 use super::error::PortError;
+use super::names::KnownHost;
 use crate::config::quorum::{ConfiguredMember, MemberAddress};
 use crate::config::settings::IpStack;
 use crate::limits::DEFAULT_LISTEN_BACKLOG;
@@ -55,13 +56,26 @@ impl PeerAddress {
         all
     }
 
-    /// Binds every local address of the host, without listening yet.
+    /// Binds every local address of the host, without listening yet. Blocks during the name lookup.
     ///
     /// # Errors
     ///
     /// Fails if the host is not local or the port is in use.
     pub(crate) fn reserve(&self) -> Result<Reserved, PortError> {
-        let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
+        let host = self.host.as_deref().map(KnownHost::named);
+        host.iter().for_each(|host| host.refresh_blocking());
+        self.reserve_known()
+    }
+
+    /// Like [`PeerAddress::reserve`], but uses the host's last known addresses and never blocks.
+    pub(crate) fn reserve_known(&self) -> Result<Reserved, PortError> {
+        let bound = match &self.host {
+            Some(host) => KnownHost::named(host)
+                .last_known(self.port)
+                .and_then(|addresses| Sockets::bind_local(&addresses, self.stack)),
+            None => Sockets::bind(None, self.port, self.stack),
+        };
+        let sockets = bound.map_err(|e| {
             let remedy = match e.kind() {
                 io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(self.port, "the server line"),
                 io::ErrorKind::AddrNotAvailable => {
@@ -77,13 +91,16 @@ impl PeerAddress {
     }
 }
 
-/// Binds each address in `listen`. Returns the sockets that were bound, and an error for each address that
-/// failed.
-pub(crate) fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<PortError>) {
+/// Binds each address in `listen` with `reserve`. Returns the sockets that were bound, and an error for each
+/// address that failed.
+pub(crate) fn reserve_all(
+    listen: &[PeerAddress],
+    reserve: fn(&PeerAddress) -> Result<Reserved, PortError>,
+) -> (Vec<Reserved>, Vec<PortError>) {
     let mut bound: Vec<Reserved> = Vec::new();
     let mut failures = Vec::new();
     for at in listen {
-        match at.reserve() {
+        match reserve(at) {
             Ok(mut reserved) => {
                 // Two host names can resolve to the same IP address, but only one socket can listen on it.
                 for earlier in &bound {

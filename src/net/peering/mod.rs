@@ -7,6 +7,7 @@
 //! | [`handshake_limiter`] | limits the number of connections that have not identified themselves |
 //! | [`acceptor`] | accepts connections on a port and runs their tasks |
 //! | [`dial`] | resolves a member's host names and connects to one of its addresses |
+//! | [`names`] | remembers the addresses of the members' host names |
 //! | [`history`] | remembers addresses that accepted a connection but never responded |
 //! | [`clock`] | supplies the time to the state machines that decide when to dial |
 //! | [`listen`] | binds ports at startup so that they can listen later |
@@ -28,6 +29,7 @@ mod error;
 pub(crate) mod handshake_limiter;
 pub(crate) mod history;
 pub(crate) mod listen;
+pub(crate) mod names;
 pub(crate) mod runtime;
 
 pub(crate) use acceptor::PeerAcceptor;

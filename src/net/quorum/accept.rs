@@ -4,31 +4,35 @@
 //!
 //! * The quorum port is open only while this member is leading, and the observer port only while it is
 //!   following.
+//! * Opening, closing and moving a port never wait for a name lookup, because the core loop calls them.
 //! * The first packet must be a small FOLLOWERINFO or OBSERVERINFO. The core loop learns of the connection
 //!   only after that packet is complete and the server id in it has been validated.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::time::timeout;
-use tracing::{error, info, warn};
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
 
 use super::bandwidth::RateLimitedWriter;
 use super::error::LinkError;
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinkPort, LinksContext, same_id, send};
-use crate::limits::LINK_FIRST_PACKET_BYTES;
+use crate::limits::{LINK_FIRST_PACKET_BYTES, NAME_RETRY_MS};
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
+use crate::net::peering::names::KnownHost;
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
 /// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
 pub(crate) fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {
-    let (reserved, mut failures) = reserve_all(listen);
+    let (reserved, mut failures) = reserve_all(listen, PeerAddress::reserve);
     if reserved.is_empty() {
         failures.push(PortError::NoLearnerAddress);
         return Err(PortError::AllAddresses(failures));
@@ -41,6 +45,7 @@ pub(crate) fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError
 pub(crate) fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), PortError> {
     let mut listener = shared.listeners.of(port).lock();
     if !wanted {
+        listener.generation += 1;
         listener.accept_tasks.drain(..).for_each(|task| task.abort());
         return Ok(());
     }
@@ -48,28 +53,64 @@ pub(crate) fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> 
         return Ok(());
     }
     // Closing a port releases its sockets, so they must be bound again each time it is reopened.
-    let sockets = match std::mem::take(&mut listener.reserved) {
-        none if none.is_empty() => reserve(&listener.listen)?,
-        reserved => reserved,
+    let (sockets, mut failures) = match std::mem::take(&mut listener.reserved) {
+        none if none.is_empty() => reserve_all(&listener.listen, PeerAddress::reserve_known),
+        reserved => (reserved, Vec::new()),
     };
-    let mut failures = Vec::new();
+    let mut missing = listener.listen.clone();
     for socket in sockets {
         let at = socket.at().clone();
-        let me = Arc::clone(shared);
-        let greet = move |stream, from| {
-            let me = Arc::clone(&me);
-            async move { handle_connection(&me, port, stream, from).await }
-        };
-        match shared.acceptor.open(socket, greet) {
-            Ok(task) => listener.accept_tasks.push(task),
-            Err(cause) => failures.push(PortError::Listen { address: at.to_string(), cause }),
+        match listen(shared, port, socket) {
+            Ok(task) => {
+                listener.accept_tasks.push(task);
+                missing.retain(|other| *other != at);
+            }
+            Err(why) => failures.push(why),
         }
     }
-    if listener.accept_tasks.is_empty() {
+    let is_listening = !listener.accept_tasks.is_empty();
+    for at in missing {
+        let retries = listen_when_possible(Arc::clone(shared), port, at, listener.generation);
+        listener.accept_tasks.push(shared.acceptor.spawn(retries));
+    }
+    if !is_listening {
+        failures.push(PortError::NoLearnerAddress);
         return Err(PortError::AllAddresses(failures));
     }
     failures.iter().for_each(|why| warn!("{why}"));
     Ok(())
+}
+
+/// Starts the accept task of a bound socket.
+fn listen(shared: &Arc<LinksContext>, port: LinkPort, socket: Reserved) -> Result<AbortHandle, PortError> {
+    let address = socket.at().to_string();
+    let me = Arc::clone(shared);
+    let greet = move |stream, from| {
+        let me = Arc::clone(&me);
+        async move { handle_connection(&me, port, stream, from).await }
+    };
+    shared.acceptor.open(socket, greet).map_err(|cause| PortError::Listen { address, cause })
+}
+
+/// Retries an address that could not be bound, for example because its name is new or has a new address.
+async fn listen_when_possible(shared: Arc<LinksContext>, port: LinkPort, at: PeerAddress, generation: u64) {
+    let host = at.host.as_deref().map(KnownHost::named);
+    loop {
+        if let Some(host) = &host {
+            let _ = host.addresses(at.port).await;
+        }
+        {
+            let mut listener = shared.listeners.of(port).lock();
+            if listener.generation != generation {
+                return;
+            }
+            if let Ok(task) = at.reserve_known().and_then(|socket| listen(&shared, port, socket)) {
+                listener.accept_tasks.push(task);
+                return info!(%at, ?port, "now listening for learners on this address");
+            }
+        }
+        sleep(Duration::from_millis(NAME_RETRY_MS)).await;
+    }
 }
 
 /// Sets the addresses that the port uses the next time it is opened. An open port is left alone, because a
@@ -82,10 +123,9 @@ pub(crate) fn move_to(shared: &LinksContext, port: LinkPort, listen: Vec<PeerAdd
     listener.reserved.clear();
     listener.listen = listen;
     if port == LinkPort::Quorum {
-        match reserve(&listener.listen) {
-            Ok(reserved) => listener.reserved = reserved,
-            Err(why) => error!("{why}; the server will try again when it becomes the leader"),
-        }
+        let (reserved, failures) = reserve_all(&listener.listen, PeerAddress::reserve_known);
+        listener.reserved = reserved;
+        failures.iter().for_each(|why| warn!("{why}; the server will try again when it becomes the leader"));
     }
 }
 

@@ -55,6 +55,7 @@ use tracing::warn;
 
 use super::peering::history::AddressHistory;
 use super::peering::listen::{PeerAddress, Reserved};
+use super::peering::names::MemberHosts;
 use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_SENT_INLINE};
@@ -103,6 +104,8 @@ struct PortListener {
     reserved: Vec<Reserved>,
     /// The accept tasks. This is empty while the port is closed.
     accept_tasks: Vec<AbortHandle>,
+    /// Incremented whenever the port is closed, so that a task that is still binding it cannot reopen it.
+    generation: u64,
 }
 
 /// The listening state of both ports.
@@ -127,6 +130,8 @@ struct LinksContext {
     store: Arc<dyn StagingProvider>,
     events: LinkEvents,
     ensembles: RwLock<Vec<Arc<Ensemble>>>,
+    /// Keeps the addresses of all members known, for links and for election connections.
+    hosts: Arc<MemberHosts>,
     links: Mutex<BTreeMap<LinkId, LinkEntry>>,
     histories: Mutex<BTreeMap<(ServerId, LinkPort), Arc<AddressHistory>>>,
     listeners: Listeners,
@@ -228,6 +233,8 @@ impl Links {
         events: LinkEvents,
         metrics: Arc<Metrics>,
     ) -> Result<Links, PortError> {
+        let hosts = Arc::new(MemberHosts::default());
+        hosts.set(config.listen.iter().filter_map(|at| at.host.as_deref()));
         let listeners = Listeners {
             observers: Mutex::new(PortListener {
                 listen: config.observers_at(&config.listen),
@@ -236,7 +243,7 @@ impl Links {
             quorum: Mutex::new(PortListener {
                 reserved: accept::reserve(&config.listen)?,
                 listen: config.listen.clone(),
-                accept_tasks: Vec::new(),
+                ..PortListener::default()
             }),
         };
         let shared = LinksContext {
@@ -246,6 +253,7 @@ impl Links {
             store,
             events,
             ensembles: RwLock::default(),
+            hosts,
             links: Mutex::default(),
             histories: Mutex::default(),
             listeners,
@@ -254,11 +262,14 @@ impl Links {
             acceptor: Arc::new(PeerAcceptor::new("quorum", LINK_THREADS)?),
             metrics,
         };
+        shared.acceptor.spawn(Arc::clone(&shared.hosts).refresh_loop());
         Ok(Links { shared: Arc::new(shared) })
     }
 
     /// Sets the active configuration and, during a reconfiguration, the proposed one.
     pub fn set_ensembles(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
+        let members = std::iter::once(active).chain(next).flat_map(|ensemble| ensemble.members.values());
+        self.shared.hosts.set(members.flat_map(|member| &member.addresses).map(|at| at.host.as_str()));
         *self.shared.ensembles.write() = std::iter::once(active).chain(next).cloned().collect();
     }
 
@@ -266,7 +277,7 @@ impl Links {
     ///
     /// # Errors
     ///
-    /// Fails if the port cannot listen on any of its addresses. The member cannot lead in that case.
+    /// Fails if the port cannot listen on any of its addresses. Further attempts are made in the background.
     pub fn lead(&self, leads: bool) -> Result<(), PortError> {
         accept::open(&self.shared, LinkPort::Quorum, leads)
     }

@@ -517,3 +517,19 @@ async fn a_second_server_with_the_same_id_waits_while_the_first_is_active() {
     }
     timeout(LIMIT, second).await.expect("a learner that has moved replaces its silent link");
 }
+
+#[tokio::test]
+async fn the_quorum_port_moves_to_a_new_name_without_waiting_for_the_lookup() {
+    let (_host, answers) = crate::net::peering::names::tests::scripted("own.invalid");
+    let node = Node::start(1, ports::free(), ports::free(), &Arc::default());
+    let port = ports::free();
+    node.links.move_to(&crate::config::quorum::parse_member(&format!("own.invalid:{port}:1")).unwrap());
+    assert!(node.links.lead(true).is_err());
+    answers.send(Ok(vec![([127, 0, 0, 1], 0).into()])).unwrap();
+    let listening = async {
+        while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(LIMIT, listening).await.expect("the port opens once the name is resolved");
+}
