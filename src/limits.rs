@@ -510,6 +510,11 @@ pub(crate) const TICKET_CHECK_MAX_S: u64 = 600;
 /// Minimum interval between two attempts to replace a ticket that a peer has refused, in seconds. If the
 /// refusal has some other cause, a new ticket does not help, and the member must not flood the KDC.
 pub(crate) const TICKET_REPLACE_PAUSE_S: u64 = 2;
+/// Number of times per ticket lifetime that a member replaces its tickets for the other members. With four,
+/// elections work during a KDC outage of up to three quarters of that lifetime.
+pub(crate) const PEER_TICKET_RENEWALS: i64 = 4;
+/// Maximum interval between two checks of those tickets, and between two attempts to obtain one, in seconds.
+pub(crate) const PEER_TICKET_CHECK_MAX_S: u64 = 60;
 
 /// Maximum size of a SASL token between two members, in bytes. It is the same as [`SASL_TOKEN`]. A larger
 /// token closes the connection.

@@ -21,15 +21,16 @@ pub use service::ServiceRule;
 use super::digest_md5::mechanism::{DIGEST_MD5, DigestLogin, NAME as DIGEST_NAME};
 use super::digest_md5::{DigestCredentials, DigestNames, forbidden_by_fips};
 use super::krb5_conf::Krb5Conf;
-use super::tickets::{TicketOffer, TicketSource, Tickets, ValidTicket};
+use super::tickets::{ServiceTicket, TicketOffer, TicketSource, Tickets, ValidTicket};
 use super::{auth_error, krb5_ffi};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Secret;
+use libgssapi::credential::Cred;
 use mechanism::{GSSAPI_CLIENT, GssLogin, GssapiParameters, NAME as GSSAPI_NAME, TargetName};
 use rsasl::callback::{Context, Request, SessionCallback, SessionData};
 use rsasl::prelude::{
-    Mechanism, MessageSent, Registry, SASLClient, SASLConfig, Session, SessionError, State,
+    Mechanism, Mechname, MessageSent, Registry, SASLClient, SASLConfig, Session, SessionError, State,
 };
 use std::path::PathBuf;
 
@@ -119,6 +120,26 @@ impl Initiator {
         Ok(conversation)
     }
 
+    /// Starts an authentication with a ticket that was obtained earlier. Needs neither the KDC nor DNS.
+    pub(crate) fn begin_with(
+        &self,
+        held: ServiceTicket,
+        offer: TicketOffer,
+    ) -> Result<Conversation, AuthRefusal> {
+        let parameters = GssapiParameters {
+            credential: credential_of(&held.ticket)?,
+            service: TargetName::Principal(held.service),
+            mutual: self.config.mutual,
+        };
+        let session = start_session(ClientCallback::Gss(parameters), GSSAPI_NAME)?;
+        Ok(Conversation { session, finished: false, offer: Some(offer), _ticket: Some(held.ticket) })
+    }
+
+    /// Returns the source of tickets, or `None` if the credentials are a password.
+    pub(crate) fn tickets(&self) -> Option<&Tickets> {
+        self.tickets.as_ref()
+    }
+
     fn start_conversation(&self, service: &ServiceRule, host: &str) -> Result<Conversation, AuthRefusal> {
         let mut ready = None;
         let (supply, name) = match (&self.tickets, &self.config.credentials) {
@@ -137,11 +158,7 @@ impl Initiator {
             }
             (None, _) => return Err(AuthRefusal::new(Reason::KrbOther, "no credentials are configured")),
         };
-        let broken =
-            |e: rsasl::prelude::SASLError| AuthRefusal::new(Reason::SaslNotConfigured, e.to_string());
-        let registry = Registry::with_mechanisms(&MECHANISMS);
-        let config = SASLConfig::builder().with_registry(registry).with_callback(supply).map_err(broken)?;
-        let session = SASLClient::new(config).start_suggested(&[name]).map_err(broken)?;
+        let session = start_session(supply, name)?;
         Ok(Conversation { session, finished: false, offer: None, _ticket: ready })
     }
 
@@ -152,8 +169,7 @@ impl Initiator {
         rule: &ServiceRule,
         host: &str,
     ) -> Result<GssapiParameters, AuthRefusal> {
-        let credential = krb5_ffi::initiator(ready.cache())
-            .map_err(|e| AuthRefusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
+        let credential = credential_of(ready)?;
         let conf = Krb5Conf::of_process();
         let mutual = self.config.mutual;
         // With `dns_canonicalize_hostname = fallback`, leave the name to libkrb5. The library first tries the
@@ -162,15 +178,33 @@ impl Initiator {
             let service = TargetName::HostBased(format!("{}@{host}", rule.username));
             return Ok(GssapiParameters { credential, service, mutual });
         }
+        let service = TargetName::Principal(Initiator::principal_of(ready, rule, host));
+        Ok(GssapiParameters { credential, service, mutual })
+    }
+
+    /// Returns the full principal of the server at `host`. May block on DNS if `rule` names no principal.
+    pub(crate) fn principal_of(ready: &ValidTicket, rule: &ServiceRule, host: &str) -> String {
+        let conf = Krb5Conf::of_process();
         // If the host name cannot be canonicalized, use it as given.
         let canonical = if rule.wants_canonical() { krb5_ffi::canonical_host(host).ok() } else { None };
         // The client's own realm is the last resort, if krb5.conf has no realm for the host and no default
         // realm.
         let own = ready.principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let realm_of = |host: &str| conf.realm_of(host).unwrap_or(own).to_owned();
-        let service = TargetName::Principal(rule.name(host, canonical.as_deref(), realm_of));
-        Ok(GssapiParameters { credential, service, mutual })
+        rule.name(host, canonical.as_deref(), realm_of)
     }
+}
+
+fn credential_of(ticket: &ValidTicket) -> Result<Cred, AuthRefusal> {
+    krb5_ffi::initiator(ticket.cache())
+        .map_err(|e| AuthRefusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))
+}
+
+fn start_session(supply: ClientCallback, mechanism: &Mechname) -> Result<Session, AuthRefusal> {
+    let broken = |e: rsasl::prelude::SASLError| AuthRefusal::new(Reason::SaslNotConfigured, e.to_string());
+    let registry = Registry::with_mechanisms(&MECHANISMS);
+    let config = SASLConfig::builder().with_registry(registry).with_callback(supply).map_err(broken)?;
+    SASLClient::new(config).start_suggested(&[mechanism]).map_err(broken)
 }
 
 /// The rsasl callback that supplies the credentials to the selected mechanism.

@@ -158,8 +158,8 @@ impl Drop for Creds<'_> {
     fn drop(&mut self) {
         // SAFETY: The context is still valid, because `self` borrows it. Each pointer in `raw` is either
         // null, which `krb5_free_cred_contents` skips, or was allocated by libkrb5 and is owned by this value
-        // alone. `read_tgt` stores borrowed principals in a `Creds`, but resets them to null before it is
-        // dropped.
+        // alone. `read_tgt` and `service_ticket` store borrowed principals in a `Creds`, but reset them to
+        // null before it is dropped.
         unsafe { krb5_free_cred_contents(self.context.0, &mut self.raw) }
     }
 }
@@ -282,10 +282,10 @@ impl Krb5Context {
         // SAFETY: `code` and `name` come from the call above, which returns a plain string.
         let kept = MemoryCache(unsafe { self.take_string(code, name, krb5_free_string) }?);
         // SAFETY: The context is valid, and `cache` is the open handle created above. `owner.raw` is the
-        // client principal of `creds`. It is valid, because both callers pass credentials that a successful
+        // client principal of `creds`. It is valid, because all callers pass credentials that a successful
         // call has filled, and `creds` is borrowed for the whole function. libkrb5 copies it.
         self.check(unsafe { krb5_cc_initialize(self.0, cache.raw, owner.raw) })?;
-        // SAFETY: The context is valid, and `cache` is open and initialized. Both callers pass credentials
+        // SAFETY: The context is valid, and `cache` is open and initialized. All callers pass credentials
         // that a successful call has filled. The cache stores a copy, so `creds` still owns its contents.
         self.check(unsafe { krb5_cc_store_cred(self.0, cache.raw, &mut creds.raw) })?;
         Ok((kept, creds.tgt(self.principal_name(&owner)?)))
@@ -467,6 +467,37 @@ pub(crate) fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError>
     let code = unsafe { krb5_get_renewed_creds(context.0, &mut creds.raw, owner.raw, cache.raw, null()) };
     context.check(code)?;
     context.store_in_memory(&mut creds)
+}
+
+/// Obtains a ticket for the principal `service` with the tickets in `cache`, and stores it alone in a new
+/// in-memory cache. Also returns its expiry, in seconds since the Unix epoch. May block on the KDC.
+///
+/// # Errors
+///
+/// Fails if the KDC is unreachable or does not issue the ticket.
+pub(crate) fn service_ticket(cache: Option<&str>, service: &str) -> Result<(MemoryCache, i64), KrbError> {
+    let context = Krb5Context::new()?;
+    let cache = context.open_cache(cache)?;
+    let owner = context.cache_principal(&cache)?;
+    let service = context.parse_principal(service)?;
+    let mut wanted = Creds::empty(&context);
+    (wanted.raw.client, wanted.raw.server) = (owner.raw, service.raw);
+    let mut issued = null_mut();
+    // SAFETY: `context` is valid, and `cache` is an open handle of it. `wanted` is zeroed except for two
+    // principals, which `owner` and `service` keep alive, and libkrb5 only reads it. `issued` is a writable
+    // local.
+    let code = unsafe { krb5_get_credentials(context.0, NO_STORE, cache.raw, &mut wanted.raw, &mut issued) };
+    // Reset the borrowed principals before any early return, or they would be freed twice.
+    (wanted.raw.client, wanted.raw.server) = (null_mut(), null_mut());
+    context.check(code)?;
+    let mut creds = Creds::empty(&context);
+    // SAFETY: The call succeeded, so `issued` points to a structure that libkrb5 allocated for us. The swap
+    // moves its contents into `creds` and leaves it empty, so `krb5_free_creds` frees only the structure.
+    unsafe {
+        std::ptr::swap(issued, &raw mut creds.raw);
+        krb5_free_creds(context.0, issued);
+    }
+    context.store_in_memory(&mut creds).map(|(cache, validity)| (cache, validity.end))
 }
 
 /// Acquires a GSSAPI credential for authenticating with the tickets in a cache. `None` selects the default

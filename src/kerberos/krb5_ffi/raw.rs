@@ -63,6 +63,9 @@ pub(crate) struct RawCreds {
 /// `TKT_FLG_RENEWABLE`.
 pub(crate) const RENEWABLE: i32 = 0x0080_0000;
 
+/// `KRB5_GC_NO_STORE`.
+pub(crate) const NO_STORE: i32 = 8;
+
 /// `KRB5_NT_SRV_HST`.
 pub(crate) const HOST_BASED_SERVICE: i32 = 3;
 
@@ -140,6 +143,14 @@ unsafe extern "C" {
         cache: *mut c_void,
         service: *const c_char,
     ) -> i32;
+    pub(crate) fn krb5_get_credentials(
+        context: *mut c_void,
+        options: i32,
+        cache: *mut c_void,
+        wanted: *mut RawCreds,
+        out: *mut *mut RawCreds,
+    ) -> i32;
+    pub(crate) fn krb5_free_creds(context: *mut c_void, creds: *mut RawCreds);
     pub(crate) fn krb5_free_cred_contents(context: *mut c_void, creds: *mut RawCreds);
 }
 

@@ -16,18 +16,15 @@ use arc_swap::ArcSwap;
 
 use super::AllowedPrincipals;
 use super::judge::dynamic_name_mapper;
-use crate::auth::sasl::AuthRefusal;
+use super::prefetch::{LearnerLogin, MemberNaming};
 use crate::config::Settings;
 use crate::config::jaas::{LoginModule, LoginModuleKind};
 use crate::config::quorum::Ensemble;
 use crate::kerberos::acceptor::GssapiConfig;
 use crate::kerberos::digest_md5::{DigestConfig, QUORUM, forbidden_by_fips};
 use crate::kerberos::errors::KerberosError;
-use crate::kerberos::initiator::{
-    Conversation, Initiator, InitiatorConfig, InitiatorCredentials, ServiceRule, of_module,
-};
+use crate::kerberos::initiator::{Initiator, InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
 use crate::kerberos::keytab::{self, KeytabEntry};
-use crate::kerberos::krb5_ffi::canonical_host;
 use crate::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslServerConfig};
 use crate::kerberos::{default_realm, keytab_of};
 
@@ -167,31 +164,6 @@ pub(super) fn learner_principal(settings: &Settings) -> Option<String> {
     Some(keytab.find_principal(&principal).map_or(principal, KeytabEntry::principal))
 }
 
-/// Authenticates this member to other members.
-#[derive(Debug)]
-pub struct LearnerLogin {
-    initiator: Initiator,
-    service: String,
-    realm: Option<String>,
-    canonicalize: bool,
-}
-
-impl LearnerLogin {
-    /// Starts an authentication to the member at `host`. May block on the KDC or on DNS.
-    ///
-    /// # Errors
-    ///
-    /// Fails if there are no usable credentials.
-    pub fn begin(&self, host: &str) -> Result<Conversation, AuthRefusal> {
-        // If canonicalization yields only an IP address, keep the configured host.
-        let named = |found: &String| found.parse::<std::net::IpAddr>().is_err();
-        let canonical = self.canonicalize.then(|| canonical_host(host).ok().filter(named)).flatten();
-        let host = canonical.as_deref().unwrap_or(host);
-        let rule = ServiceRule::between_servers(&self.service, host, self.realm.clone());
-        self.initiator.begin_for(&rule, host)
-    }
-}
-
 /// Builds the learner side. Returns `None` unless both `quorum.auth.enableSasl` and
 /// `quorum.auth.learnerRequireSasl` are true.
 ///
@@ -219,12 +191,12 @@ pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, Kerber
         mutual: true,
         fips: settings.auth.explicit_fips_mode,
     };
-    Ok(Some(LearnerLogin {
-        initiator: Initiator::new(outward),
+    let naming = MemberNaming {
         service: sasl.service_principal.clone(),
         realm: sasl.server_realm.clone(),
         canonicalize: sasl.canonicalize_host_names,
-    }))
+    };
+    Ok(Some(LearnerLogin::new(Initiator::new(outward), naming)))
 }
 
 #[cfg(test)]

@@ -21,17 +21,19 @@ mod drive;
 mod judge;
 mod learner;
 mod members;
+mod prefetch;
 mod server;
 
 #[cfg(test)]
 mod tests;
 
 pub use config::learner_login;
-pub(crate) use config::{LearnerLogin, SharedAllowedPrincipals, server_logins};
+pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use doubts::config_warning;
 pub use drive::{DriveError, drive_learner, drive_server};
 pub use judge::{member_name_mapper, token_verifier};
 pub use learner::{AuthLearner, LearnerStep};
 pub use members::AllowedPrincipals;
+pub(crate) use prefetch::LearnerLogin;
 pub use server::LearnerAdmission;
 pub(crate) use server::{AuthServer, ServerStep, TokenVerdict, TokenVerifier};

@@ -49,7 +49,7 @@ pub enum TicketSource {
     },
 }
 
-/// A ticket-granting ticket that is ready for use.
+/// A ticket that is ready for use. It is a ticket-granting ticket, except in a `ServiceTicket`.
 #[derive(Clone, Debug)]
 pub struct ValidTicket {
     /// The client principal.
@@ -65,6 +65,34 @@ impl ValidTicket {
     /// Returns the name of the cache that holds the ticket. `None` means the default cache.
     pub fn cache(&self) -> Option<&str> {
         self.cache.as_deref()
+    }
+
+    /// Uses this ticket-granting ticket to obtain a ticket for the principal `service`. May block on the KDC.
+    pub(crate) fn service_ticket(&self, service: String) -> Result<ServiceTicket, AuthRefusal> {
+        let (cache, ends) = krb5_ffi::service_ticket(self.cache(), &service)
+            .map_err(|e| failure(&e, &format!("requesting a ticket for {service}")))?;
+        let ticket = ValidTicket {
+            principal: self.principal.clone(),
+            ends,
+            cache: Some(cache.name().to_owned()),
+            _own: Some(Arc::new(cache)),
+        };
+        Ok(ServiceTicket { service, ticket })
+    }
+}
+
+/// A ticket for one server. Its cache has no ticket-granting ticket, so using it never contacts the KDC.
+#[derive(Clone, Debug)]
+pub(crate) struct ServiceTicket {
+    /// The server's principal.
+    pub service: String,
+    pub ticket: ValidTicket,
+}
+
+impl ServiceTicket {
+    /// Returns when the ticket expires, in seconds since the Unix epoch.
+    pub(crate) fn ends(&self) -> i64 {
+        self.ticket.ends
     }
 }
 
@@ -121,7 +149,12 @@ impl Tickets {
 
     /// Returns a guard that tracks whether a server accepts one of these tickets.
     pub(crate) fn offer(&self) -> TicketOffer {
-        TicketOffer { refusals: Arc::downgrade(&self.refusals) }
+        TicketOffer::new(&self.refusals)
+    }
+
+    /// Obtains a new ticket-granting ticket now, and keeps the current one if that fails. Blocks on the KDC.
+    pub(crate) fn replace(&self) -> Result<(), AuthRefusal> {
+        self.inner.replace()
     }
 }
 
@@ -137,6 +170,11 @@ pub(crate) struct TicketOffer {
 }
 
 impl TicketOffer {
+    /// Creates a guard that reports a rejection on `refusals`.
+    pub(crate) fn new(refusals: &Arc<SyncSender<()>>) -> TicketOffer {
+        TicketOffer { refusals: Arc::downgrade(refusals) }
+    }
+
     /// Records that the server could decrypt the ticket, so no replacement is needed.
     pub(crate) fn accepted(mut self) {
         self.refusals = Weak::new();
@@ -164,7 +202,15 @@ fn run_renewal_thread(tickets: &Weak<SharedTickets>, refusals: &Receiver<()>) {
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {}
             Ok(()) => {
-                inner.replace();
+                match inner.replace() {
+                    Ok(()) => {
+                        tracing::debug!("a server did not accept a ticket; the cached tickets were replaced")
+                    }
+                    Err(refusal) => tracing::warn!(
+                        detail = refusal.detail,
+                        "a server did not accept a ticket, and a new one could not be fetched"
+                    ),
+                }
                 // If the rejection has another cause, new tickets will be rejected too. Pause, so that the
                 // KDC is not flooded.
                 std::thread::sleep(Duration::from_secs(TICKET_REPLACE_PAUSE_S));
@@ -216,7 +262,7 @@ impl SharedTickets {
     ///
     /// The lock is not held while the KDC is contacted, so an unreachable KDC does not delay authentications
     /// that the old tickets are still good for.
-    fn replace(&self) {
+    fn replace(&self) -> Result<(), AuthRefusal> {
         let own = self.lock().own.as_ref().map(|(cache, _)| Arc::clone(cache));
         let renewed = |cache: Option<&str>| {
             let renewed = krb5_ffi::renew(cache).map(|(cache, tgt)| (Arc::new(cache), tgt));
@@ -230,19 +276,8 @@ impl SharedTickets {
             TicketSource::Keytab { .. } => self.login().or_else(renewed_own),
             TicketSource::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
         };
-        match fresh {
-            Ok(fresh) => {
-                self.lock().own = Some(fresh);
-                tracing::debug!("a server did not accept a ticket; the cached tickets were replaced");
-            }
-            Err(refusal) => {
-                let detail = refusal.detail;
-                tracing::warn!(
-                    detail,
-                    "a server did not accept a ticket, and a new one could not be fetched"
-                );
-            }
-        }
+        self.lock().own = Some(fresh?);
+        Ok(())
     }
 
     /// Reads the ticket from the external cache. Returns `None` if the source is a keytab.
@@ -369,7 +404,7 @@ fn life(tgt: &Tgt) -> TicketLifetime {
     TicketLifetime { start: tgt.start, end: tgt.end, renew_till: tgt.renew_till }
 }
 
-fn unix_seconds() -> i64 {
+pub(crate) fn unix_seconds() -> i64 {
     clock::wall_ms().div_euclid(1000)
 }
 

@@ -123,11 +123,14 @@ impl PeerAuth {
         self.tls.as_ref().and_then(QuorumTls::own_not_after)
     }
 
-    /// Updates the hosts whose principals and certificates are accepted, after a change of the ensemble's
-    /// membership.
+    /// Updates the hosts whose principals and certificates are accepted, and for which tickets are obtained,
+    /// after a change of the ensemble's membership.
     pub(crate) fn set_ensembles(&self, active: &Ensemble, next: Option<&Ensemble>) {
         let members = || active.members.values().chain(next.iter().flat_map(|e| e.members.values()));
         let hosts = || members().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()));
+        if let Some(learner) = &self.learner {
+            learner.set_hosts(hosts());
+        }
         if let Some(logins) = &self.incoming_sasl {
             let changed = logins.allowed.load().with_hosts(hosts());
             logins.allowed.store(Arc::new(changed));

@@ -109,3 +109,25 @@ fn a_member_that_starts_while_the_kdc_is_down_joins_when_it_is_back() {
     group.site.realm_mut().expect("a realm").kdc_start().expect("the KDC");
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
 }
+
+#[test]
+fn members_that_are_older_than_their_first_tickets_elect_a_leader_without_the_kdc() {
+    const TICKET_LIFE_S: u64 = 12;
+    need!("an ensemble with Kerberos", available());
+    let mut group = Group::new(&kerberized()).expect("members");
+    let realm = group.site.realm().expect("a realm");
+    for member in &group.members {
+        realm
+            .kadmin(&format!("modprinc -maxlife {TICKET_LIFE_S}s zkquorum/{}", member.host))
+            .expect("a short life");
+    }
+    for id in group.ids() {
+        group.launch(id).expect("a process");
+    }
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    sleep(Duration::from_secs(TICKET_LIFE_S + 1));
+    group.site.realm_mut().expect("a realm").kdc_stop();
+    let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
+    group.member(leader).kill();
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+}
