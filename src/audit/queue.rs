@@ -5,27 +5,41 @@
 //!
 //! # Invariants
 //!
-//! * The queue holds at most [`AUDIT_QUEUE`] bytes. When it is full, a producer either blocks or drops its
-//!   record, depending on `audit.whenFull`. There are two exceptions to the limit: an empty queue accepts a
-//!   record of any size, and `push_awaited` never drops a record for lack of space.
+//! * The queue is full at [`AUDIT_QUEUE`] bytes. Depending on `audit.whenFull`, it then either drops records or
+//!   reports an [`AuditBacklog`], which makes clients wait. In the second case it still accepts the records of
+//!   work that cannot wait, and blocks their producer only at [`AUDIT_QUEUE_HARD`] bytes.
+//! * There are two exceptions to these limits: an empty queue accepts a record of any size, and `push_awaited`
+//!   never drops a record for lack of space.
 //! * A producer never blocks while the audit file is unwritable.
 //! * Records leave the queue in the order in which they were added.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::limits::AUDIT_QUEUE;
+use crate::limits::{AUDIT_QUEUE, AUDIT_QUEUE_HANDSHAKES, AUDIT_QUEUE_HARD, AUDIT_QUEUE_OVERFULL};
 
 /// What happens to a new record when the queue is full (`audit.whenFull`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum WhenFull {
-    /// The producer blocks until there is space.
+    /// The record is kept, and clients wait until there is space.
     #[default]
     Block,
     /// The record is dropped and counted. The writer later adds an `auditLost` record with the count.
     Drop,
+}
+
+/// How far the writer is behind, which determines the requests that have to wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AuditBacklog {
+    /// No request waits.
+    Normal,
+    /// Writes wait. Other requests rarely produce a record, so they proceed.
+    Full,
+    /// Clients can only keep their sessions alive or close them.
+    Overfull,
 }
 
 #[derive(Default)]
@@ -50,6 +64,8 @@ pub(crate) struct AuditQueue {
     /// Wakes blocked producers when there is space, or when they must stop waiting for it.
     emptied: Condvar,
     when_full: WhenFull,
+    /// The queued bytes, or 0 if clients are not to wait for them. Every request reads this without the lock.
+    backlog_bytes: AtomicUsize,
 }
 
 /// The records that the writer takes from the queue at one time.
@@ -68,11 +84,45 @@ pub(crate) struct RecordBatch {
 impl AuditQueue {
     /// Creates an empty queue.
     pub(crate) fn new(when_full: WhenFull) -> AuditQueue {
-        AuditQueue { state: Mutex::default(), filled: Condvar::new(), emptied: Condvar::new(), when_full }
+        AuditQueue {
+            state: Mutex::default(),
+            filled: Condvar::new(),
+            emptied: Condvar::new(),
+            when_full,
+            backlog_bytes: AtomicUsize::new(0),
+        }
     }
 
-    /// Adds a record and returns its sequence number, or `None` if the record was dropped. May block if the
-    /// queue is full.
+    pub(crate) fn backlog(&self) -> AuditBacklog {
+        match self.backlog_bytes.load(Ordering::Acquire) {
+            ..AUDIT_QUEUE => AuditBacklog::Normal,
+            AUDIT_QUEUE..AUDIT_QUEUE_OVERFULL => AuditBacklog::Full,
+            _ => AuditBacklog::Overfull,
+        }
+    }
+
+    fn publish_backlog(&self, state: &AuditQueueState) {
+        let clients_wait = self.when_full == WhenFull::Block && !state.unwritable && !state.closed;
+        self.backlog_bytes.store(if clients_wait { state.bytes } else { 0 }, Ordering::Release);
+    }
+
+    /// Waits for at most `patience` until the backlog is gone, and returns whether it was. The queue may have
+    /// filled again since.
+    pub(crate) fn wait_until_drained(&self, patience: Duration) -> bool {
+        let mut state = self.state.lock();
+        self.backlog() == AuditBacklog::Normal || !self.emptied.wait_for(&mut state, patience).timed_out()
+    }
+
+    /// Blocks while the only space left is reserved for the core.
+    pub(crate) fn wait_for_unreserved_space(&self) {
+        let mut state = self.state.lock();
+        while self.backlog_bytes.load(Ordering::Acquire) >= AUDIT_QUEUE_HANDSHAKES {
+            self.emptied.wait(&mut state);
+        }
+    }
+
+    /// Adds a record and returns its sequence number, or `None` if the record was dropped. Blocks only at
+    /// [`AUDIT_QUEUE_HARD`].
     pub(crate) fn push(&self, record: String) -> Option<u64> {
         self.insert(record, false)
     }
@@ -87,8 +137,12 @@ impl AuditQueue {
 
     fn insert(&self, record: String, may_exceed: bool) -> Option<u64> {
         let mut state = self.state.lock();
+        let limit = match self.when_full {
+            WhenFull::Block => AUDIT_QUEUE_HARD,
+            WhenFull::Drop => AUDIT_QUEUE,
+        };
         // An empty queue accepts any record. Otherwise a record larger than the limit would block forever.
-        let fits = |state: &AuditQueueState| state.bytes == 0 || state.bytes + record.len() <= AUDIT_QUEUE;
+        let fits = |state: &AuditQueueState| state.bytes == 0 || state.bytes + record.len() <= limit;
         while self.when_full == WhenFull::Block && !fits(&state) && !state.unwritable && !state.closed {
             self.emptied.wait(&mut state);
         }
@@ -97,6 +151,7 @@ impl AuditQueue {
             return None;
         }
         state.bytes += record.len();
+        self.publish_backlog(&state);
         state.records.push_back(record);
         state.last_sequence += 1;
         self.filled.notify_one();
@@ -111,6 +166,7 @@ impl AuditQueue {
             self.filled.wait(&mut state);
         }
         state.bytes = 0;
+        self.publish_backlog(&state);
         self.emptied.notify_all();
         RecordBatch {
             records: std::mem::take(&mut state.records),
@@ -123,14 +179,18 @@ impl AuditQueue {
     /// Sets whether the audit file is unwritable. While it is, producers do not block on a full queue,
     /// because space might never become available.
     pub(crate) fn set_unwritable(&self, stuck: bool) {
-        self.state.lock().unwritable = stuck;
+        let mut state = self.state.lock();
+        state.unwritable = stuck;
+        self.publish_backlog(&state);
         self.emptied.notify_all();
     }
 
     /// Closes the queue. New records are dropped, but the writer still receives those that are already
     /// queued.
     pub(crate) fn close(&self) {
-        self.state.lock().closed = true;
+        let mut state = self.state.lock();
+        state.closed = true;
+        self.publish_backlog(&state);
         self.filled.notify_all();
         self.emptied.notify_all();
     }
@@ -185,9 +245,21 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_blocks_producers_unless_the_file_is_unwritable() {
-        let queue = Arc::new(AuditQueue::new(WhenFull::Block));
+    fn a_full_queue_reports_a_backlog_instead_of_blocking() {
+        let queue = AuditQueue::new(WhenFull::Block);
         fill(&queue);
+        assert_eq!(queue.backlog(), AuditBacklog::Full);
+        assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_OVERFULL)), Some(2));
+        assert_eq!(queue.backlog(), AuditBacklog::Overfull);
+        assert!(!queue.wait_until_drained(Duration::ZERO));
+        assert_eq!(queue.take().lost, 0);
+        assert!(queue.wait_until_drained(Duration::ZERO));
+    }
+
+    #[test]
+    fn the_hard_limit_blocks_producers_unless_the_file_is_unwritable() {
+        let queue = Arc::new(AuditQueue::new(WhenFull::Block));
+        queue.push("x".repeat(AUDIT_QUEUE_HARD));
         let other = Arc::clone(&queue);
         let waiting = std::thread::spawn(move || other.push("y".into()));
         let first = queue.take();
@@ -195,7 +267,7 @@ mod tests {
         assert_eq!(waiting.join().expect("no panic"), Some(2));
         queue.take();
         queue.set_unwritable(true);
-        assert_eq!(queue.push("x".repeat(AUDIT_QUEUE)), Some(3));
+        assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_HARD)), Some(3));
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push_awaited("y".into()), Some(4));
     }

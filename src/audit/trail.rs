@@ -26,7 +26,7 @@ use tracing::{error, info};
 
 use super::files::{AuditFiles, FilesConfig};
 use super::layout::{Layout, is_error};
-use super::queue::{AuditQueue, RecordBatch, WhenFull};
+use super::queue::{AuditBacklog, AuditQueue, RecordBatch, WhenFull};
 use super::shorten::bounded;
 use crate::config::settings;
 use crate::error::Code;
@@ -102,6 +102,23 @@ impl Trail {
     /// Returns the path of the current audit file, or `None` if records go to the server's main log.
     pub(crate) fn file(&self) -> Option<&Path> {
         self.files.as_ref().map(|files| files.path.as_path())
+    }
+
+    pub(crate) fn backlog(&self) -> AuditBacklog {
+        self.files.as_ref().map_or(AuditBacklog::Normal, |files| files.queue.backlog())
+    }
+
+    /// See [`AuditQueue::wait_until_drained`].
+    pub(crate) fn wait_until_drained(&self, patience: Duration) -> bool {
+        self.files.as_ref().is_none_or(|files| files.queue.wait_until_drained(patience))
+    }
+
+    /// Blocks while the only space left in the queue is reserved for the core. Call this before recording a
+    /// handshake, because a client needs no session to cause such a record.
+    pub(crate) fn wait_for_unreserved_space(&self) {
+        if let Some(files) = &self.files {
+            files.queue.wait_for_unreserved_space();
+        }
     }
 
     /// Records a decision if it is one that is audited.

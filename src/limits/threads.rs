@@ -127,3 +127,19 @@ pub(crate) const RESTORE_QUIET_MS: u64 = 30_000;
 /// already higher. The margin covers transactions that are committed while the restore is being prepared. It
 /// is small compared to the four billion zxids of an epoch.
 pub(crate) const RESTORE_ZXIDS: i64 = 1_000_000;
+
+/// Bytes of queued audit records at which reads and authentications wait too, and new sessions are refused.
+/// Writes already wait at [`AUDIT_QUEUE`](super::AUDIT_QUEUE).
+pub(crate) const AUDIT_QUEUE_OVERFULL: usize = 8 << 20;
+
+/// Bytes of queued audit records at which the threads that record handshakes block. The rest of the queue is
+/// reserved for the core.
+pub(crate) const AUDIT_QUEUE_HANDSHAKES: usize = 16 << 20;
+
+/// Bytes of queued audit records at which even the core blocks, because the only alternatives are to lose
+/// records or to run out of memory. It leaves room for the deletion of over 100,000 ephemerals.
+pub(crate) const AUDIT_QUEUE_HARD: usize = 32 << 20;
+
+/// Interval at which the sessions of clients that wait for the audit disk are marked as active, in
+/// milliseconds. It is well below any practical session timeout.
+pub(crate) const AUDIT_PAUSED_TOUCH_MS: u64 = 100;

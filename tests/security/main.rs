@@ -1,6 +1,7 @@
 //! Security tests: authentication with passwords, Kerberos tickets and certificates, rejection of forged
 //! identities, and the diagnoses of `oxkeeper doctor`.
 
+mod audit_disk;
 mod config_check;
 mod cves;
 mod dns_outage;

@@ -31,6 +31,7 @@ pub(crate) fn secured(
     if let Some(identity) = identity {
         conn.add_identities(x509_identities(&identity.name, tls.super_user.as_deref()));
         if let Some(audit) = audit {
+            audit.trail().wait_for_unreserved_space();
             audit.authenticated(conn, "x509", Some(&identity.name), None);
         }
     }

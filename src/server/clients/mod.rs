@@ -2,6 +2,7 @@
 //! per-client limits.
 
 pub(crate) mod admission;
+mod audit_backpressure;
 pub(crate) mod fair_share;
 pub(crate) mod handshakes;
 pub(crate) mod key_reload;

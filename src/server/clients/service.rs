@@ -20,6 +20,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::admission::{AdmissionControl, ConnectDecision};
+use super::audit_backpressure::AuditBackpressure;
 use super::fair_share::FairShare;
 use super::handshakes;
 use super::keys::TlsKeys;
@@ -88,6 +89,7 @@ pub(crate) struct ClientService {
     metrics: Arc<Metrics>,
     /// Audits the events that happen outside the node, such as TLS handshakes.
     audit: Option<Auditor>,
+    audit_backpressure: Option<Arc<AuditBackpressure>>,
     /// The sessions that have not authenticated yet. This is present only if authentication is required.
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     logins: Option<Arc<SaslAuthenticator>>,
@@ -107,7 +109,18 @@ impl ClientService {
         let unauthenticated = Enforcement::of(&settings.auth)
             .is_secure()
             .then(|| Arc::new(UnauthenticatedSessions::new(&settings.auth)));
-        ClientService { state, admission, keys, monitor, metrics, audit, unauthenticated, logins: None }
+        let audit_backpressure = audit.as_ref().map(|audit| AuditBackpressure::new(audit.trail()));
+        ClientService {
+            state,
+            admission,
+            keys,
+            monitor,
+            metrics,
+            audit,
+            audit_backpressure,
+            unauthenticated,
+            logins: None,
+        }
     }
 
     /// Enables SASL authentication. This must be called within the runtime that serves connections.
@@ -169,6 +182,11 @@ impl ClientService {
         self.audit.as_ref().filter(|audit| audit.barrier().is_some())
     }
 
+    #[inline]
+    fn is_waiting_for_audit(&self, conn: &Conn) -> bool {
+        self.audit_backpressure.as_ref().is_some_and(|audit| audit.is_paused(conn))
+    }
+
     /// Answers a four-letter word, and records it as an administrative action if it changes something.
     fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> WordResponse) -> WordResponse {
         let changes_state = matches!(word, Word::Crst | Word::Srst | Word::Stmk);
@@ -204,6 +222,9 @@ impl ClientService {
         let Some(serving) = self.state.serving_for(conn) else {
             return FrameOutcome::Close(CloseReason::NotServing);
         };
+        if self.audit_backpressure.as_ref().is_some_and(|audit| audit.pause_if_needed(conn, body, now.mono)) {
+            return FrameOutcome::Deferred;
+        }
         // A large listing is encoded in several steps, and other connections get to run between them.
         if !prepare(&serving.shared, conn, body) {
             return FrameOutcome::Deferred;
@@ -353,6 +374,9 @@ impl Service for ClientService {
     }
 
     fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> FrameOutcome {
+        if self.audit_backpressure.as_ref().is_some_and(|audit| audit.is_refusing()) {
+            return FrameOutcome::Close(CloseReason::NotServing);
+        }
         match self.admission.admit_connect(body, now) {
             ConnectDecision::Admitted { deficit } => self.count(NetEvent::Admitted { deficit }),
             ConnectDecision::Throttled => return FrameOutcome::Close(CloseReason::Throttled),
@@ -397,7 +421,7 @@ impl Service for ClientService {
 
     #[inline]
     fn flow(&self, conn: &Conn) -> Flow {
-        self.admission.flow(&self.state, conn)
+        if self.is_waiting_for_audit(conn) { Flow::Hold } else { self.admission.flow(&self.state, conn) }
     }
 
     #[inline]
@@ -493,6 +517,9 @@ impl Service for ClientService {
 
     fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
         self.drop_queue(conn);
+        if let Some(audit) = &self.audit_backpressure {
+            audit.connection_closed(conn);
+        }
         if let Some(shared) = self.state.shared_if_leased() {
             shared.stop_waiting_for_lease(conn);
         }

@@ -208,6 +208,7 @@ impl Auditor {
 
     /// Records that authentication of `peer` failed before it had a session.
     pub(crate) fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &AuthRefusal) {
+        self.trail.wait_for_unreserved_space();
         let who = AuditSubject {
             address: Some(peer),
             principal: refusal.who.as_deref(),
@@ -252,6 +253,7 @@ impl Auditor {
         code: Code,
         detail: &str,
     ) {
+        self.trail.wait_for_unreserved_space();
         with_admin_decision(user, address, what, code, detail, |action| self.end(action));
     }
 }

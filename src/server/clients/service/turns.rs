@@ -316,6 +316,7 @@ impl ClientService {
     /// Holds back queued requests under the same conditions that stop the server from reading the socket.
     fn check_backpressure(&self, client: &LimitedClient, conn: &Conn, now: Now) -> Result<(), QueueBlocked> {
         if self.admission.must_hold(&self.state, conn)
+            || self.is_waiting_for_audit(conn)
             || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER
         {
             return Err(QueueBlocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));

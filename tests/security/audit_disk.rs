@@ -1,0 +1,80 @@
+//! Checks that a hanging audit disk delays only the writes of that member's own clients, and loses no record.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::need;
+use crate::support::Kind;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::{Group, Plan};
+use crate::support::process::Process;
+use crate::support::raw_client::Wire;
+
+/// With paths of [`PATH_BYTES`], this many records are more than the audit queue holds.
+const WRITES: usize = 1600;
+const PATH_BYTES: usize = 3500;
+
+/// Delays the file writes of a member's audit thread until the returned process is dropped.
+fn stall_audit_thread(group: &mut Group, id: u64) -> Result<Process, String> {
+    let member = group.member(id);
+    let tasks =
+        std::fs::read_dir(format!("/proc/{}/task", member.pid().expect("a process"))).expect("threads");
+    let is_audit = |task: &std::fs::DirEntry| {
+        std::fs::read(task.path().join("comm")).is_ok_and(|name| name == b"audit\n")
+    };
+    let thread = tasks.flatten().find(is_audit).expect("the audit thread");
+    let mut command = Command::new("strace");
+    command.args(["-e", "inject=write,pwrite64:delay_enter=120000000", "-p"]).arg(thread.file_name());
+    let mut strace =
+        Process::start(command, &member.home().join("strace.log")).map_err(|e| format!("strace: {e}"))?;
+    let deadline = Instant::now() + SETTLE;
+    while !strace.log().contains("attached") {
+        if strace.ended().is_some() || Instant::now() > deadline {
+            return Err(strace.log());
+        }
+        sleep(Duration::from_millis(10));
+    }
+    Ok(strace)
+}
+
+#[test]
+fn the_leaders_audit_disk_delays_only_its_own_writers() {
+    let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3])).expect("members");
+    for id in group.ids() {
+        let member = group.member(id);
+        let file = format!("audit.file={}", member.data_dir().join("audit.log").display());
+        member.lines.extend(["audit.enable=true".to_owned(), "forceSync=no".to_owned(), file]);
+        group.launch(id).expect("a process");
+    }
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    let leader = group.leader(SETTLE).expect("a leader");
+    let follower = group.follower().expect("a follower");
+    let leader_port = group.member(leader).port();
+    let connect = |port| Wire::connect(port, 30_000).expect("a session");
+    let stall = need!("a hanging audit disk", stall_audit_thread(&mut group, leader));
+    let completed = AtomicUsize::new(0);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut writer = connect(leader_port);
+            for n in 0..WRITES {
+                assert_eq!(writer.create(&format!("/flood{n:0PATH_BYTES$}"), b"", 0).expect("a reply"), 0);
+                completed.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        let mut before = usize::MAX;
+        while std::mem::replace(&mut before, completed.load(Ordering::Relaxed)) != before {
+            sleep(Duration::from_millis(700));
+        }
+        assert!(before < WRITES, "the writer did not wait");
+        assert_eq!(connect(group.member(follower).port()).create("/other", b"", 0).expect("a reply"), 0);
+        assert!(connect(leader_port).get("/other").expect("a reply").is_some());
+        drop(stall);
+    });
+    assert_eq!(group.leader(SETTLE), Ok(leader));
+    group.member(leader).stop();
+    let records =
+        std::fs::read_to_string(group.member(leader).data_dir().join("audit.log")).expect("the audit file");
+    assert_eq!(records.lines().filter(|line| line.contains("znode=/flood")).count(), WRITES);
+}
