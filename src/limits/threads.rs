@@ -51,6 +51,13 @@ pub(crate) const ARENA_BYTES: usize = 64 << 10;
 /// space, in milliseconds.
 pub(crate) const LOG_IDLE_MS: u64 = 1000;
 
+/// For how many times the duration of a write the log must be idle before its marks are synced. An election takes
+/// fewer writes than this.
+pub(crate) const SETTLE_DELAY_FACTOR: u32 = 10;
+
+/// Upper bound of that idle time, in milliseconds. By then Linux writes the marks back by itself.
+pub(crate) const SETTLE_DELAY_MAX_MS: u64 = 30_000;
+
 /// Bytes of znodes that a snapshot encodes each time it holds the tree's read lock. A write therefore waits
 /// for the lock for only a fraction of a millisecond.
 pub(crate) const SNAPSHOT_STEP: usize = 128 << 10;

@@ -25,7 +25,7 @@ use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
 use crate::driver::{MemberWorker, StagedSnapshot};
-use crate::limits::{LOG_BATCH_BYTES, LOG_IDLE_MS};
+use crate::limits::{LOG_BATCH_BYTES, LOG_IDLE_MS, SETTLE_DELAY_FACTOR, SETTLE_DELAY_MAX_MS};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::{DiskDone, DiskOp, RecoveredDatabase};
@@ -131,6 +131,7 @@ impl<D: Disk> DiskThread<D> {
         let mut since = Vec::new();
         let mut checked = clock::mono();
         let mut flushed = Instant::default();
+        let mut settle_at = Instant::default();
         let disk = &*self.disk;
         loop {
             let taken = disk.inbox.take(&mut work, Some(idle));
@@ -147,8 +148,10 @@ impl<D: Disk> DiskThread<D> {
             }
             let mut answers = Vec::new();
             if !ops.is_empty() {
+                let started = clock::mono();
                 answers = self.execute(&mut ops, &mut since);
                 flushed = clock::mono();
+                settle_at = settle_at.max(flushed + settle_delay(flushed.since(started)));
             }
             // About once a second, update the durable marks, check the free space, and retry any operations
             // that are waiting for space.
@@ -164,7 +167,7 @@ impl<D: Disk> DiskThread<D> {
             if ends {
                 disk.worker.lock().refresh();
             }
-            if ends || taken == TakeOutcome::Empty {
+            if ends || (taken == TakeOutcome::Empty && clock::mono() >= settle_at) {
                 self.settle();
             }
             if ends {
@@ -242,6 +245,14 @@ impl<D: Disk> DiskThread<D> {
         let keep = self.disk.activity.settings.snap_retain_count as usize;
         LogActivity::log_purge(self.disk.activity.maintain(|| self.disk.worker.lock().purge(keep)));
     }
+}
+
+/// Returns how long the marks are left unsynced after a write that `took` this long.
+///
+/// On slow disks, the log is idle for seconds in the middle of an election, while the other members write their
+/// epochs. Syncing the marks then would delay this member's next step by two more syncs.
+fn settle_delay(took: Duration) -> Duration {
+    (took * SETTLE_DELAY_FACTOR).min(Duration::from_millis(SETTLE_DELAY_MAX_MS))
 }
 
 /// Returns how many of the leading operations fit into one write of the log. The first operation always
