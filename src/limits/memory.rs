@@ -66,3 +66,7 @@ pub(crate) const RESTORED_WATCHES_PERCENT: u64 = 150;
 
 /// Memory for watches that a connection may always use, in bytes, so that elections keep working.
 pub(crate) const GUARANTEED_WATCH_BYTES: u64 = 16 << 10;
+
+/// Number of znodes that each change visits while the tree's memory is fragmented. Even if every change adds the
+/// largest payload that shares a chunk, a pass over all znodes ends before the tree has grown by half.
+pub(crate) const COMPACTED_PER_CHANGE: usize = 32;

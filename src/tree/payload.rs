@@ -5,6 +5,9 @@
 //! class. A longer payload gets its own heap allocation. Slots have no header, because the node records the
 //! class, the slot number and the length.
 //!
+//! One surviving payload keeps its whole chunk allocated, and the free slots are of no use to other classes. The
+//! store therefore moves payloads out of sparse chunks while much memory is wasted (see [`Payloads::compact`]).
+//!
 //! # Invariants
 //!
 //! * A chunk's memory is freed when its last slot is freed, unless it is the only open chunk of its class.
@@ -20,6 +23,8 @@ const BOXED: u8 = 255;
 const LARGEST_CLASS: u8 = 112;
 /// Maximum size of a chunk, in bytes. A chunk may be smaller, because its number of slots is a power of two.
 const CHUNK_BYTES: usize = 64 * 1024;
+/// The free space in chunks that never calls for compaction. It exceeds one empty chunk for each class.
+const TOLERATED_SLACK: usize = 8 << 20;
 /// Marks the end of a chunk's free list.
 const NONE: u16 = u16::MAX;
 
@@ -99,6 +104,16 @@ impl Class {
         1 << self.shift
     }
 
+    fn allocated_bytes(&self) -> usize {
+        (self.chunks.len() - self.vacant.len()) * (self.size << self.shift)
+    }
+
+    /// Returns whether `slot` is in a chunk that is less than three quarters full, and is not being filled.
+    fn is_sparse(&self, slot: u32) -> bool {
+        let number = slot >> self.shift;
+        self.chunks[number as usize].live < self.slots() / 4 * 3 && self.open.last() != Some(&number)
+    }
+
     fn alloc(&mut self) -> u32 {
         let number = self.open_chunk();
         let size = self.size;
@@ -172,6 +187,10 @@ pub(super) struct Payloads {
     classes: [Class; LARGEST_CLASS as usize + 1],
     boxed: Vec<Box<[u8]>>,
     boxed_free: Vec<u32>,
+    /// The total size of the allocated chunks.
+    chunk_bytes: usize,
+    /// The total size of the slots in use.
+    slot_bytes: usize,
 }
 
 impl Payloads {
@@ -180,6 +199,8 @@ impl Payloads {
             classes: std::array::from_fn(|c| Class::new(c as u8)),
             boxed: Vec::new(),
             boxed_free: Vec::new(),
+            chunk_bytes: 0,
+            slot_bytes: 0,
         }
     }
 
@@ -196,12 +217,49 @@ impl Payloads {
         if class == EMPTY {
             return PayloadLocation { class, slot: 0 };
         }
-        let location = PayloadLocation { class, slot: self.classes[usize::from(class)].alloc() };
+        let location = PayloadLocation { class, slot: self.alloc_slot(class) };
         let bytes = self.get_mut(location, len);
         let (a, b) = bytes.split_at_mut(head.len());
         a.copy_from_slice(head);
         b.copy_from_slice(tail);
         location
+    }
+
+    fn alloc_slot(&mut self, class: u8) -> u32 {
+        let class = &mut self.classes[usize::from(class)];
+        let before = class.allocated_bytes();
+        let slot = class.alloc();
+        self.chunk_bytes += class.allocated_bytes() - before;
+        self.slot_bytes += class.size;
+        slot
+    }
+
+    fn free_slot(&mut self, class: u8, slot: u32) {
+        let class = &mut self.classes[usize::from(class)];
+        let before = class.allocated_bytes();
+        class.free(slot);
+        self.chunk_bytes -= before - class.allocated_bytes();
+        self.slot_bytes -= class.size;
+    }
+
+    /// Returns whether the chunks have more free space than compacting every payload would leave.
+    #[inline]
+    pub(super) fn is_fragmented(&self) -> bool {
+        self.chunk_bytes - self.slot_bytes > self.slot_bytes / 3 + TOLERATED_SLACK
+    }
+
+    /// Moves a payload of `len` bytes to the chunk that is being filled, if its own is sparse. Returns its new
+    /// location.
+    pub(super) fn compact(&mut self, location: PayloadLocation, len: usize) -> Option<PayloadLocation> {
+        if matches!(location.class, EMPTY | BOXED)
+            || !self.classes[usize::from(location.class)].is_sparse(location.slot)
+        {
+            return None;
+        }
+        let copy = &mut [0; SMALL_MAX][..len];
+        copy.copy_from_slice(self.get(location, len));
+        self.free(location);
+        Some(self.store(copy, &[]))
     }
 
     fn store_boxed(&mut self, bytes: Box<[u8]>) -> u32 {
@@ -257,7 +315,7 @@ impl Payloads {
                 self.boxed[location.slot as usize] = Box::default();
                 self.boxed_free.push(location.slot);
             }
-            class => self.classes[usize::from(class)].free(location.slot),
+            class => self.free_slot(class, location.slot),
         }
     }
 

@@ -18,7 +18,7 @@ use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
 use super::size_index::SizeIndex;
 use super::slab::Slab;
-use crate::limits::INDEXED_AT_ONCE;
+use crate::limits::{COMPACTED_PER_CHANGE, INDEXED_AT_ONCE};
 use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
@@ -26,6 +26,8 @@ use crate::types::{StatPersisted, Usage};
 pub(super) struct NodeStore {
     nodes: Slab<Node>,
     payloads: Payloads,
+    /// The node that [`NodeStore::compact`] has visited last.
+    compacted: u32,
     index: Index,
     /// The child lists, indexed by `Node::children`.
     lists: Slab<ChildList>,
@@ -76,6 +78,7 @@ impl NodeStore {
         NodeStore {
             nodes,
             payloads,
+            compacted: ROOT,
             index: Index::new(seed),
             lists: Slab::default(),
             by_data: SizeIndex::default(),
@@ -265,6 +268,7 @@ impl NodeStore {
     }
 
     fn link(&mut self, parent: u32, name: &str, data: Option<&[u8]>, mut node: Node, writes: u64) -> u32 {
+        self.compact();
         let location = self.payloads.store(name.as_bytes(), data.unwrap_or_default());
         node.set_payload(location, name.len(), data.map(<[u8]>::len));
         node.parent = parent;
@@ -342,10 +346,31 @@ impl NodeStore {
     pub(super) fn release(&mut self, id: u32) {
         self.payloads.free(self.nodes[id].payload_location());
         self.nodes.remove(id);
+        self.compact();
+    }
+
+    /// Compacts the next few payloads if memory is being wasted. Every change calls this, so compaction keeps
+    /// pace with the load that causes the waste.
+    #[inline]
+    fn compact(&mut self) {
+        if !self.payloads.is_fragmented() {
+            return;
+        }
+        for _ in 0..COMPACTED_PER_CHANGE {
+            self.compacted = (self.compacted + 1) % self.nodes.end();
+            // A released node has an empty payload, which never moves.
+            if let Some(node) = self.nodes.get(self.compacted)
+                && let Some(location) = self.payloads.compact(node.payload_location(), node.payload_len())
+            {
+                let node = &mut self.nodes[self.compacted];
+                node.set_payload(location, node.name_len(), node.data_len());
+            }
+        }
     }
 
     /// Replaces a node's data. Returns the length of the old data, or `None` if it was null.
     pub(super) fn set_data(&mut self, id: u32, data: Option<&[u8]>) -> Option<usize> {
+        self.compact();
         let node = &mut self.nodes[id];
         let before = node.data_len();
         let old = node.payload_len();
@@ -482,5 +507,38 @@ impl NodeStore {
         assert_eq!(self.find(&self.cached_parent_path), Some(self.cached_parent));
         assert_eq!(self.index.len(), self.live - 1);
         assert_eq!(footprint, self.footprint);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scattered_survivors_do_not_keep_their_chunks() {
+        let mut store = NodeStore::new(1);
+        let mut survivors = Vec::new();
+        for size in (1000..2000).step_by(200) {
+            let create = |n: u32| {
+                let data = vec![n as u8; size];
+                (store.link(ROOT, &format!("{size}-{n}"), Some(&data), Node::default(), 0), data)
+            };
+            let nodes: Vec<_> = (0..20_000).map(create).collect();
+            for (n, (id, data)) in nodes.into_iter().enumerate() {
+                if n % 30 == 0 {
+                    survivors.push((id, data));
+                } else {
+                    store.set_data(id, None);
+                }
+            }
+        }
+        assert!(store.payloads.held() < 24 << 20, "{} bytes of 150 MB are kept", store.payloads.held());
+        for (id, data) in survivors {
+            let node = store.node(id);
+            assert_eq!(
+                store.payloads.get(node.payload_location(), node.payload_len())[node.name_len()..],
+                data
+            );
+        }
     }
 }
