@@ -85,14 +85,16 @@ pub(crate) fn as_invoking_user<T>(access: impl FnOnce() -> io::Result<T>) -> io:
 }
 
 /// Returns the metadata that names the user, other than root, who controls `directory`. That is its owner,
-/// the owner of its nearest ancestor if it is missing, or the owner of a link that leads to it.
+/// the owner of its nearest ancestor if it is missing, or the owner of a link that leads to it. If the service
+/// writes to root's directory through its group, it is the owner of the database inside.
 fn unprivileged_owner(directory: &Path) -> Option<Metadata> {
     // Collecting the components removes a trailing slash, which would hide a link.
     let directory: PathBuf = std::path::absolute(directory).ok()?.components().collect();
     let nearest = directory.ancestors().find_map(|path| path.metadata().ok());
     let links =
         directory.ancestors().filter_map(|path| path.symlink_metadata().ok()).filter(Metadata::is_symlink);
-    nearest.into_iter().chain(links).find(|entry| entry.uid() != 0)
+    let database = directory.join("version-2").symlink_metadata();
+    nearest.into_iter().chain(links).chain(database).find(|entry| entry.uid() != 0)
 }
 
 fn switch_to(owner: &Metadata, directories: [&Path; 2]) -> io::Result<OwnerGuard> {
