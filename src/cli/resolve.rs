@@ -96,7 +96,8 @@ fn keep_local(disk: &RealDisk, dirs: &Dirs, conflict: &Conflict) -> Result<(), C
     begin_chosen_epoch(disk, &dirs.snap(), epoch)?;
     println!(
         "This member keeps its history, with the new epoch {epoch}. Stop every voter that has the other \
-         history, and run oxkeeper resolve --keep other --force on each. Then start this member, and the others."
+         history, and run oxkeeper resolve --keep other --force on each. With db.autocreate=false, also create \
+         the empty file dataDir/initialize on each. Then start this member, and the others."
     );
     Ok(())
 }

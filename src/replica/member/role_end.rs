@@ -51,7 +51,7 @@ pub enum RoleEnd {
     #[error("{0} was elected as the leader, but has withdrawn from the election")]
     LeaderAbstains(ServerId),
     /// Unlike after [`RoleEnd::Refused`], the member votes again, because no quorum has accepted that history.
-    #[error("{0} was elected as the leader, but lacks transactions that this member has")]
+    #[error("{0} was elected as the leader, but its history differs from this member's")]
     LeaderPassedOver(ServerId),
     /// The connection closed before this learner started to serve clients. A leader that rejects a learner
     /// closes the connection without giving a reason, so the message refers the operator to the leader's log.

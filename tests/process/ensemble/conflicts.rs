@@ -51,17 +51,22 @@ fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> String {
     output
 }
 
-/// Returns an ensemble that has restarted as a whole after one member got far ahead as a standalone server.
-fn after_standalone_start() -> Group {
-    let mut group = start();
+/// Lets one member get far ahead as a standalone server, and then kills all members.
+fn run_standalone(group: &mut Group) {
     let stray = &mut group.members[STRAY as usize - 1];
     stray.stop();
     let lines = [&group.lines[..], &["standaloneEnabled=true".to_owned()]].concat();
     let config = stray.write_config(&group.site, &[stray.server_line()], &lines).unwrap();
     stray.launch(&group.site, &config).unwrap();
-    create(&mut group, STRAY, "/stray", 50);
-    create(&mut group, 1, "/ensemble", 1);
+    create(group, STRAY, "/stray", 50);
+    create(group, 1, "/ensemble", 1);
     group.members.iter_mut().for_each(|member| member.kill());
+}
+
+/// Returns an ensemble that has restarted as a whole after one member has run standalone.
+fn after_standalone_start() -> Group {
+    let mut group = start();
+    run_standalone(&mut group);
     [STRAY, 1, 2].into_iter().for_each(|id| group.launch(id).unwrap());
     let deadline = Instant::now() + SETTLE;
     while !group.member(STRAY).log().contains("a copy of them is in") {
@@ -121,4 +126,26 @@ fn a_restore_prevails_over_an_overlooked_member_and_must_be_finished() {
         group.launch(id).unwrap();
     }
     assert_history(&mut group, &[1, 2, 3], "/restored0", "/discarded0");
+}
+
+#[test]
+fn a_stray_zookeeper_member_does_not_replace_the_trees_that_mismatch_it() {
+    let _turn = run_exclusively();
+    let mut plan = Plan::of(&[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396]);
+    plan.lines = ["preAllocSize=64", "tickTime=1000", "initLimit=5"].map(str::to_owned).to_vec();
+    let mut group = crate::need!("ensemble: a stray ZooKeeper member", Group::start(&plan));
+    create(&mut group, STRAY, "/shared", 1);
+    run_standalone(&mut group);
+    // The first member can elect only the stray one.
+    [STRAY, 1].into_iter().for_each(|id| group.launch(id).unwrap());
+    let deadline = Instant::now() + SETTLE;
+    while !group.member(1).log().contains("this member's digest is") {
+        assert!(Instant::now() < deadline, "no mismatch is noticed:\n{}", group.logs());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    group.launch(2).unwrap();
+    for id in [1, 2] {
+        let zk = connect(&mut group, id);
+        assert!(zk.wait(zk.client().exists("/ensemble0", false)).unwrap().is_some(), "{}", group.logs());
+    }
 }

@@ -24,6 +24,7 @@ use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Whether the histories of the other voters allow this member to vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -36,6 +37,35 @@ pub(crate) enum Eligibility {
     Refusing,
     /// Rules 4 and 5.
     Unconfirmed,
+}
+
+/// A period in which the other voters may elect a leader without this member.
+#[derive(Clone, Copy, Debug, Default)]
+enum HeadStart {
+    /// The period begins only when another voter is there to use it.
+    Pending(Duration),
+    Until(Instant),
+    #[default]
+    Over,
+}
+
+impl HeadStart {
+    /// Begins the period if it `is_needed`, or ends it. Returns false once it is over.
+    fn advance(&mut self, is_needed: bool, now: Instant) -> bool {
+        match *self {
+            HeadStart::Pending(length) if is_needed => *self = HeadStart::Until(now + length),
+            HeadStart::Until(end) if now >= end => *self = HeadStart::Over,
+            _ => {}
+        }
+        !matches!(self, HeadStart::Over)
+    }
+
+    fn end(self) -> Option<Instant> {
+        match self {
+            HeadStart::Until(end) => Some(end),
+            HeadStart::Pending(_) | HeadStart::Over => None,
+        }
+    }
 }
 
 /// The latest notification of another voter.
@@ -83,16 +113,16 @@ pub(crate) struct VoterHistories {
     reports: BTreeMap<ServerId, VoterReport>,
     /// The conflict that is recorded on disk.
     conflict: Option<Conflict>,
-    /// The end of the wait of rule 4.
-    doubt_until: Option<Instant>,
-    /// The end of the wait of rule 5.
-    probation_until: Option<Instant>,
+    /// The wait of rule 4.
+    doubt: HeadStart,
+    /// The wait of rule 5.
+    probation: HeadStart,
     eligibility: Eligibility,
 }
 
 impl VoterHistories {
-    pub(crate) fn new(probation_until: Instant) -> VoterHistories {
-        VoterHistories { probation_until: Some(probation_until), ..VoterHistories::default() }
+    pub(crate) fn new(probation: Duration) -> VoterHistories {
+        VoterHistories { probation: HeadStart::Pending(probation), ..VoterHistories::default() }
     }
 
     /// Records a voter's notification. Returns whether it is the first since the voter connected.
@@ -122,13 +152,19 @@ impl VoterHistories {
         }
     }
 
-    /// Starts the wait of rule 4, or ends it if `until` is `None`.
-    pub(crate) fn set_doubt(&mut self, until: Option<Instant>) {
-        self.doubt_until = until;
+    /// Makes rule 4 apply.
+    pub(crate) fn set_doubt(&mut self, length: Duration) {
+        self.doubt = HeadStart::Pending(length);
+    }
+
+    /// Ends the waits of rules 4 and 5, because the member has adopted a leader's history.
+    pub(crate) fn history_adopted(&mut self) {
+        self.doubt = HeadStart::Over;
+        self.probation = HeadStart::Over;
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.doubt_until.into_iter().chain(self.probation_until).min()
+        self.doubt.end().into_iter().chain(self.probation.end()).min()
     }
 
     /// Determines again which voters are rivals, and whether this member may vote.
@@ -140,8 +176,6 @@ impl VoterHistories {
         conflicts_with: impl Fn(&HistorySummary) -> bool,
         now: Instant,
     ) {
-        self.doubt_until.take_if(|until| now >= *until);
-        self.probation_until.take_if(|until| now >= *until);
         self.reports.retain(|voter, _| quorums.is_voter(*voter));
         for report in self.reports.values_mut() {
             report.is_rival = report.history.as_deref().is_some_and(&conflicts_with);
@@ -149,10 +183,11 @@ impl VoterHistories {
         let has_rival = self.reports.values().any(|report| report.is_connected && report.is_rival);
         let is_outnumbered = has_rival && !quorums.contains_quorum(&self.allies(me, |_| true));
         let verified = self.allies(me, |report| report.history.is_some() || report.is_empty);
-        let is_in_doubt = self.doubt_until.is_some() && !quorums.contains_quorum(&verified);
+        let is_in_doubt =
+            self.doubt.advance(!self.reports.is_empty(), now) && !quorums.contains_quorum(&verified);
         let mut histories = self.reports.values().filter_map(|report| report.history.as_deref());
-        let is_on_probation =
-            self.probation_until.is_some() && histories.any(|theirs| own.is_unidentified_to(theirs));
+        let is_unidentified = histories.any(|theirs| own.is_unidentified_to(theirs));
+        let is_on_probation = self.probation.advance(is_unidentified, now) && is_unidentified;
         self.eligibility = if self.refusal().is_some() && !self.is_refusal_resolved(me, own, quorums) {
             Eligibility::Refusing
         } else if is_outnumbered && !mutant::on("outnumbered-member-votes") {

@@ -12,7 +12,9 @@ use crate::peer::HistoryPosition;
 use crate::replica::DiskOp;
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
-use crate::replica::member::last_copy::{LastCopyWarning, LeaderRefusal, LeaderVerdict, SyncOffer};
+use crate::replica::member::last_copy::{
+    HistoryState, LastCopyWarning, LeaderRefusal, LeaderVerdict, SyncOffer,
+};
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 use crate::zab::CommitWindow;
@@ -56,7 +58,15 @@ pub(super) fn check_epoch(
     if cx.second_site.unadopted_generation(&cx.promises).is_some() || mutant::on("lacking-leader-followed") {
         return Ok(LeaderCheck::Overruled);
     }
-    let Some(theirs) = offer.history else { return Ok(LeaderCheck::Inconclusive) };
+    let Some(theirs) = offer.history else {
+        // Without a lineage, a digest mismatch does not show which of the two trees is wrong. If it is the
+        // leader's, the other members notice that too, and it never becomes established.
+        let has_diverged = cx.node.divergence().is_some() || matches!(cx.history, HistoryState::Diverged);
+        if has_diverged && !offer.is_relayed && !cx.committed.is_established(leader, epoch) {
+            return Err(RoleEnd::LeaderPassedOver(leader));
+        }
+        return Ok(LeaderCheck::Inconclusive);
+    };
     let own = cx.summary();
     // A deposed leader or a relay may simply not have received this member's latest transactions.
     let may_lag = epoch < own.epoch

@@ -104,7 +104,7 @@ impl Member {
             second_site: SecondSite::new(&config, &promises, now.mono),
             history: HistoryState::from_recovery(integrity, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
-            voters: VoterHistories::new(now.mono + config.tick * config.init_limit),
+            voters: VoterHistories::new(config.tick * config.init_limit),
             lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
@@ -122,7 +122,7 @@ impl Member {
         if let Some(evidence) = divergence {
             cx.outbox.disk(DiskOp::SaveDivergence(Box::new(evidence)));
         }
-        votes::resume_conflict(conflict, &mut cx, now);
+        votes::resume_conflict(conflict, &mut cx);
         // Recovery has already applied the whole log and no write is in flight, so the election can start
         // without waiting for the disk.
         let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));

@@ -5,13 +5,13 @@ use crate::lineage::{Conflict, ConflictKind};
 use crate::peer::{Notification, PeerState};
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
-use crate::replica::member::last_copy::{CommittedBound, LastCopyWarning, LeaderRefusal};
+use crate::replica::member::last_copy::{CommittedBound, HistoryState, LastCopyWarning, LeaderRefusal};
 use crate::types::{Now, ServerId, Zxid, mutant};
 
 /// Restores at startup what the member knew about conflicts with its history.
-pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext, now: Now) {
+pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext) {
     if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
-        cx.voters.set_doubt(Some(now.mono + cx.config.tick * cx.config.init_limit));
+        cx.voters.set_doubt(cx.config.tick * cx.config.init_limit);
     }
     let Some(conflict) = recorded else { return };
     // A refusal no longer applies if another program has changed the history since. A rival will be noticed
@@ -35,7 +35,7 @@ impl Member {
     /// Called when the member has adopted a leader's history, which resolves any conflict with that history.
     pub(super) fn review_conflict(&mut self, now: Now) {
         let cx = &mut self.cx;
-        cx.voters.set_doubt(None);
+        cx.voters.history_adopted();
         cx.review_voters(now.mono);
         let Some(conflict) = cx.voters.conflict() else { return };
         if conflict.kind == ConflictKind::RefusedLeader || !cx.voters.is_rival(conflict.server) {
@@ -113,7 +113,7 @@ impl Member {
     }
 
     /// Returns whether a voter's notification supports a history that conflicts with this member's, a leader that
-    /// this member has just left, or a candidate that it cannot reach.
+    /// this member has just left, or a candidate that it cannot reach or join.
     fn is_ignored(&self, from: ServerId, note: &Notification, now: Now) -> bool {
         let cx = &self.cx;
         let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(note.leader);
@@ -128,7 +128,13 @@ impl Member {
             .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
             && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
         let is_for_unreachable = note.leader != from && cx.pre_vote.is_unreachable(note.leader, now.mono);
-        ((is_for_rival || is_too_short) && !mutant::on("rival-votes-counted")) || is_for_unreachable
+        // A ZooKeeper leader does not count a member that asks for a snapshot, so this member's vote could elect
+        // it but never establish it.
+        let is_futile = matches!(cx.history, HistoryState::Diverged)
+            && cx.voters.connected_non_native().contains(&note.leader);
+        ((is_for_rival || is_too_short) && !mutant::on("rival-votes-counted"))
+            || is_for_unreachable
+            || is_futile
     }
 
     /// Gives an ensemble its id without an election. A rolling upgrade ends with the last voter joining a leader

@@ -291,7 +291,9 @@ fn with_unidentified_member() -> Cluster {
 fn files_that_cannot_be_compared_lead_only_if_the_others_elect_nobody() {
     mutant::assert_detects(&["unidentified-history-stands"], || {
         let mut cluster = with_unidentified_member();
-        (1..=3).for_each(|id| cluster.start(id));
+        cluster.start(1);
+        cluster.advance(60_000);
+        (2..=3).for_each(|id| cluster.start(id));
         cluster.advance(3000);
         assert!(cluster.leader() == Some(3) && cluster.exists(2, "/kept"));
     });
