@@ -56,6 +56,15 @@ impl FsOp {
         }
     }
 
+    /// Returns whether both operations write exactly the same range of one file.
+    fn overwrites(&self, earlier: &FsOp) -> bool {
+        let range = |op: &FsOp| match op {
+            FsOp::Write(ino, at, bytes) => Some((*ino, *at, bytes.len())),
+            _ => None,
+        };
+        range(self).is_some() && range(self) == range(earlier)
+    }
+
     /// Returns the directory whose sync makes this operation durable.
     fn directory(&self) -> Option<&Path> {
         match self {
@@ -236,14 +245,15 @@ impl Media {
 
     /// Applies the pending operations that `covered` selects to the durable state.
     fn make_durable(&mut self, covered: impl Fn(&FsOp) -> bool) {
-        let base = &mut self.base;
-        self.pending.retain(|p| {
-            let done = !p.sync_failed && covered(&p.op);
-            if done {
-                base.apply(&p.op);
+        for p in std::mem::take(&mut self.pending) {
+            if p.sync_failed || !covered(&p.op) {
+                self.pending.push(p);
+                continue;
             }
-            !done
-        });
+            self.base.apply(&p.op);
+            // A write whose sync failed cannot reappear once the same bytes have been overwritten durably.
+            self.pending.retain(|earlier| !p.op.overwrites(&earlier.op));
+        }
     }
 
     /// Returns the operations that a crash may lose, oldest first.
@@ -365,6 +375,15 @@ mod tests {
         m.record(&FsOp::SyncFailed(1));
         m.record(&FsOp::SyncFile(1));
         assert_eq!(m.image(&[Fate::Lost]).read(&dir().join("a")), Some(&b""[..]));
+    }
+
+    #[test]
+    fn a_write_whose_sync_failed_does_not_undo_its_durable_replacement() {
+        let mut m = two_ops();
+        for op in [FsOp::SyncDir(dir()), FsOp::SyncFailed(1), write(1, 0, b"again"), FsOp::SyncFile(1)] {
+            m.record(&op);
+        }
+        assert_eq!(m.image(&[Fate::Kept]).read(&dir().join("a")), Some(&b"again"[..]));
     }
 
     #[test]

@@ -119,9 +119,15 @@ fn clients_move_to_a_relay(plan: &mut Plan) {
     plan.shape.small_steps = false;
 }
 
+/// Like `clients_move_to_a_relay`, but the observers are connected to the leader.
+pub fn clients_leave_delayed_writes(plan: &mut Plan) {
+    clients_move_to_a_relay(plan);
+    plan.shape.relays = false;
+}
+
 #[test]
 fn a_write_that_was_left_at_an_observer_is_refused() {
-    run_each(&[clients_move_to_a_relay]);
+    run_each(&[clients_move_to_a_relay, clients_leave_delayed_writes]);
 }
 
 #[test]

@@ -18,7 +18,8 @@ use crate::dialling::{
 use crate::disturbances;
 use crate::heap::{MS, SECOND, Time};
 use crate::holding::{
-    changes_of_leader, clients_move_before_an_election, followers_rejoin, minority_with_longer_log,
+    changes_of_leader, clients_leave_delayed_writes, clients_move_before_an_election, followers_rejoin,
+    minority_with_longer_log,
 };
 use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::mistakes::{self, Mistake};
@@ -693,7 +694,8 @@ pub const ALL: &[Scenario] = &[
     .shaped(confirmed_syncs),
     row("a leader that cannot hear its followers is elected again", "deaf-leader-stands-again", &["I15"], 0)
         .shaped(disturbances::blocked_winner),
-    row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
+    row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 0)
+        .shaped(clients_leave_delayed_writes),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",
         "learner-read-overtakes",
