@@ -104,6 +104,12 @@ fn request(
     if op == Some(OpCode::Ping) {
         // A ping means that the client is idle, so free its cached ACL results to keep the connection small.
         conn.forget_verdicts();
+        // A client that gave up on a slow move would start another one. The reply has no zxid, because it may
+        // overtake the events that `setWatches` has yet to deliver.
+        if conn.awaits_move.load(Ordering::Relaxed) && !shared.is_holding() {
+            conn.push(|out| error_reply(out, header.xid, Zxid::ZERO, Code::Ok));
+            return Accepted::Answered;
+        }
     }
     let served = op.filter(|op| is_client_op(*op));
     // A ping or a `closeSession` is never refused because of a limit.

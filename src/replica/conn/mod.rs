@@ -267,6 +267,8 @@ pub struct Conn {
     has_large: AtomicBool,
     /// Whether the last request that was passed to the core is a read with a long reply.
     long_read: AtomicBool,
+    /// Whether the oldest request in flight is the [move](crate::replica::session::moves) of the session.
+    awaits_move: AtomicBool,
     pub(super) expected: ExpectedReplies,
     /// Whether events that the client is not yet permitted to read are saved for later: see [`reconnect`].
     is_reconnecting: AtomicBool,
@@ -311,6 +313,7 @@ impl Conn {
             in_flight: AtomicU32::new(0),
             has_large: AtomicBool::new(false),
             long_read: AtomicBool::new(false),
+            awaits_move: AtomicBool::new(false),
             expected: ExpectedReplies::default(),
             is_reconnecting: AtomicBool::new(false),
             acl_work: AtomicU32::new(0),
@@ -445,6 +448,10 @@ impl Conn {
         self.in_flight.load(Ordering::Acquire)
     }
 
+    pub(super) fn set_awaits_move(&self) {
+        self.awaits_move.store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn set_long_read(&self, long: bool) {
         self.long_read.store(long, Ordering::Relaxed);
     }
@@ -471,6 +478,7 @@ impl Conn {
     /// Records that the oldest request in flight has finished. Returns its size if it was a large request,
     /// and 0 otherwise.
     pub(super) fn end_request(&self) -> usize {
+        self.awaits_move.store(false, Ordering::Relaxed);
         let left = self.in_flight.fetch_sub(1, Ordering::AcqRel) - 1;
         if self.has_large.load(Ordering::Acquire) { self.end_large(left) } else { 0 }
     }

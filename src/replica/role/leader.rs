@@ -100,8 +100,7 @@ impl LeaderState {
 
     /// Returns an upper bound for the zxids of the session's writes in this epoch.
     pub(crate) fn last_write(&self, session: SessionId) -> Zxid {
-        let ownership = self.owners.get(&session).filter(|_| !mutant::on("resumed-read-overtakes"));
-        ownership.map_or(Zxid::ZERO, |ownership| ownership.last_write)
+        self.owners.get(&session).map_or(Zxid::ZERO, |ownership| ownership.last_write)
     }
 
     /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this

@@ -23,6 +23,7 @@ use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
 use crate::replica::request::{Origin, TxnSource};
 use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
+use crate::replica::shared::Shared;
 use crate::session::{Session, password};
 use crate::types::{SessionId, Zxid, mutant};
 use std::sync::Arc;
@@ -165,8 +166,7 @@ fn resume(
             // From now on, writes of this session that arrive through a learner are refused.
             leader.set_owner(id, SessionOwner::Leader);
             if !session.is_local() {
-                let last_write = leader.last_write(id);
-                return move_to_leader(cx, admitter, applier, conn, session, last_write);
+                return move_to_leader(cx, admitter, applier, conn, session);
             }
         }
         // A local session, or any session on a standalone server, cannot be connected to another member, so
@@ -176,6 +176,9 @@ fn resume(
         // A learner tracks only its local sessions. It has to ask the leader whether a global session is
         // still alive.
         learner.revalidate(id, timeout_ms, conn);
+        // The leader cannot tell this member's connections apart, so it would accept a write from the old one
+        // after the move.
+        disconnect(cx, id, TAKEN_OVER);
     } else {
         refuse(cx, &conn, id);
     }
@@ -188,7 +191,6 @@ fn move_to_leader(
     applier: &mut Applier,
     conn: Arc<Conn>,
     session: Arc<Session>,
-    last_write: Zxid,
 ) {
     let id = session.id;
     // Close the old connection before the move is proposed, so that none of its requests can be ordered after
@@ -198,15 +200,16 @@ fn move_to_leader(
         admitter.propose_move(cx, applier, id, TxnSource::SessionResume(conn, session));
         return;
     }
-    let source = if last_write > applier.last() {
-        cx.shared.begin_request(&conn, 0);
-        TxnSource::Barrier(conn.clone())
-    } else {
-        TxnSource::Remote
-    };
-    if let Some(zxid) = admitter.propose_move(cx, applier, id, source) {
+    begin_barrier(cx.shared, &conn);
+    if let Some(zxid) = admitter.propose_move(cx, applier, id, TxnSource::Barrier(conn.clone())) {
         take_over(cx, conn, session, zxid);
     }
+}
+
+/// Counts the move as the connection's first request, so that the client's own requests queue up after it.
+fn begin_barrier(shared: &Shared, conn: &Conn) {
+    shared.begin_request(conn, 0);
+    conn.set_awaits_move();
 }
 
 /// Decides, on the leader, whether a learner's client may resume its session, and queues the response.
@@ -278,8 +281,10 @@ pub(crate) fn revalidated(cx: &mut Context<'_>, applier: &Applier, answer: Reval
     if !answer.valid {
         return refuse(cx, &conn, id);
     }
-    if let Some(moved) = answer.moved.filter(|moved| moved.last_write > applier.last()) {
-        cx.shared.begin_request(&conn, 0);
+    if let Some(moved) = answer.moved.filter(|moved| moved.zxid > applier.last())
+        && !mutant::on("resumed-read-overtakes")
+    {
+        begin_barrier(cx.shared, &conn);
         learner.push_barrier(id, conn.clone(), moved.zxid);
     }
     // A leader that names no move either logs none, or has committed it before it responded.

@@ -5,13 +5,12 @@
 //! prevents this, because it knows which member owns each session. The next leader does not know the owners,
 //! however, and members keep their connections open through an election.
 //!
-//! The leader therefore proposes this transaction before the client gets its connect response, so none of the
-//! client's new writes and syncs can succeed unless it is committed. Every member then applies it before it
-//! serves under a later leader, and closes any older connection that it has for that session.
+//! The leader therefore commits this transaction before any request on the new connection is answered. Every
+//! member applies it before it serves under a later leader, and closes any older connection that it has for
+//! that session.
 //!
-//! The response does not wait for the commit. If the leader is lost before that, the new connection is closed.
-//! If an earlier write of the session is still in flight, a *barrier* makes the client's requests wait for the
-//! move, so that a read shows whether that write succeeded.
+//! The connect response, authentication and pings reveal no data, so they do not wait for the commit. A
+//! *barrier* holds the other requests back. If the leader is lost before the commit, the new connection is closed.
 //!
 //! The transaction is encoded as an error transaction with the error code 0, which every version of ZooKeeper
 //! logs and ignores.

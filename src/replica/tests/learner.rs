@@ -122,14 +122,16 @@ fn resume_without_commit(e: &mut TestEnsemble, i: usize, old: &Conn) -> Arc<Conn
 }
 
 #[test]
-fn a_resumed_session_reads_before_its_move_is_committed() {
+fn only_pings_are_answered_before_the_move_is_committed() {
     for i in 0..3 {
         let mut e = TestEnsemble::plain(3);
         let old = e.connect(1);
         let new = resume_without_commit(&mut e, i, &old);
         e.send(i, &new, 1, OpCode::GetData, &get("/", false));
-        assert_eq!(e.headers(i, &new), [(1, 0)]);
+        e.send(i, &new, -2, OpCode::Ping, &Request::Ping);
+        assert_eq!(e.headers(i, &new), [(-2, 0)]);
         e.run_until_idle();
+        assert_eq!(e.headers(i, &new), [(1, 0)]);
         assert_eq!((old.phase(), new.phase()), (ConnPhase::Closed, ConnPhase::Established));
     }
 }
@@ -148,6 +150,17 @@ fn a_resumed_session_reads_the_result_of_its_write_in_flight() {
         assert_eq!(e.headers(i, &new), [(1, 0), (2, Code::NodeExists.number())]);
         assert_eq!(new.in_flight(), 0);
     }
+}
+
+#[test]
+fn a_write_on_the_old_connection_does_not_follow_the_revalidation() {
+    let mut e = TestEnsemble::plain(2);
+    let old = e.connect(1);
+    let id = old.session_id();
+    e.members[1].send_connect(id.0, password(id).to_vec(), false);
+    e.send(1, &old, 2, OpCode::Create, &create("/late", 0));
+    e.run_until_idle();
+    assert!(e.leader().shared.store().tree.find("/late").is_none());
 }
 
 #[test]

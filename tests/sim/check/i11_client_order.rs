@@ -5,12 +5,10 @@
 //!   to different members. No write is committed twice.
 //! * The requests that a learner forwards are committed in the order in which it forwarded them.
 //! * A write that a client sent on an earlier connection never takes effect after the state that the first reply
-//!   on its new connection showed. The exception is a new connection that ends with its leader, before any of
-//!   its writes or syncs has succeeded.
+//!   on its new connection showed.
 
 use super::{Check, Observation, View};
 use crate::book::id;
-use crate::clients::RequestKind;
 use crate::history::z;
 use crate::net::MemberIndex;
 use oxkeeper::error::Code;
@@ -36,11 +34,8 @@ pub struct ClientOrder {
 struct Resumption {
     /// The last xid that the client sent on earlier connections.
     last_xid: i32,
-    epoch: u32,
     /// The zxid in the first reply on this connection, other than to a ping.
     first_seen: Option<Zxid>,
-    /// Whether the connection has completed a write or a sync, or has outlived its leader.
-    is_final: bool,
     /// The last write from an earlier connection that was committed since the client has resumed.
     stale_write: Option<Zxid>,
 }
@@ -48,7 +43,7 @@ struct Resumption {
 impl Resumption {
     fn check(&self, session: i64) -> Result<(), String> {
         let (Some(write), Some(seen)) = (self.stale_write, self.first_seen) else { return Ok(()) };
-        if write > seen && (write.epoch() == self.epoch || self.is_final && write.epoch() > self.epoch) {
+        if write > seen {
             return Err(format!(
                 "an old write of session {session:x} is committed as {write}, although its client has seen \
                  {seen} on a new connection"
@@ -110,9 +105,7 @@ impl Check for ClientOrder {
                     ));
                 }
                 match &client.session {
-                    Some((session, _)) if counts && header.zxid.0 > 0 => {
-                        self.record_reply(*session, &sent.ask, header)
-                    }
+                    Some((session, _)) if counts && header.zxid.0 > 0 => self.record_reply(*session, header),
                     _ => Ok(()),
                 }
             }
@@ -122,8 +115,7 @@ impl Check for ClientOrder {
                 // Local sessions are excluded. They can be resumed only at the same member, which keeps their
                 // requests in order.
                 if view.history.knows_session(*session) {
-                    let epoch = view.book.members[*who].epoch;
-                    let resumption = Resumption { last_xid: client.last_xid(), epoch, ..Default::default() };
+                    let resumption = Resumption { last_xid: client.last_xid(), ..Default::default() };
                     self.resumed.insert(*session, resumption);
                 }
                 // If a promotion has discarded the client's last zxid, no member will ever reach it, so
@@ -145,11 +137,9 @@ impl Check for ClientOrder {
 }
 
 impl ClientOrder {
-    fn record_reply(&mut self, session: i64, ask: &RequestKind, header: &ReplyHeader) -> Result<(), String> {
+    fn record_reply(&mut self, session: i64, header: &ReplyHeader) -> Result<(), String> {
         let Some(resumption) = self.resumed.get_mut(&session) else { return Ok(()) };
         resumption.first_seen.get_or_insert(header.zxid);
-        let is_ordered = matches!(ask, RequestKind::Write { .. } | RequestKind::Sync);
-        resumption.is_final |= is_ordered && header.err == 0 || header.zxid.epoch() > resumption.epoch;
         resumption.check(session)
     }
 

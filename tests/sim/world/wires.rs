@@ -398,7 +398,11 @@ impl World {
     }
 
     fn reply(&mut self, number: usize, who: MemberIndex, header: &ReplyHeader, body: &[u8]) {
-        let Some(sent) = self.clients[number].sent.pop_front() else {
+        let pending = &mut self.clients[number].sent;
+        // A ping overtakes the requests that wait for the move of their session, and its reply then has no zxid.
+        let may_overtake = header.xid == xid::PING && header.zxid.0 == 0;
+        let position = pending.iter().position(|sent| !may_overtake || sent.xid == xid::PING);
+        let Some(sent) = position.and_then(|position| pending.remove(position)) else {
             panic!(
                 "I11: {} sends a reply with xid {} to client {number}, which has no pending request",
                 id(who),
