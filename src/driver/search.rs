@@ -7,6 +7,7 @@
 //! nothing was found, and the learner is then sent a snapshot.
 
 use crate::disk::Disk;
+use crate::limits::LOG_FOR_HELD_CLIENTS_BYTES;
 use crate::replica::DiskDone;
 use crate::storage::mark::SegmentMark;
 use crate::storage::{LogReader, Result, Storage, StorageError};
@@ -42,7 +43,7 @@ impl<D: Disk> LogSearch<D> {
     pub(crate) fn run(&self) -> (DiskDone, Option<StorageError>) {
         let (view, failure) = match self.search() {
             Ok(view) => (view, None),
-            Err(e) => (LogView { floor: None, next: None, affordable: false }, Some(e)),
+            Err(e) => (LogView { floor: None, next: None, affordable: false, is_short: false }, Some(e)),
         };
         (DiskDone::Found { link: self.link, view }, failure)
     }
@@ -58,6 +59,7 @@ impl<D: Disk> LogSearch<D> {
                 bound => found.bytes <= bound,
             },
         };
-        Ok(LogView { floor: found.floor, next: found.next, affordable })
+        let is_short = self.snapshot_size_factor.is_some() && found.bytes <= LOG_FOR_HELD_CLIENTS_BYTES;
+        Ok(LogView { floor: found.floor, next: found.next, affordable, is_short })
     }
 }

@@ -113,3 +113,6 @@ pub(crate) const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 /// Minimum interval at which a leader publishes the progress of its learners to the admin server, in
 /// milliseconds. The values are meant for people to read, so they need not be more current.
 pub(crate) const LEARNER_STATUS_INTERVAL_MS: u64 = 250;
+/// Bytes of log that a learner with held client connections is sent instead of a smaller snapshot. A busy ensemble
+/// writes this much during the few seconds of a hold.
+pub(crate) const LOG_FOR_HELD_CLIENTS_BYTES: u64 = 64 << 20;

@@ -10,6 +10,7 @@ const NUMBER_BYTES: usize = 4;
 
 const SNAPSHOT_REQUEST: &[u8] = b"SNAP";
 const TRUNCATION_OFFER: &[u8] = b"TRNC";
+const TRUNCATION_OFFER_WITH_CLIENTS: &[u8] = b"TRNCHOLD";
 
 impl Packet {
     /// Appends the sender's history to LEADERINFO, DIFF, TRUNC or SNAP.
@@ -32,8 +33,14 @@ impl Packet {
     }
 
     /// Makes ACKEPOCH offer to truncate the log even if the leader's history continues in a later epoch.
-    pub(crate) fn with_truncation_offer(self) -> Packet {
-        self.extended(|data| data.extend_from_slice(TRUNCATION_OFFER))
+    /// `holds_clients` says that a snapshot would close client connections.
+    pub(crate) fn with_truncation_offer(self, holds_clients: bool) -> Packet {
+        let marker = if holds_clients { TRUNCATION_OFFER_WITH_CLIENTS } else { TRUNCATION_OFFER };
+        self.extended(|data| data.extend_from_slice(marker))
+    }
+
+    pub(crate) fn has_held_clients(&self) -> bool {
+        self.has_marker(TRUNCATION_OFFER_WITH_CLIENTS)
     }
 
     pub(crate) fn has_truncation_offer(&self) -> bool {

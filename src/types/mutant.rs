@@ -52,6 +52,7 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("cut-off-clients-kept", "a member that is cut off keeps its clients until their sessions are at risk"),
     ("frozen-leader-leaves", "a leader with a frozen disk steps down although it holds nothing up"),
+    ("frozen-log-searched", "a follower that a quorum needs waits for the frozen disk of its leader"),
     ("stalled-member-holds", "a member with a stalled disk holds its clients for an election"),
     ("observer-keeps-old-owner", "an observer holds its clients while it changes its master"),
     ("counter-overflows", "a leader's zxid counter overflows into the next epoch (ZOOKEEPER-1277)"),

@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn the_log_on_disk_decides_for_older_learners() {
-        let view = |floor: Option<Zxid>, next| LogView { floor, next, affordable: true };
+        let view = |floor: Option<Zxid>, next| LogView { floor, next, affordable: true, is_short: false };
         assert_eq!(
             choose_by_log(z(1, 3), &view(Some(z(1, 3)), Some(z(1, 4)))),
             SyncMode::Diff { after: z(1, 3) }
@@ -204,7 +204,7 @@ mod tests {
             SyncMode::Diff { after: z(2, 0) }
         );
         assert_eq!(choose_by_log(z(1, 3), &view(None, Some(z(1, 4)))), SyncMode::Snapshot);
-        let dear = LogView { floor: Some(z(1, 3)), next: None, affordable: false };
+        let dear = LogView { floor: Some(z(1, 3)), next: None, affordable: false, is_short: false };
         assert_eq!(choose_by_log(z(1, 3), &dear), SyncMode::Snapshot);
     }
 }

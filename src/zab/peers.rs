@@ -69,6 +69,8 @@ pub(super) struct LearnerPeer {
     /// Whether the learner has verified that its history is the leader's, apart from uncommitted transactions at
     /// the end.
     pub offers_truncation: bool,
+    /// Whether the learner has client connections that a snapshot would close.
+    pub holds_clients: bool,
     /// The learner has every transaction up to this one on disk.
     pub acked: Zxid,
     /// The last committed transaction that was sent before NEWLEADER. The ACK of NEWLEADER acknowledges
@@ -107,6 +109,7 @@ impl LearnerPeer {
             last_heard: now,
             last_zxid: Zxid::ZERO,
             offers_truncation: false,
+            holds_clients: false,
             acked: Zxid(i64::MIN),
             synced_to: Zxid(i64::MIN),
             snapshot: false,

@@ -75,6 +75,9 @@ pub struct LogView {
     /// Whether the rest of the log is small enough, relative to the newest snapshot (`snapshotSizeFactor`),
     /// to be sent instead of a snapshot.
     pub affordable: bool,
+    /// Whether that part of the log is worth sending, even if a snapshot is smaller, to a learner that would have
+    /// to close its client connections to install one.
+    pub is_short: bool,
 }
 
 #[cfg(test)]

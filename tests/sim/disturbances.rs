@@ -64,7 +64,9 @@ pub fn follower_blip(plan: &mut Plan) {
 /// do if it needed a snapshot.
 pub fn leader_blip(plan: &mut Plan) {
     let leader = realistic(plan);
-    plan.shape.window = 5000;
+    // With the short window, the new leader has to read the missing transactions from its log.
+    plan.shape.window = if plan.seed.is_multiple_of(2) { 5000 } else { 5 };
+    plan.shape.snap_count = 100_000;
     plan.shape.clients = 8;
     add(plan, AT, 2 * SECOND, isolate(leader, plan.shape.voters));
     plan.allowed_disruption = Disruption::Nothing;
@@ -146,6 +148,21 @@ pub fn blocked_winner(plan: &mut Plan) {
     plan.expectations = vec![(AT + 3 * SECOND, Expect::Leaders(2))];
 }
 
+/// The leader falls silent after two observers have become voters, without which there is no quorum.
+fn silent_leader_after_growth(plan: &mut Plan) {
+    plan.shape.voters = 3;
+    let leader = realistic(plan);
+    plan.shape.observers = 2;
+    plan.shape.relays = false;
+    plan.shape.reconfigures = true;
+    plan.starts.extend([SECOND; 2]);
+    for (who, at) in [(3, AT), (4, AT + SECOND)] {
+        add(plan, at, 0, FaultKind::Reconfigure { joins: Some(who), leaves: None, observer: false });
+    }
+    add(plan, AT + 4 * SECOND, 8 * SECOND, isolate(leader, 5));
+    plan.expectations = vec![(AT + 6 * SECOND, Expect::Leaders(2))];
+}
+
 /// A firewall has forgotten all election connections when the leader crashes.
 pub fn forgotten_connections(plan: &mut Plan) {
     realistic(plan);
@@ -215,6 +232,7 @@ fn a_connected_majority_gets_a_leader_while_a_partition_lasts() {
         blocked_successor,
         blocked_winner,
         forgotten_connections,
+        silent_leader_after_growth,
     ]);
 }
 

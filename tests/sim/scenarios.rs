@@ -409,7 +409,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(|plan| mistakes::with(plan, Mistake::EnsembleOfOne)),
     row("a member stands for election after a standalone start", "standalone-tail-trusted", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
-    row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 0)
+    row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 1)
         .shaped(stray_member_hears_late),
     row("a member stands against a majority with another history", "outnumbered-member-votes", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
@@ -472,7 +472,7 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(restart_after_a_failed_sync),
-    row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 0)
+    row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 2)
         .shaped(disk_fails_during_snapshot_transfer),
     // Quorums, elections, liveness.
     row("ZOOKEEPER-1732: who looks is not heard by those who have a leader", "settled-silent", &["I15"], 2),
@@ -497,6 +497,8 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::frozen_winner),
     row("a leader with a frozen disk keeps a learner waiting", "frozen-leader-stays", &["I15"], 0)
         .shaped(silence::frozen_leader_with_joiner),
+    row("a needed follower waits for its leader's frozen disk", "frozen-log-searched", &["I15"], 0)
+        .shaped(silence::frozen_leader_with_needed_joiner),
     row("a leader with a frozen disk drops clients that it can serve", "frozen-leader-leaves", &["I15"], 0)
         .shaped(silence::frozen_leader),
     row("a transfer waits for a frozen disk for syncLimit", "frozen-successor-awaited", &["I15"], 0)
@@ -608,7 +610,7 @@ pub const ALL: &[Scenario] = &[
     row("all parts of a multi are applied in one step", "multi-applied-at-once", &["I15"], 0)
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
-    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 7).shaped(small_steps),
+    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 3).shaped(small_steps),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
@@ -650,13 +652,13 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(followers_rejoin),
-    row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 6)
+    row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 5)
         .shaped(clients_move_before_an_election),
     row("a member that is cut off keeps reassuring its clients", "cut-off-member-answers", &["I16"], 0)
         .shaped(cut_off_voters),
     row("a member that is cut off falls silent too late", "lease-too-long", &["I16"], 0)
         .shaped(cut_off_voters),
-    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 2)
+    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 5)
         .shaped(cut_off_voters),
     row(
         "the leader does not notice a silent observer behind a relay",
@@ -681,7 +683,7 @@ pub const ALL: &[Scenario] = &[
         139,
     )
     .shaped(restarts_beside_idle_clients),
-    row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 4)
+    row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 3)
         .shaped(closes_are_delayed),
     row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 3)
         .shaped(deposed_leader),
@@ -702,7 +704,7 @@ pub const ALL: &[Scenario] = &[
         &["I11"],
         0,
     ),
-    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 0)
+    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 2)
         .shaped(clients_move_to_a_lagging_member),
     row("watches that are set again miss what changed", "set-watches-silent", &["I13"], 0),
     row("ZOOKEEPER-3145: watchers are not told", "event-lost", &["I13"], 0),

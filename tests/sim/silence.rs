@@ -156,6 +156,16 @@ pub fn frozen_leader_with_joiner(plan: &mut Plan) {
     ];
 }
 
+/// With three members, nothing is committed until that follower has joined, so it gets a snapshot from memory.
+pub fn frozen_leader_with_needed_joiner(plan: &mut Plan) {
+    plan.shape.voters = 3;
+    let leader = healthy(plan);
+    plan.shape.window = 5;
+    add(plan, AT - 2 * SECOND, 4 * SECOND, FaultKind::Crash { who: 0, op: None });
+    add(plan, AT, 12 * SECOND, FaultKind::Freeze { who: leader });
+    plan.expectations = vec![(AT + 7 * SECOND, Expect::Writes)];
+}
+
 /// An observer's disk freezes. Observers send no acknowledgements, so only the observer's own limit on queued
 /// transactions can make it give up its role.
 pub fn frozen_observer(plan: &mut Plan) {
@@ -202,7 +212,13 @@ fn neither_one_deaf_follower_nor_a_common_pause_deposes_the_leader() {
 
 #[test]
 fn a_member_with_a_frozen_disk_neither_wins_nor_leads() {
-    run_each(&[frozen_winner, frozen_leader, frozen_leader_with_joiner, frozen_observer]);
+    run_each(&[
+        frozen_winner,
+        frozen_leader,
+        frozen_leader_with_joiner,
+        frozen_leader_with_needed_joiner,
+        frozen_observer,
+    ]);
 }
 
 #[test]

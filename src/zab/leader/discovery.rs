@@ -168,6 +168,7 @@ impl Leader {
         peer.stage = At::EpochAcked;
         peer.last_zxid = if packet.has_snapshot_request() { Zxid(-1) } else { packet.zxid };
         peer.offers_truncation = packet.has_truncation_offer();
+        peer.holds_clients = packet.has_held_clients();
         let server = peer.server;
         // A quorum has already accepted the epoch, so the initial history of this epoch is fixed. Anything
         // that a late learner has beyond that history was never committed, and synchronization removes it.

@@ -55,9 +55,17 @@ impl Leader {
     /// Continues `begin_sync` with the result of the search in the log.
     pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::SearchingLog) else { return };
+        let view = &LogView { affordable: view.affordable || (view.is_short && peer.holds_clients), ..*view };
         let before = view.floor.filter(|_| peer.offers_truncation && view.affordable);
         let choice = prefer_truncation(choose_by_log(peer.last_zxid, view), peer.last_zxid, before);
         self.start_stream(link, choice, view.floor, now);
+    }
+
+    /// Sends a snapshot, which comes from memory, to the learners that are waiting for a search in the log.
+    pub(crate) fn abandon_log_searches(&mut self, now: Instant) {
+        for link in self.peers.links_in_stage(At::SearchingLog) {
+            self.start_stream(link, SyncMode::Snapshot, None, now);
+        }
     }
 
     /// Queues a learner's sync stream. NEWLEADER follows immediately, unless the learner has to catch up

@@ -88,7 +88,7 @@ fn an_observer_is_synchronized_and_receives_commits() {
 fn observers_older_than_the_window_get_the_log_or_a_snapshot() {
     let mut rig = rig();
     assert_eq!(rig.registers(A, 9, z(2, 7)), ["2 find 0x200000007"]);
-    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
+    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true, is_short: false };
     assert_eq!(
         rig.feed(LearnerInput::LogSearched { link: A, view }),
         [
@@ -261,7 +261,7 @@ fn observers_are_accepted_only_while_the_follower_serves() {
 #[test]
 fn an_observer_gets_a_snapshot_after_a_failed_sync_from_the_log() {
     let mut rig = rig();
-    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
+    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true, is_short: false };
     assert_eq!(rig.registers(A, 9, z(2, 7)), ["2 find 0x200000007"]);
     rig.feed(LearnerInput::LogSearched { link: A, view });
     rig.feed(LearnerInput::ObserverLost { link: A });

@@ -39,6 +39,10 @@ const INQUIRY_STRIKES: u32 = STRIKES / 2;
 /// twice the length of an outage, and the inquiry misses the start of the outage.
 const PATIENCE_FACTOR: u32 = 4;
 
+/// For how many times the limit that patience can last once the voter has answered. After a long outage, an
+/// election is faster than the next retransmission.
+const MAX_PATIENCE_LIMITS: u32 = 4;
+
 /// The limit for a new role doubles with each one that was abandoned before it served, at most this often. A
 /// winner that is merely slow to respond therefore gets enough time eventually.
 const MAX_DOUBLINGS: u32 = 3;
@@ -240,7 +244,8 @@ impl PreVote {
     /// for.
     fn has_waited_for(&self, voter: ServerId) -> bool {
         let respondent = self.inquiry.as_ref().and_then(|inquiry| inquiry.voters.get(&voter));
-        let patience = respondent.map_or(Duration::ZERO, |voter| voter.longest_wait * PATIENCE_FACTOR);
+        let wait = respondent.map_or(Duration::ZERO, |voter| voter.longest_wait);
+        let patience = (wait * PATIENCE_FACTOR).min(wait + self.limit * MAX_PATIENCE_LIMITS);
         let Some(extra_strikes) = self.timer.strikes().checked_sub(self.tolerated_strikes()) else {
             return false;
         };

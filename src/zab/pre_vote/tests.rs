@@ -95,3 +95,10 @@ fn a_failed_leader_supports_only_a_history_that_is_as_recent_as_its_own() {
         assert_eq!(claim(at(6)), ElectionClaim::Own, "the third voter is down, so no other member can lead");
     });
 }
+
+#[test]
+fn patience_after_a_long_outage_is_bounded() {
+    let mut rig = Rig::new(given_up(Some(1)));
+    (0..48).for_each(|_| rig.step(None));
+    assert!(rig.intervals_until_leaving().is_some_and(|intervals| (16..=20).contains(&intervals)));
+}

@@ -313,7 +313,8 @@ impl Member {
             Op::Find { link, zxid } => {
                 let floor = self.log.iter().map(|p| p.zxid).rfind(|z| *z <= zxid);
                 let next = self.log.iter().map(|p| p.zxid).find(|z| *z > zxid);
-                let view = LogView { floor: floor.or(Some(Zxid::ZERO)), next, affordable: true };
+                let view =
+                    LogView { floor: floor.or(Some(Zxid::ZERO)), next, affordable: true, is_short: false };
                 self.leader_input(LeaderInput::LogSearched { link, view });
             }
             Op::Settle => self.start_election(),

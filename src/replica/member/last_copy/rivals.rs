@@ -232,6 +232,10 @@ impl VoterHistories {
         self.reports.get(&voter).is_some_and(|report| report.is_rival)
     }
 
+    pub(crate) fn has_report(&self, voter: ServerId) -> bool {
+        self.reports.contains_key(&voter)
+    }
+
     /// Returns whether `voter` sends a summary of its history.
     pub(crate) fn is_native(&self, voter: ServerId) -> bool {
         self.reports.get(&voter).is_some_and(|report| report.history.is_some())

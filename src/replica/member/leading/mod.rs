@@ -168,6 +168,10 @@ impl Leading {
         self.leader.quorum_heard(answered, now.mono)
     }
 
+    pub(crate) fn abandon_log_searches(&mut self, now: Now) {
+        self.leader.abandon_log_searches(now.mono);
+    }
+
     pub(crate) fn is_log_awaited(&self) -> bool {
         self.leader.is_log_awaited()
     }

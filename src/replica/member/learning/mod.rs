@@ -497,7 +497,8 @@ impl Learning {
             LearnerOutput::Send(packet)
                 if packet.kind == PacketKind::AckEpoch && self.leader_check == LeaderCheck::Passed =>
             {
-                cx.outbox.packet(self.uplink.link(), &packet.with_truncation_offer());
+                let holds_clients = cx.node.hold_deadline().is_some();
+                cx.outbox.packet(self.uplink.link(), &packet.with_truncation_offer(holds_clients));
             }
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,

@@ -45,6 +45,12 @@ impl Member {
         } else if matches!(&self.phase, MemberPhase::Leading(leading) if self.should_step_down(leading, now))
         {
             self.end_role(RoleEnd::DiskStalled, now);
+        } else if self.is_disk_stuck()
+            && let MemberPhase::Leading(leading) = &mut self.phase
+            && !mutant::on("frozen-log-searched")
+        {
+            // The learner that is waiting may be the one that a quorum lacks.
+            leading.abandon_log_searches(now);
         }
     }
 

@@ -117,9 +117,12 @@ impl Member {
         }
         let view = self.viewpoint(now);
         let cx = &mut self.cx;
+        let has_role = matches!(view.stance, Stance::InRole { .. });
         for to in view.quorums.voters() {
+            // A voter that a reconfiguration has added may not have voted yet. ZooKeeper ignores the question.
+            let may_answer = cx.voters.is_native(to) || (has_role && !cx.voters.has_report(to));
             if to != cx.config.me
-                && cx.voters.is_native(to)
+                && may_answer
                 && let Some(probe) = cx.pre_vote.poll_question(to, &view)
             {
                 cx.outbox.push(MemberOutput::Probe { to, probe });

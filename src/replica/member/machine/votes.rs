@@ -127,7 +127,9 @@ impl Member {
         let is_too_short = u32::try_from(note.peer_epoch)
             .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
             && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
-        let is_for_unreachable = note.leader != from && cx.pre_vote.is_unreachable(note.leader, now.mono);
+        let is_for_unreachable = note.leader != from
+            && cx.voters.is_native(note.leader)
+            && cx.pre_vote.is_unreachable(note.leader, now.mono);
         // A ZooKeeper leader does not count a member that asks for a snapshot, so this member's vote could elect
         // it but never establish it.
         let is_futile = matches!(cx.history, HistoryState::Diverged)

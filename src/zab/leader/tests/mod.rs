@@ -340,7 +340,7 @@ fn observers_are_informed_and_not_counted() {
 fn streams_from_disk_and_snapshots() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, z(2, 7)), ["4 find 0x200000007"]);
-    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
+    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true, is_short: false };
     assert_eq!(
         rig.feed(LeaderInput::LogSearched { link: B, view }),
         [

@@ -138,7 +138,7 @@ fn stages_time_out_unless_a_sync_stream_makes_progress() {
     rig.feed(LeaderInput::Accepted(durable(5)));
     rig.feed(LeaderInput::Current(durable(5)));
     assert!(rig.ack_epoch(A, 0, z(1, 7)).contains(&"2 find 0x100000007".to_owned()));
-    let view = LogView { floor: None, next: None, affordable: false };
+    let view = LogView { floor: None, next: None, affordable: false, is_short: false };
     rig.feed(LeaderInput::LogSearched { link: A, view });
     for _ in 0..5 {
         assert_eq!(rig.wait(6_000), [""; 0], "the snapshot is making progress");
@@ -249,7 +249,7 @@ fn a_first_configuration_is_numbered_by_the_epoch() {
 #[test]
 fn a_learner_gets_a_snapshot_after_a_failed_sync_from_the_log() {
     let mut rig = Rig::serving(&[1, 2, 3]);
-    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
+    let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true, is_short: false };
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, z(2, 7)), ["4 find 0x200000007"]);
     rig.feed(LeaderInput::LogSearched { link: B, view });
     rig.feed(LeaderInput::LinkLost { link: B });
