@@ -187,7 +187,7 @@ impl TestEnsemble {
         password: Vec<u8>,
     ) -> (Arc<Conn>, Option<ConnectResponse>) {
         let conn = self.members[i].send_connect(session, password, false);
-        self.settle();
+        self.run_until_idle();
         let response = self.members[i].response(&conn);
         (conn, response)
     }

@@ -98,7 +98,7 @@ fn a_session_moves_only_after_the_leader_has_revalidated_it() {
     let b = e.members[2].send_connect(id.0, password(id).to_vec(), false);
     e.collect();
     assert!(e.members[2].frames(&b).is_empty(), "the client gets no response before the leader has decided");
-    e.settle();
+    e.run_until_idle();
     assert_eq!(e.members[2].response(&b).unwrap().session_id, id.0);
     // A write on the session's old connection has no effect, and that connection is closed.
     e.send(1, &a, 3, OpCode::Create, &create("/late", 0));

@@ -65,6 +65,10 @@ impl Cluster {
         self.feed(server, &conn, &frame[4..]);
         let answer = frames(&conn).pop().expect("an answer to connect");
         assert_ne!(ConnectResponse::decode(&answer).unwrap().session_id, 0);
+        if session != SessionId::NONE {
+            // A learner lifts the barrier in the step after the one that applies the move.
+            self.advance(1);
+        }
         self.now.mono = self.now.mono + std::time::Duration::from_millis(1);
         Client { server, conn, xid: 0 }
     }
