@@ -11,7 +11,32 @@ use crate::scenarios::Goal;
 const OUTAGE_MARGIN: Millis = 1000;
 
 /// The cases in which Oxkeeper may be worse than ZooKeeper.
-pub const EXCEPTIONS: &[Exception] = &[];
+pub const EXCEPTIONS: &[Exception] = &[
+    Exception {
+        cases: &[
+            "blip-forgotten-connections.5",
+            "blip-dns-silent+packet-loss.3",
+            "blip-election-ports-blocked+blip-slow-disks.5",
+            "blip-kdc-silent+resume-slow-disks.5",
+            "blip-slow-disks+blip-3s.5",
+        ],
+        figures: &[Figure::Outage, Figure::Disconnects],
+        reason: "TCP retransmits about 1.5, 3.2 and 6.6 s after the first lost packet, so an outage that \
+                 just covers one of these times lasts until the next. Oxkeeper's frequent pings start that \
+                 clock earlier than ZooKeeper's traffic does. A member that is still cut off after two \
+                 thirds of a session timeout loses that client, whereas ZooKeeper keeps answering reads.",
+    },
+    Exception {
+        cases: &[
+            "resume-slow-disks.5",
+            "resume-slow-disks+blip-election-ports-blocked.5",
+            "crash+resume-slow-disks.5",
+        ],
+        figures: &[Figure::Outage],
+        reason: "Oxkeeper logs the move of a resumed session. If that record reaches an idle disk first, \
+                 the next writes wait for one more sync, which takes 2.2 s here.",
+    },
+];
 
 /// An accepted difference from ZooKeeper. It cannot excuse a missed goal.
 pub struct Exception {
