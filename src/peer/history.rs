@@ -10,7 +10,7 @@ const NUMBER_BYTES: usize = 4;
 
 const SNAPSHOT_REQUEST: &[u8] = b"SNAP";
 const TRUNCATION_OFFER: &[u8] = b"TRNC";
-const TRUNCATION_OFFER_WITH_CLIENTS: &[u8] = b"TRNCHOLD";
+const HELD_CLIENTS: &[u8] = b"HOLD";
 
 impl Packet {
     /// Appends the sender's history to LEADERINFO, DIFF, TRUNC or SNAP.
@@ -33,23 +33,26 @@ impl Packet {
     }
 
     /// Makes ACKEPOCH offer to truncate the log even if the leader's history continues in a later epoch.
-    /// `holds_clients` says that a snapshot would close client connections.
-    pub(crate) fn with_truncation_offer(self, holds_clients: bool) -> Packet {
-        let marker = if holds_clients { TRUNCATION_OFFER_WITH_CLIENTS } else { TRUNCATION_OFFER };
-        self.extended(|data| data.extend_from_slice(marker))
-    }
-
-    pub(crate) fn has_held_clients(&self) -> bool {
-        self.has_marker(TRUNCATION_OFFER_WITH_CLIENTS)
+    pub(crate) fn with_truncation_offer(self) -> Packet {
+        self.extended(|data| data.extend_from_slice(TRUNCATION_OFFER))
     }
 
     pub(crate) fn has_truncation_offer(&self) -> bool {
         self.has_marker(TRUNCATION_OFFER)
     }
 
+    /// Makes ACKEPOCH report that a snapshot would close client connections.
+    pub(crate) fn with_held_clients(self) -> Packet {
+        self.extended(|data| data.extend_from_slice(HELD_CLIENTS))
+    }
+
+    pub(crate) fn has_held_clients(&self) -> bool {
+        self.has_marker(HELD_CLIENTS)
+    }
+
     fn has_marker(&self, marker: &[u8]) -> bool {
         let rest = self.data.as_deref().and_then(|data| data.get(NUMBER_BYTES..));
-        rest.is_some_and(|rest| rest.starts_with(marker))
+        rest.is_some_and(|rest| rest.chunks(marker.len()).any(|found| found == marker))
     }
 
     pub(super) fn extended(self, append: impl FnOnce(&mut Vec<u8>)) -> Packet {

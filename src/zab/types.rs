@@ -80,6 +80,13 @@ pub struct LogView {
     pub is_short: bool,
 }
 
+impl LogView {
+    /// Returns the view in which `affordable` also accounts for the learner's held client connections.
+    pub(super) fn for_learner(&self, holds_clients: bool) -> LogView {
+        LogView { affordable: self.affordable || (self.is_short && holds_clients), ..*self }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -55,7 +55,7 @@ impl Leader {
     /// Continues `begin_sync` with the result of the search in the log.
     pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::SearchingLog) else { return };
-        let view = &LogView { affordable: view.affordable || (view.is_short && peer.holds_clients), ..*view };
+        let view = &view.for_learner(peer.holds_clients);
         let before = view.floor.filter(|_| peer.offers_truncation && view.affordable);
         let choice = prefer_truncation(choose_by_log(peer.last_zxid, view), peer.last_zxid, before);
         self.start_stream(link, choice, view.floor, now);

@@ -274,6 +274,7 @@ impl Learner {
         };
         let Some(peer) = relay.peers.get_mut(link) else { return Ok(()) };
         peer.last_zxid = last;
+        peer.holds_clients = packet.has_held_clients();
         if choice == SyncMode::SearchLog {
             peer.stage = At::SearchingLog;
             self.out.push_back(LearnerOutput::FindInLog { link, zxid: last });
@@ -285,8 +286,9 @@ impl Learner {
     /// Starts an observer's sync stream once the log on disk has been searched.
     pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let peer = self.relay.as_ref().and_then(|relay| relay.peers.get(link));
-        let Some(last) = peer.filter(|p| p.stage == At::SearchingLog).map(|p| p.last_zxid) else { return };
-        if let Err(why) = self.observer_stream(link, choose_by_log(last, view), view.floor, now) {
+        let Some(peer) = peer.filter(|p| p.stage == At::SearchingLog) else { return };
+        let choice = choose_by_log(peer.last_zxid, &view.for_learner(peer.holds_clients));
+        if let Err(why) = self.observer_stream(link, choice, view.floor, now) {
             self.hang_up(link, why);
         }
     }

@@ -268,3 +268,16 @@ fn an_observer_gets_a_snapshot_after_a_failed_sync_from_the_log() {
     let whole = ["4< snapshot 0x300000002", "4< NewLeader 0x500000000"];
     assert_eq!(rig.registers(B, 9, z(2, 7)), whole);
 }
+
+#[test]
+fn only_an_observer_with_held_clients_gets_a_log_that_is_larger_than_a_snapshot() {
+    let ack = Packet::with(PacketKind::AckEpoch, z(2, 7), encode_number(3)).with_truncation_offer();
+    for (ack, gets_log) in [(ack.clone(), false), (ack.with_held_clients(), true)] {
+        let mut rig = rig();
+        rig.connect_learner(A, PacketKind::ObserverInfo, 9, 0);
+        rig.from(A, ack);
+        let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: false, is_short: true };
+        let sent = rig.feed(LearnerInput::LogSearched { link: A, view });
+        assert_eq!(sent[0] == "2< Diff 0x300000002", gets_log, "{sent:?}");
+    }
+}

@@ -60,6 +60,8 @@ impl MasterSelector {
         let active = cx.membership.active();
         // A reconfiguration may have removed a voter since the pass started.
         self.untried.retain(|id| active.is_voter(*id));
+        // The leader may have changed too, and must still be the last resort.
+        self.untried.make_contiguous().sort_by_key(|id| *id == leader);
         let mut pause = Duration::ZERO;
         if self.untried.is_empty() {
             // Start a new pass over the voters. The random order spreads the observers over the followers.

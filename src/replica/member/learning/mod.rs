@@ -489,16 +489,9 @@ impl Learning {
         now: Now,
     ) -> Result<(), RoleEnd> {
         match output {
-            LearnerOutput::Send(packet)
-                if packet.kind == PacketKind::AckEpoch && matches!(cx.history, HistoryState::Diverged) =>
-            {
-                cx.outbox.packet(self.uplink.link(), &packet.with_snapshot_request());
-            }
-            LearnerOutput::Send(packet)
-                if packet.kind == PacketKind::AckEpoch && self.leader_check == LeaderCheck::Passed =>
-            {
-                let holds_clients = cx.node.hold_deadline().is_some();
-                cx.outbox.packet(self.uplink.link(), &packet.with_truncation_offer(holds_clients));
+            LearnerOutput::Send(packet) if packet.kind == PacketKind::AckEpoch => {
+                let packet = self.with_sync_preferences(packet, cx);
+                cx.outbox.packet(self.uplink.link(), &packet);
             }
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
@@ -551,6 +544,17 @@ impl Learning {
             LearnerOutput::Leave(why) => return Err(RoleEnd::LeftLeader(why)),
         }
         Ok(())
+    }
+
+    /// Adds to ACKEPOCH what an Oxkeeper master needs to choose between DIFF, TRUNC and SNAP.
+    fn with_sync_preferences(&self, mut packet: Packet, cx: &MemberContext) -> Packet {
+        if matches!(cx.history, HistoryState::Diverged) {
+            return packet.with_snapshot_request();
+        }
+        if self.leader_check == LeaderCheck::Passed {
+            packet = packet.with_truncation_offer();
+        }
+        if cx.node.hold_deadline().is_some() { packet.with_held_clients() } else { packet }
     }
 
     fn append(&mut self, proposal: Proposal, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
