@@ -133,7 +133,8 @@ fn a_stray_zookeeper_member_does_not_replace_the_trees_that_mismatch_it() {
     let _turn = run_exclusively();
     let mut plan = Plan::of(&[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396]);
     plan.lines = ["preAllocSize=64", "tickTime=1000", "initLimit=5"].map(str::to_owned).to_vec();
-    let mut group = crate::need!("ensemble: a stray ZooKeeper member", Group::start(&plan));
+    let mut group =
+        crate::need!("ensemble: a stray ZooKeeper member", Group::start_led_by(&plan, Kind::Oxkeeper));
     create(&mut group, STRAY, "/shared", 1);
     run_standalone(&mut group);
     // The first member can elect only the stray one.
