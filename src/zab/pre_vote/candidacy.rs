@@ -74,17 +74,22 @@ impl PreVote {
     }
 
     /// Whether this member should join `leader` on that leader's word alone. An isolated member hears too few voters
-    /// to see a quorum for any leader.
+    /// to see a quorum for any leader. A member that has logged a reconfiguration which a later leader discarded
+    /// would wait for a quorum of that configuration too.
     pub(crate) fn may_join_alone(
         &self,
         leader: ServerId,
         unprobed: BTreeSet<ServerId>,
         view: &Viewpoint,
     ) -> bool {
-        let leads = self.opinion_of(leader, view.now).is_some_and(|opinion| {
-            matches!(opinion.stance, Stance::InRole { leader: theirs, trust: Trust::InContact, .. } if theirs == leader)
-        });
-        leads && self.is_isolated(unprobed, view) && !mutant::on("isolated-member-never-joins")
+        let stance = self.opinion_of(leader, view.now).map(|opinion| opinion.stance);
+        let Some(Stance::InRole { leader: theirs, trust: Trust::InContact, epoch }) = stance else {
+            return false;
+        };
+        let has_outdated_proposal = view.quorums.next().is_some() && epoch > Some(view.current_epoch);
+        theirs == leader
+            && (has_outdated_proposal || self.is_isolated(unprobed, view))
+            && !mutant::on("isolated-member-never-joins")
     }
 
     /// Whether `voter` has been asked for long enough, and has not answered lately. Votes for such a candidate can

@@ -102,3 +102,15 @@ fn patience_after_a_long_outage_is_bounded() {
     (0..48).for_each(|_| rig.step(None));
     assert!(rig.intervals_until_leaving().is_some_and(|intervals| (16..=20).contains(&intervals)));
 }
+
+#[test]
+fn a_discarded_reconfiguration_does_not_keep_a_member_from_a_later_leader() {
+    let mut rig = Rig::new(Stance::Electing { candidacy: None });
+    let stance = Stance::InRole { leader: OTHER, epoch: Some(2), trust: Trust::InContact };
+    (0..8).for_each(|_| rig.step(Some(Opinion { stance, can_elect: false })));
+    assert!(!rig.pre_vote.may_join_alone(OTHER, BTreeSet::new(), &rig.view));
+    let proposed = Ensemble::parse("server.1=a:1:2\nserver.2=b:1:2\nversion=100000005", false).unwrap();
+    let active = rig.view.quorums.active().clone();
+    rig.view.quorums = Quorums::new(active, Some(Arc::new(Quorum::new(&proposed))));
+    assert!(rig.pre_vote.may_join_alone(OTHER, BTreeSet::new(), &rig.view));
+}
