@@ -308,7 +308,7 @@ fn epochs(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     let (_, r) = open(disk, &rules())?;
     let mut e = Epochs::load(disk, &dirs(), r.last)?;
     trace.expect(now(disk), promised(&e));
-    for epoch in [1, 2, 5] {
+    for epoch in [1, 2, 5, 19, 20] {
         e.set_accepted(epoch)?;
         trace.expect(now(disk), promised(&e));
         e.set_current(epoch)?;
