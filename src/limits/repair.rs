@@ -53,7 +53,7 @@ pub(crate) const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
 pub(crate) const RESTORE_SEQUENCE_BATCH: usize = 500;
 
 /// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
-pub(crate) const DIFF_RUN_BYTES: usize = 16 << 20;
+pub(crate) const DIFF_RUN_BYTES: usize = 12 << 20;
 
 /// Number of requests that a tool pipelines when it walks or updates the znodes of a running ensemble.
 pub(crate) const WALK_AHEAD: usize = 64;

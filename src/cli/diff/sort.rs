@@ -30,7 +30,10 @@ pub(crate) struct Sorter {
 impl Sorter {
     /// Creates a sorter that puts its temporary files in `folder`.
     pub(crate) fn new(folder: PathBuf) -> Sorter {
-        Sorter { folder, rows: Vec::new(), bytes: 0, limit: DIFF_RUN_BYTES, runs: Vec::new() }
+        // Growing the vector step by step would leave its earlier buffers mapped, and they count towards
+        // `RLIMIT_DATA`.
+        let rows = Vec::with_capacity(DIFF_RUN_BYTES.div_ceil(size_of::<ZnodeSummary>()));
+        Sorter { folder, rows, bytes: 0, limit: DIFF_RUN_BYTES, runs: Vec::new() }
     }
 
     /// Adds a znode. Writes a run to disk if the memory limit is reached.
