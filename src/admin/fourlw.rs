@@ -18,6 +18,7 @@ use super::word::{Whitelist, Word};
 use crate::limits::FOUR_LETTER_ANSWER;
 use crate::metrics::{Value, mntr};
 use crate::types::java::java_double;
+use crate::types::problem::{self, Disclosure};
 use crate::types::text::escape;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Instant, ServerRole};
@@ -97,6 +98,7 @@ impl FourLetterWords {
         let text = match word {
             Word::Gtmk => self.trace_mask.load(Relaxed).to_string(),
             Word::Stmk => self.handle_stmk(argument),
+            Word::Hlth if self.allows(Word::Mntr) => problem::report(&source.problems(), Disclosure::Full),
             word => render(word, source, FOUR_LETTER_ANSWER),
         };
         WordResponse { text, permit }
@@ -180,6 +182,9 @@ pub(crate) fn render(word: Word, source: &dyn StatusSource, limit: usize) -> Str
             let digests = source.digests();
             let lines = digests.iter().map(|(zxid, digest)| format!("{:x}: {}\n", zxid.0, *digest as i64));
             text.append(format_args!("{}", lines.collect::<String>()))
+        }
+        Word::Hlth => {
+            text.append(format_args!("{}", problem::report(&source.problems(), Disclosure::Public)))
         }
         Word::Mntr => monitor(source, &mut text),
         // `FourLetterWords::answer` handles the trace mask, and telnet's closing sequence has no response.

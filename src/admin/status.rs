@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
 use crate::metrics::{BufferSizes, Gauges, Metrics, ServerStats};
+use crate::types::problem::ProblemKind;
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The values that `srvr` and `stat` print.
@@ -258,6 +259,8 @@ pub(crate) trait StatusSource {
     fn serving(&self) -> bool;
     /// Returns the role and the statistics, for `srvr`, `stat` and `isro`.
     fn server(&self) -> ServerStatus;
+    /// Returns the kinds of problems that the server has, for `hlth`.
+    fn problems(&self) -> Vec<ProblemKind>;
     /// Returns the configuration, for `conf`.
     fn conf(&self) -> ConfStatus;
     /// Returns the sizes of the data directories, for `dirs`.

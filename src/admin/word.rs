@@ -2,7 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * `srvr` is always allowed, because ZooKeeper's start script (`zkServer.sh`) uses it.
+//! * `srvr` is always allowed, because ZooKeeper's start script (`zkServer.sh`) uses it. So is `hlth`, which
+//!   `oxkeeper status` needs to tell a serving member from a healthy one.
 
 use crate::auth::rules::WordRule;
 use crate::config::settings::FourLw;
@@ -58,6 +59,7 @@ words! {
     Wchp "wchp" b"wchp" "Lists the data watches by path.",
     Hash "hash" b"hash" "Prints the recent tree digests.",
     Mntr "mntr" b"mntr" "Prints the metrics.",
+    Hlth "hlth" b"hlth" "Lists the kinds of problems that the server has. ZooKeeper does not have this word.",
     TelnetClose "telnet close" b"\xff\xf4\xff\xfd" "The bytes that telnet sends when it closes. The response is empty.",
 }
 
@@ -69,14 +71,16 @@ impl Word {
 
     /// Returns whether the word is available only while the server is serving requests.
     pub(crate) fn needs_serving(self) -> bool {
-        !matches!(self, Word::Ruok | Word::Gtmk | Word::Stmk | Word::Envi | Word::Isro | Word::TelnetClose)
+        !matches!(
+            self,
+            Word::Ruok | Word::Gtmk | Word::Stmk | Word::Envi | Word::Isro | Word::Hlth | Word::TelnetClose
+        )
     }
 
     /// Returns the access rule for this word.
     pub(crate) const fn rule(self) -> WordRule {
         match self {
-            // ZooKeeper's start script uses `srvr`.
-            Word::Srvr => WordRule::Everybody,
+            Word::Srvr | Word::Hlth => WordRule::Everybody,
             Word::Cons | Word::Dump | Word::Stat | Word::Wchc | Word::Wchp => WordRule::ListedAndLimited,
             Word::Ruok
             | Word::Isro
@@ -107,7 +111,7 @@ pub struct Whitelist(u32);
 impl Whitelist {
     /// Builds the whitelist from the configuration.
     ///
-    /// `srvr` is always included. `isro` is also included if `read_only_mode` (`readonlymode.enabled`) is
+    /// `srvr` and `hlth` are always included. `isro` is also included if `read_only_mode` (`readonlymode.enabled`) is
     /// set, because clients in read-only mode use it to find a server that accepts writes.
     pub fn new(setting: &FourLw, read_only_mode: bool) -> Self {
         let allowed = |word: &Word| {
@@ -168,10 +172,10 @@ mod tests {
 
     #[test]
     fn the_whitelist_always_has_srvr_and_isro_in_read_only_mode() {
-        assert_eq!(allowed(&FourLw::default(), false), ["srvr"]);
-        assert_eq!(allowed(&FourLw::default(), true), ["isro", "srvr"]);
+        assert_eq!(allowed(&FourLw::default(), false), ["srvr", "hlth"]);
+        assert_eq!(allowed(&FourLw::default(), true), ["isro", "srvr", "hlth"]);
         let some = BTreeSet::from(["ruok".to_owned(), "nope".to_owned()]);
-        assert_eq!(allowed(&FourLw::Only(some), false), ["ruok", "srvr"]);
+        assert_eq!(allowed(&FourLw::Only(some), false), ["ruok", "srvr", "hlth"]);
         assert_eq!(allowed(&FourLw::All, false).len(), Word::ALL.len());
     }
 }

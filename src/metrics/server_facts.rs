@@ -22,6 +22,7 @@ use super::table::Metrics;
 use super::top::{KeyCount, truncate};
 use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_SAMPLE, TOP_TEXT};
 use crate::types::Subtree;
+use crate::types::problem::ProblemKind;
 use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 
@@ -45,6 +46,8 @@ pub(crate) struct ServerFacts {
     pub max_buffer: u64,
     /// The counters of each configured `limit.<name>`.
     pub limits: Vec<LimitFacts>,
+    /// The problems that the server has now.
+    pub problems: Vec<ProblemKind>,
     /// Whether the audit log is enabled.
     pub audit_enabled: bool,
     /// Whether the server is serving clients.
@@ -168,6 +171,7 @@ own_rows! {
     "oxkeeper_limit_delayed" "counter" "limit" "Number of requests that were delayed by each `limit.<name>` in zoo.cfg.";
     "oxkeeper_limit_refused" "counter" "limit" "Number of requests, watches and connections that were refused by each `limit.<name>` in zoo.cfg.";
     "oxkeeper_audit_enabled" "gauge" "" "1 if the audit log is enabled, otherwise 0.";
+    "oxkeeper_problem" "gauge" "kind, severity" "1 while the server has this kind of problem, otherwise 0. The severity is `critical` or `warning`.";
     "oxkeeper_serving" "gauge" "" "1 while the server is serving clients, otherwise 0.";
     "oxkeeper_mode" "gauge" "mode" "Always 1. The label is the server's current mode: `standalone`, `leader`, `follower`, \
          `observer` or `read-only`. Any member without a leader reports `read-only`.";
@@ -214,6 +218,7 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_disk_total_bytes", disks(|disk| disk.total)));
     let open = beyond.world_writable.map(|n| gauge(n as f64, None));
     all.push(of("oxkeeper_world_writable_znodes", open.into_iter().collect()));
+    all.push(problem_family(&beyond.problems));
     all.extend(usage_families(beyond));
     let limits = |value: fn(&LimitFacts) -> u64| -> Vec<Metric> {
         let counts = beyond.limits.iter().map(|limit| (truncate(&limit.name, TOP_TEXT), value(limit)));
@@ -231,6 +236,15 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.extend(beyond.jvm_aliases.iter().flat_map(jvm_alias_families));
     all.retain(|family| !family.get_metric().is_empty());
     all
+}
+
+fn problem_family(present: &[ProblemKind]) -> MetricFamily {
+    let samples = ProblemKind::ALL.iter().map(|kind| {
+        let mut sample = gauge(f64::from(u8::from(present.contains(kind))), None);
+        sample.set_label(vec![label("kind", kind.name()), label("severity", kind.urgency().name())]);
+        sample
+    });
+    family("oxkeeper_problem", MetricType::GAUGE, samples.collect())
 }
 
 fn usage_families(facts: &ServerFacts) -> [MetricFamily; 6] {
@@ -388,6 +402,7 @@ mod tests {
                 lists: vec![LargeZnode { path: "/b".to_owned(), bytes: 6000, children: 500 }],
             },
             max_buffer: 0xf_ffff,
+            problems: vec![ProblemKind::DiskLow],
             audit_enabled: true,
             serving: true,
             mode: "leader",

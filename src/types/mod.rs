@@ -15,6 +15,7 @@ pub mod java;
 pub(crate) mod mode;
 pub mod mutant;
 pub mod path;
+pub(crate) mod problem;
 pub(crate) mod process;
 pub(crate) mod rate_limit;
 pub(crate) mod role;

@@ -124,7 +124,7 @@ fn read_only() -> Vec<Route> {
     };
     let commands = "conf cons dirs dump envi gtmk hash icfg isro lsnp lead mntr obsr ruok srvr stat sysp usage \
                     voting_view wchs wchc wchp zabstate";
-    let words = "ruok isro gtmk conf cons dirs dump envi stat srvr wchs wchc wchp hash mntr";
+    let words = "ruok isro gtmk conf cons dirs dump envi stat srvr wchs wchc wchp hash mntr hlth";
     let word = |name: &str| Word::parse(name.as_bytes().try_into().expect("four letters")).expect(name);
     let mut all = vec![FourLetters(Word::TelnetClose), Rescue(Verb::Sessions)];
     all.extend(operations.map(Client));

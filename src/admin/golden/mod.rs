@@ -12,6 +12,7 @@ use super::envi::environment;
 use super::*;
 use crate::config::settings::FourLw;
 use crate::metrics::{Gauges, Metrics};
+use crate::types::problem::ProblemKind;
 use crate::types::process::EnvironmentFacts;
 use crate::types::{Instant, ServerRole, SessionId, Zxid};
 
@@ -51,6 +52,10 @@ impl StatusSource for Fixture {
     fn server(&self) -> ServerStatus {
         self.status.clone()
     }
+    fn problems(&self) -> Vec<ProblemKind> {
+        Vec::new()
+    }
+
     fn conf(&self) -> ConfStatus {
         self.conf.clone()
     }

@@ -124,7 +124,7 @@ impl Prober {
 
     /// Sends `word` to all servers in parallel. A server that has not replied by the deadline gets a
     /// `TimedOut` error.
-    fn ask_all(&self, servers: &[HostPort], word: &'static str) -> Vec<io::Result<String>> {
+    pub(crate) fn ask_all(&self, servers: &[HostPort], word: &'static str) -> Vec<io::Result<String>> {
         let mut answers: Vec<io::Result<String>> =
             servers.iter().map(|_| Err(io::ErrorKind::TimedOut.into())).collect();
         let (sender, receiver) = mpsc::channel();

@@ -3,14 +3,16 @@
 //! # Invariants
 //!
 //! * The output lines, the streams they go to, and the exit code (0 if the server is serving, 1 if not) match
-//!   the script, because monitoring tools parse them.
+//!   the script, because monitoring tools parse them. Problems are printed first, on standard error.
 //! * The command does not create or change anything.
 
+use super::problems;
 use crate::cli::connection::probe::{ProbeFailure, Prober};
 use crate::cli::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use crate::client::{ConnectString, HostPort};
 use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
+use crate::types::problem::Impact;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -23,17 +25,26 @@ struct MemberEndpoint {
     tls: bool,
 }
 
+/// How much of the output of `zkServer.sh status` is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OutputStyle {
+    Script,
+    /// Without the lines about JMX and about the places that have no client port.
+    Brief,
+}
+
 /// Queries the server given by `--server`, or otherwise the one at the client port in `config`. Returns the
 /// exit code.
 pub(crate) fn run(
     config: Option<&Path>,
+    style: OutputStyle,
     args: &ConnectionArgs,
     properties: &[String],
     timeout: Duration,
 ) -> i32 {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
-            let Some((target, keys)) = print_config_lookup(config) else { return 1 };
+            let Some((target, keys)) = print_config_lookup(config, style) else { return 1 };
             query_configured_server(&target, config, &keys, args, properties, timeout)
         }
         None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
@@ -59,14 +70,23 @@ pub(crate) fn run(
 
 /// Prints the lines that `zkServer.sh` prints about the configuration. Returns the client endpoint and the
 /// keys of the file, or `None` if no client port was found.
-fn print_config_lookup(config: &Path) -> Option<(MemberEndpoint, BTreeMap<String, String>)> {
+fn print_config_lookup(
+    config: &Path,
+    style: OutputStyle,
+) -> Option<(MemberEndpoint, BTreeMap<String, String>)> {
     match std::env::var("JMXDISABLE") {
+        _ if style == OutputStyle::Brief => {}
         Ok(v) if !v.is_empty() && v != "false" => eprintln!("JMX disabled by user request"),
         _ => eprintln!("ZooKeeper JMX enabled by default"),
     }
     eprintln!("Using config: {}", config.display());
     let keys = read_properties(config);
-    let target = find_client_endpoint(&keys, &read_properties, &mut |line| println!("{line}"))?;
+    let mut progress = Vec::new();
+    let target = find_client_endpoint(&keys, &read_properties, &mut |line| progress.push(line.to_owned()));
+    if style == OutputStyle::Script || target.is_none() {
+        progress.iter().for_each(|line| println!("{line}"));
+    }
+    let target = target?;
     println!(
         "Client port found: {}. Client address: {}. Client SSL: {}.",
         target.port, target.address, target.tls
@@ -217,7 +237,7 @@ fn properties_of_environment() -> Vec<String> {
 }
 
 /// Returns the mode that the server reports in response to `srvr`, or a message that explains why there is
-/// none.
+/// none. Also prints the problems that make the server unhealthy.
 fn query_mode(
     connection: &ConnectionConfig,
     transport: Transport,
@@ -225,7 +245,12 @@ fn query_mode(
     timeout: Duration,
 ) -> Result<String, String> {
     let connector = connection.connector(transport).map_err(|error| error.to_string())?;
-    let probe = Prober::new(connector, timeout).roles(std::slice::from_ref(server)).remove(0);
+    let prober = Prober::new(connector, timeout);
+    let probe = prober.roles(std::slice::from_ref(server)).remove(0);
+    let problems = problems::query(&prober, &[(server, &probe)]).concat();
+    for problem in problems.iter().filter(|problem| problem.impact != Impact::Advisory) {
+        eprintln!("problem: {}", problem.text);
+    }
     match &probe.trouble {
         // This follows ZooKeeper's "It is probably not running", which is wrong in this case.
         Some(trouble @ ProbeFailure::NotServing) => {

@@ -4,6 +4,7 @@
 //! and `table` prints the result.
 
 mod member;
+mod problems;
 mod report;
 mod survey;
 mod table;
@@ -20,6 +21,7 @@ use super::connection::{ConnectionArgs, HEADING};
 use super::output;
 use crate::client::{ConnectString, HostPort};
 use crate::config::EXIT_BAD_CONFIG;
+use member::OutputStyle;
 use report::EnsembleHealth;
 use survey::{SurveyError, SurveyOptions};
 
@@ -82,7 +84,8 @@ pub(crate) fn run(args: &StatusArgs) -> i32 {
     let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
     let timeout = Duration::from_secs(args.timeout);
     if !(args.ensemble || args.json || args.safe_to_stop.is_some() || !args.member.is_empty()) {
-        return member::run(config.as_deref(), &args.connection, &args.property, timeout);
+        let style = if args.config.is_some() { OutputStyle::Brief } else { OutputStyle::Script };
+        return member::run(config.as_deref(), style, &args.connection, &args.property, timeout);
     }
     let request = SurveyOptions {
         addresses: args.member.iter().cloned().collect(),
@@ -111,7 +114,7 @@ pub(crate) fn run(args: &StatusArgs) -> i32 {
 /// Runs the equivalent of `zkServer.sh status` for the server configured in `config`, and returns the exit
 /// code.
 pub(crate) fn run_for_config(config: PathBuf) -> i32 {
-    run(&StatusArgs { config: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
+    run(&StatusArgs { file: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }
 
 fn print(report: &EnsembleHealth, json: bool) -> io::Result<()> {

@@ -16,31 +16,9 @@ use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
 use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
+use crate::types::problem::Impact;
 use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
-
-/// Metrics that, while above zero, mean that a member cannot be counted towards a quorum. Each comes with the
-/// problem to report.
-const DISABLING: [(&str, &str); 6] = [
-    ("oxkeeper_cut_off", "it has lost contact with the ensemble; check the network between the members"),
-    ("oxkeeper_disk_stalled", "its disk does not respond"),
-    ("unrecoverable_error_count", "its storage has failed"),
-    ("oxkeeper_relearning", "it has no data that it can trust, and is waiting to synchronize from a leader"),
-    ("oxkeeper_leader_refused", "it refuses to follow a leader that is missing committed transactions"),
-    ("oxkeeper_site_unconfirmed", "it does not vote, because the other site may have been promoted"),
-];
-
-/// Metrics that, while above zero, need an operator's attention although the member still counts towards a
-/// quorum.
-const WARNING: [(&str, &str); 4] = [
-    ("oxkeeper_lagging", "it applies transactions too slowly; check its CPU and its clients' watches"),
-    ("oxkeeper_memory_low", "its memory for znodes is nearly full; delete znodes or add memory"),
-    ("oxkeeper_audit_unwritable", "its audit log cannot be written"),
-    (
-        "oxkeeper_damaged_sets_kept",
-        "it has moved damaged files aside to version-2.damaged-*; check its disk, then delete them",
-    ),
-];
 
 /// The current role of a member, or the reason why it has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -107,6 +85,8 @@ pub(crate) struct ReportedHealth {
     pub in_sync: bool,
     pub version: Option<String>,
     pub problems: Vec<String>,
+    /// Advisory problems, which do not make the member unhealthy.
+    pub warnings: Vec<String>,
 }
 
 /// Whether it is safe to stop a member now, and why.
@@ -210,14 +190,15 @@ impl<'a> Assessment<'a> {
                 in_sync: false,
                 version: None,
                 problems: vec![problem],
+                warnings: Vec::new(),
             };
         };
         let lag = self.leader_zxid().zip(probe.zxid()).map(|(leader, member)| lag(leader, member));
         let mut problems = self.disabling_problems(id, voter, probe, lag);
         // If the lag is unknown, for example because there is no leader, the member is not known to be in
-        // sync. Warnings are added only afterwards, because they do not affect `in_sync`.
+        // sync. Lesser problems are added only afterwards, because they do not affect `in_sync`.
         let in_sync = problems.is_empty() && (lag.is_some() || self.is_standalone());
-        problems.extend(metric_problems(probe, &WARNING));
+        problems.extend(self.reported(id, &[Impact::Degraded]));
         ReportedHealth {
             id,
             address: Some(probe.server.clone()),
@@ -229,7 +210,14 @@ impl<'a> Assessment<'a> {
             in_sync,
             version: probe.srvr.get("Zookeeper version").map(|text| short_version(text)),
             problems,
+            warnings: self.reported(id, &[Impact::Advisory]),
         }
+    }
+
+    /// Returns the problems with one of these impacts that a member reports about itself.
+    fn reported(&self, id: u64, impacts: &[Impact]) -> Vec<String> {
+        let all = self.survey.reported.get(&id).into_iter().flatten();
+        all.filter(|problem| impacts.contains(&problem.impact)).map(|problem| problem.text.clone()).collect()
     }
 
     fn leader_zxid(&self) -> Option<Zxid> {
@@ -263,7 +251,7 @@ impl<'a> Assessment<'a> {
         if self.leader_zxid().zip(probe.zxid()).is_some_and(|(leader, own)| own.epoch() > leader.epoch()) {
             problems.push("is in a later epoch than the leader".to_owned());
         }
-        problems.extend(metric_problems(probe, &DISABLING));
+        problems.extend(self.reported(id, &[Impact::Unreliable, Impact::Unavailable]));
         problems
     }
 
@@ -297,6 +285,9 @@ impl<'a> Assessment<'a> {
             return Some(format!(
                 "the member list in zoo.cfg may be outdated and could not be confirmed: {why}"
             ));
+        }
+        if let Some(why) = &self.survey.failed_session {
+            return Some(format!("the check for cut-off followers needs a session, which failed: {why}"));
         }
         // Cross-check the followers' own reports against the leader's count, if the leader provides that
         // metric.
@@ -384,15 +375,6 @@ fn current_sites(survey: &EnsembleSurvey) -> (Ensemble, BTreeSet<u64>) {
     let is_promoted =
         listed.participants().chain(with_role(survey, MemberRole::Leader)).any(|id| second.contains(&id));
     if is_promoted { (listed.promoted(second), first.clone()) } else { (listed.clone(), second.clone()) }
-}
-
-/// Returns the problem text of each of `metrics` that is above zero in the member's response.
-fn metric_problems<'a>(
-    probe: &'a ProbeResult,
-    metrics: &'a [(&str, &str)],
-) -> impl Iterator<Item = String> + 'a {
-    let is_raised = |name: &str| probe.metric(name).is_some_and(|value| value > 0);
-    metrics.iter().filter(move |(name, _)| is_raised(name)).map(|(_, problem)| (*problem).to_owned())
 }
 
 /// Extracts the product name and release from the version line of `srvr`.

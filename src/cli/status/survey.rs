@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::problems::{self, MemberProblem};
 use crate::cli::connection::probe::{ProbeResult, Prober, read_members};
 use crate::cli::connection::{ConnectionConfig, Transport, identify, join, member_addresses};
 use crate::client::{ClientError, ConnectString, HostPort};
@@ -67,6 +68,10 @@ pub(crate) struct EnsembleSurvey {
     pub sites: Option<SiteMembers>,
     /// The responses by member ID. Members whose address is not known have no entry.
     pub probes: BTreeMap<u64, ProbeResult>,
+    /// The problems that each member reports about itself.
+    pub(super) reported: BTreeMap<u64, Vec<MemberProblem>>,
+    /// Why the session that exposes cut-off followers could not be opened, if one was needed.
+    pub failed_session: Option<String>,
 }
 
 /// Determines the members of the ensemble, queries each of them, and measures their lag.
@@ -93,23 +98,29 @@ pub(crate) fn run(
 
     let second = settings.map(|settings| settings.quorum.second_site.clone()).filter(|site| !site.is_empty());
     let sites = second.map(|second| SiteMembers { first: configured.participants().collect(), second });
-    if let Some(probe) = surveyor.standalone() {
+    if let Some((address, probe)) = surveyor.standalone() {
+        let reported = problems::query(&surveyor.prober, &[(address, probe)]).concat();
         let probes = BTreeMap::from([(0, probe.clone())]);
         return Ok(EnsembleSurvey {
             ensemble: Ensemble::default(),
             source: MemberSource::Config,
             sites,
             probes,
+            reported: BTreeMap::from([(0, reported)]),
+            failed_session: None,
         });
     }
-    let (ensemble, source) = surveyor.members(configured)?;
+    let failed_session = request.confirms_members.then(|| surveyor.cause_write().err()).flatten();
+    let (ensemble, source) = surveyor.members(configured, failed_session.clone())?;
     let addresses = surveyor.addresses(&ensemble);
     ensure_distinct(&addresses)?;
     surveyor.query(addresses.values().cloned());
     let answer = |(id, address): (&u64, &HostPort)| Some((*id, surveyor.answer(address)?.clone()));
     let mut probes: BTreeMap<u64, ProbeResult> = addresses.iter().filter_map(answer).collect();
     measure_lag(&surveyor.prober, &addresses, &mut probes);
-    Ok(EnsembleSurvey { ensemble, source, sites, probes })
+    let servers: Vec<_> = probes.iter().map(|(id, probe)| (&addresses[id], probe)).collect();
+    let reported = probes.keys().copied().zip(problems::query(&surveyor.prober, &servers)).collect();
+    Ok(EnsembleSurvey { ensemble, source, sites, probes, reported, failed_session })
 }
 
 struct Surveyor<'a> {
@@ -156,27 +167,28 @@ impl Surveyor<'_> {
     }
 
     /// Returns the response of the first server if that server is standalone.
-    fn standalone(&self) -> Option<&ProbeResult> {
-        let (_, probe) = self.answers.first()?;
+    fn standalone(&self) -> Option<(&HostPort, &ProbeResult)> {
+        let (address, probe) = self.answers.first()?;
         let is_standalone = match self.connection.settings() {
             Some(settings) => !settings.quorum.is_distributed(),
             None => probe.mode() == "standalone",
         };
-        is_standalone.then_some(probe)
+        is_standalone.then_some((address, probe))
     }
 
     /// Determines the member list. The configuration znode is preferred, then the output of `conf` (the
     /// leader's, if available), and finally `zoo.cfg`.
-    fn members(&self, configured: Ensemble) -> Result<(Ensemble, MemberSource), SurveyError> {
+    fn members(
+        &self,
+        configured: Ensemble,
+        failed_session: Option<String>,
+    ) -> Result<(Ensemble, MemberSource), SurveyError> {
         let leader = self.answers.iter().find(|(_, probe)| probe.mode() == "leader");
         let of_conf = leader.into_iter().chain(&self.answers).find_map(|(_, probe)| probe.membership());
         let settings = self.connection.settings();
         let may_be_outdated = settings.is_none_or(|settings| settings.quorum.reconfig_enabled);
-        // Opening a session is a write. In an idle ensemble, that write exposes a follower that has lost
-        // contact with the leader, because the follower falls behind. A session is therefore opened before a
-        // member is stopped, even if `conf` has already listed the members.
         let opens_session = self.request.confirms_members || (may_be_outdated && of_conf.is_none());
-        let of_znode = opens_session.then(|| self.read_znode());
+        let of_znode = opens_session.then(|| failed_session.map_or_else(|| self.read_znode(), Err));
         match (of_znode, of_conf) {
             (Some(Ok(ensemble)), _) | (_, Some(ensemble)) => Ok((ensemble, MemberSource::Ensemble)),
             (Some(Err(why)), None) if settings.is_none() => Err(SurveyError::MembersUnknown(why)),
@@ -185,9 +197,8 @@ impl Surveyor<'_> {
         }
     }
 
-    /// Opens a session with one of the serving members and reads the member list from the configuration
-    /// znode.
-    fn read_znode(&self) -> Result<Ensemble, String> {
+    /// Returns the connect string of the members that are serving.
+    fn serving(&self) -> Result<String, String> {
         let serving = self.answers.iter().filter(|(_, probe)| probe.trouble.is_none());
         let serving: Vec<HostPort> = serving.map(|(address, _)| address.clone()).collect();
         if serving.is_empty() {
@@ -195,7 +206,19 @@ impl Surveyor<'_> {
                 |probe: &ProbeResult| Some(format!("{} {}", probe.server, probe.trouble.as_ref()?));
             return Err(self.answers.iter().find_map(|(_, probe)| describe(probe)).unwrap_or_default());
         }
-        let ensemble = read_members(self.connection, &join(&serving))?;
+        Ok(join(&serving))
+    }
+
+    /// Opens and closes a session, which is a write. In an idle ensemble, only a write exposes a follower that
+    /// has lost contact with the leader, because the follower then falls behind.
+    fn cause_write(&self) -> Result<(), String> {
+        self.connection.open(&self.serving()?).map_err(|error| error.to_string())?.close();
+        Ok(())
+    }
+
+    /// Reads the member list from the configuration znode.
+    fn read_znode(&self) -> Result<Ensemble, String> {
+        let ensemble = read_members(self.connection, &self.serving()?)?;
         ensemble
             .filter(|ensemble| !ensemble.members.is_empty())
             .ok_or_else(|| "the servers did not return a member list".to_owned())

@@ -21,6 +21,9 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
         for problem in &member.problems {
             writeln!(out, "problem: member {}: {problem}", member.id)?;
         }
+        for warning in &member.warnings {
+            writeln!(out, "warning: member {}: {warning}", member.id)?;
+        }
     }
     for problem in &report.problems {
         writeln!(out, "problem: {problem}")?;

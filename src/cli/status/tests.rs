@@ -1,5 +1,6 @@
 //! Tests of how `status --ensemble` evaluates given responses from the members.
 
+use super::problems;
 use super::report::{EnsembleHealth, SiteRole};
 use super::survey::{EnsembleSurvey, MemberSource, SiteMembers};
 use super::table;
@@ -38,6 +39,8 @@ fn survey(members: &str, more: &str) -> EnsembleSurvey {
         source: MemberSource::Config,
         sites: None,
         probes,
+        reported: std::collections::BTreeMap::new(),
+        failed_session: None,
     }
 }
 
@@ -53,6 +56,7 @@ fn set(survey: &mut EnsembleSurvey, id: u64, key: &str, value: &str) {
         _ => &mut probe.srvr,
     };
     lines.insert(key.to_owned(), value.to_owned());
+    survey.reported.insert(id, problems::from_metrics(probe));
 }
 
 #[test]
@@ -127,6 +131,8 @@ fn doubt_counts_against_stopping() {
     let mut survey = survey("LFF", "");
     survey.probes.remove(&3);
     assert_eq!(report(&survey).can_stop, [3]);
+    let without_session = EnsembleSurvey { failed_session: Some("no file".to_owned()), ..survey.clone() };
+    assert!(report(&without_session).can_stop.is_empty());
     survey.source = MemberSource::Unconfirmed("no session".to_owned());
     assert!(report(&survey).can_stop.is_empty());
     assert!(EnsembleHealth::new(&survey, Some(4)).is_err());

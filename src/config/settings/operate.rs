@@ -13,7 +13,7 @@ use super::tls::TlsSide;
 use crate::types::capacity::DataCapacity;
 
 /// All four-letter commands, as they are spelled in `4lw.commands.whitelist`.
-pub(crate) const FOUR_LETTER_WORDS: [&str; 19] = [
+pub(crate) const FOUR_LETTER_WORDS: [&str; 20] = [
     "ruok",
     "isro",
     "gtmk",
@@ -32,6 +32,7 @@ pub(crate) const FOUR_LETTER_WORDS: [&str; 19] = [
     "wchp",
     "hash",
     "mntr",
+    "hlth",
     "telnet close",
 ];
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::admin::console::report::ReportedProblem;
 use crate::metrics::Metrics;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::fair_share::FairShare;
@@ -10,6 +11,7 @@ use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
 use crate::server::telemetry::monitor::ServerMonitor;
+use crate::server::telemetry::problems;
 use crate::server::telemetry::status::Facts;
 
 /// The admin server's handles to the rest of the server. It is assembled once, at startup.
@@ -60,6 +62,12 @@ impl AdminContext {
 
     pub(super) fn ended_sessions(&self) -> &EndedSessions {
         &self.ended_sessions
+    }
+
+    /// Returns this server's problems in the form that the console shows.
+    pub(super) fn problems(&self) -> Vec<ReportedProblem> {
+        let all = problems::all(&self.monitor).into_iter();
+        all.map(|problem| ReportedProblem::new(problem.what, problem.kind.remedy())).collect()
     }
 
     /// Returns the audit log, if auditing is enabled.

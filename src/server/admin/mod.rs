@@ -13,7 +13,6 @@
 //! | `probes` | health probes for orchestrators and load balancers |
 //! | `pages` | the pages of the console |
 //! | `actions` | ends a session or transfers the leadership at an operator's request |
-//! | `problems` | detects problems on this server |
 //! | `browse`, `search` | list the children of a znode, and search for znodes by name |
 //! | `limit_use` | reports how much of each limit is in use |
 //! | `members`, `reports` | query the other members, and answer their queries |
@@ -34,7 +33,6 @@ mod limit_use;
 mod members;
 pub(crate) mod pages;
 mod probes;
-mod problems;
 mod reports;
 pub mod rescue;
 mod search;

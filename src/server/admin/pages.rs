@@ -18,7 +18,6 @@ use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lin
 use super::identity::{AuthenticatedUser, is_basic};
 use super::limit_use::limit_lines;
 use super::members::{MemberAnswers, MemberQuerier, NoAnswer};
-use super::problems::problems;
 use super::reports;
 use super::search::search;
 use super::session_lists;
@@ -210,7 +209,7 @@ impl ConsoleRequest<'_> {
                 let (view, problems) = self.ensemble(&facts);
                 (Some(view), problems)
             }
-            None => (None, problems(self.context, clock::wall_ms() / 1000)),
+            None => (None, self.context.problems()),
         };
         Overview {
             now: clock::now(),

@@ -3,40 +3,70 @@
 //! | path | status 200 | status 503 |
 //! |---|---|---|
 //! | `/livez` | the process is running | the server has stopped serving permanently |
-//! | `/readyz` | the server accepts reads and writes | the server is not serving, is cut off, is about to stop, lags too far, or is read-only |
+//! | `/readyz` | the server accepts reads and writes | the server is not serving, is cut off, is about to stop, lags too far, is read-only, or cannot authenticate clients |
 //! | `/leaderz` | the server is ready, and is the leader or standalone | the server is not ready or not the leader |
+//!
+//! `/readyz/problems` adds the list of problems to the answer of `/readyz`. It is an ordinary request.
 //!
 //! # Invariants
 //!
 //! * A probe never blocks, and is not queued behind other HTTP requests.
 //! * A probe needs no authentication, so its response contains nothing but a short status text.
 
-use crate::metrics::Metrics;
+use super::context::AdminContext;
 use crate::net::http::{Reply, StatusCode};
 use crate::replica::LagLevel;
-use crate::server::state::ServerState;
+use crate::server::telemetry::problems;
 use crate::types::ServerRole;
+use crate::types::problem::{self, Disclosure, Impact};
+
+pub(super) const PROBLEMS: &str = "/readyz/problems";
+
+/// The status text of a probe that has passed or failed.
+type ProbeVerdict = Result<&'static str, &'static str>;
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
-pub(crate) fn probe(path: &str, state: &ServerState, metrics: &Metrics) -> Option<Reply> {
-    let mode = state.serving().filter(|_| !state.is_draining() && metrics.own.cut_off.get() == 0).map(|_| {
-        state.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
-    });
-    let (well, word) = match path {
-        "/livez" if state.is_stopped() => (false, "stopped"),
-        "/livez" => (true, "alive"),
-        "/readyz" => match mode {
-            None => (false, "not serving"),
-            Some(ServerRole::ReadOnly) => (false, "read-only"),
-            Some(_) if metrics.own.lagging.get() == LagLevel::Stale as u64 => (false, "lagging"),
-            Some(mode) => (true, mode.as_str()),
-        },
-        "/leaderz" => match mode {
-            Some(mode @ (ServerRole::Leader | ServerRole::Standalone)) => (true, mode.as_str()),
-            _ => (false, "not the leader"),
+pub(super) fn probe(path: &str, context: &AdminContext) -> Option<Reply> {
+    let verdict = match path {
+        "/livez" if context.state().is_stopped() => Err("stopped"),
+        "/livez" => Ok("alive"),
+        "/readyz" => readiness(context).map(ServerRole::as_str),
+        "/leaderz" => match readiness(context) {
+            Ok(mode @ (ServerRole::Leader | ServerRole::Standalone)) => Ok(mode.as_str()),
+            _ => Err("not the leader"),
         },
         _ => return None,
     };
-    let status = if well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Some(Reply::text(status, format!("{word}\n")))
+    Some(reply(verdict, ""))
+}
+
+/// Answers [`PROBLEMS`]. Nothing is withheld, because `monitor` needs no authentication either.
+pub(super) fn list_problems(context: &AdminContext) -> Reply {
+    let list = problem::report(&problems::kinds(context.monitor()), Disclosure::Full);
+    reply(readiness(context).map(ServerRole::as_str), &list)
+}
+
+/// Returns the role of a server that is ready, or the reason why it is not.
+fn readiness(context: &AdminContext) -> Result<ServerRole, &'static str> {
+    let state = context.state();
+    let own = &context.metrics().own;
+    if state.serving().is_none() || state.is_draining() || own.cut_off.get() > 0 {
+        return Err("not serving");
+    }
+    let recorded = problems::recorded(context.monitor());
+    if let Some(problem) = recorded.iter().find(|problem| problem.kind.impact() == Impact::Unavailable) {
+        return Err(problem.kind.name());
+    }
+    match state.ensemble_status().map_or(ServerRole::Standalone, |status| status.mode()) {
+        ServerRole::ReadOnly => Err("read-only"),
+        _ if own.lagging.get() == LagLevel::Stale as u64 => Err("lagging"),
+        mode => Ok(mode),
+    }
+}
+
+fn reply(verdict: ProbeVerdict, details: &str) -> Reply {
+    match verdict {
+        Ok(text) => Reply::text(StatusCode::OK, format!("{text}\n{details}")),
+        Err(text) => Reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("{text}\n{details}")),
+    }
 }

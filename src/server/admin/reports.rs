@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use super::context::AdminContext;
 use super::identity::Authenticator;
-use super::problems::problems;
 use crate::admin::StatusSource as _;
 use crate::admin::console::overview::without_date;
 use crate::admin::console::report::{
@@ -119,7 +118,7 @@ pub(crate) fn status(context: &AdminContext) -> MemberReport {
             .iter()
             .map(|learner| (learner.server.0.cast_unsigned(), learner.acked.0))
             .collect(),
-        problems: problems(context, clock::wall_ms() / 1000),
+        problems: context.problems(),
     }
 }
 

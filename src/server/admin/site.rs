@@ -100,6 +100,9 @@ impl AdminSite {
             let reply = Reply::text(StatusCode::METHOD_NOT_ALLOWED, "only GET, HEAD and POST are allowed\n");
             return reply.with(header::ALLOW, "GET, HEAD, POST");
         }
+        if asked.path == super::probes::PROBLEMS {
+            return super::probes::list_problems(&self.context);
+        }
         if asked.path == LOGOUT {
             return log_out(&asked);
         }
@@ -466,7 +469,7 @@ impl HttpHandler for AdminSite {
         if *method != Method::GET && *method != Method::HEAD {
             return None;
         }
-        super::probes::probe(path, self.context.state(), self.context.metrics())
+        super::probes::probe(path, &self.context)
     }
 
     fn plaintext_accepted(&self) {

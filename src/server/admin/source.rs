@@ -23,6 +23,7 @@ use crate::metrics::{Gauges, Metrics};
 use crate::server::ensemble::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
 use crate::tree::{SessionScan, UsageScan};
+use crate::types::problem::ProblemKind;
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The placeholder that replaces a secret.
@@ -200,6 +201,10 @@ impl StatusSource for LiveSource<'_> {
 
     fn server(&self) -> ServerStatus {
         self.plain.server()
+    }
+
+    fn problems(&self) -> Vec<ProblemKind> {
+        self.plain.problems()
     }
 
     fn conf(&self) -> ConfStatus {

@@ -7,6 +7,7 @@
 //! | [`monitor`] | the view of the running server from which reports are produced |
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
+//! | [`problems`] | detects the problems that the server reports about itself |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
@@ -15,6 +16,7 @@ pub(crate) mod ended_sessions;
 pub(crate) mod gauges;
 pub(crate) mod monitor;
 pub(crate) mod observer;
+pub(crate) mod problems;
 pub(crate) mod request_metrics;
 pub(crate) mod scrape;
 pub(crate) mod sessions;

@@ -98,6 +98,7 @@ impl Scraper {
             large: serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default(),
             max_buffer: self.monitor.facts().max_buffer,
             limits: limits(self.monitor.admission().fair_share()),
+            problems: super::problems::kinds(&self.monitor),
             audit_enabled: self.audited,
             serving: serving.is_some(),
             mode: mode.as_str(),

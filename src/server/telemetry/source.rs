@@ -23,6 +23,7 @@ use crate::os::{clock, process};
 use crate::proto::OpCode;
 use crate::replica::{Conn, ConnPhase, Shared};
 use crate::server::clients::listeners::session_timeout;
+use crate::types::problem::ProblemKind;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
 use crate::watch::ListingEntry;
 
@@ -161,6 +162,10 @@ impl StatusSource for WordSource<'_> {
             status.node_count = store.tree.node_count() as u64;
         }
         status
+    }
+
+    fn problems(&self) -> Vec<ProblemKind> {
+        super::problems::kinds(self.monitor)
     }
 
     fn conf(&self) -> ConfStatus {

@@ -133,7 +133,10 @@ pub mod words {
         }
         let list = Whitelist::new(&setting, false);
         for word in Word::ALL {
-            assert_eq!(list.allows(*word), *word == Word::Srvr || setting.allows(word.name()));
+            assert_eq!(
+                list.allows(*word),
+                matches!(word, Word::Srvr | Word::Hlth) || setting.allows(word.name())
+            );
         }
     }
 }

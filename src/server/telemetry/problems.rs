@@ -1,0 +1,102 @@
+//! Detects the problems of this server, for `oxkeeper status`, `/readyz`, the console and the metrics.
+
+use super::monitor::ServerMonitor;
+use crate::admin::console::units;
+use crate::disk::Disk as _;
+use crate::os::clock;
+use crate::os::disk::RealDisk;
+use crate::types::problem::{Problem, ProblemKind};
+use crate::types::usage::is_near_max_buffer;
+
+/// A certificate is reported if it expires within this many seconds.
+const CERTIFICATE_WARNING_SECONDS: i64 = 30 * 86_400;
+/// A disk is reported if less than this percentage of it is free.
+const MIN_FREE_DISK_PERCENT: u64 = 10;
+/// With more outstanding requests than this, the server is reported as unable to keep up.
+const MAX_OUTSTANDING_REQUESTS: usize = 1000;
+/// The standby site is reported if it lags by at least this many seconds.
+const SITE_LAG_WARNING_SECONDS: u64 = 10;
+
+/// Returns all problems, the most serious first. This may wait for the tree's lock and the file system.
+pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
+    let mut all = recorded(monitor);
+    all.extend(of_certificates(monitor));
+    all.extend(of_disks(monitor));
+    all.extend(of_load(monitor));
+    all.sort_by_key(|problem| problem.kind);
+    all.dedup();
+    all
+}
+
+/// Returns each kind in [`all`] once.
+pub(crate) fn kinds(monitor: &ServerMonitor) -> Vec<ProblemKind> {
+    let mut kinds: Vec<ProblemKind> = all(monitor).iter().map(|problem| problem.kind).collect();
+    kinds.dedup();
+    kinds
+}
+
+/// Returns the problems that other threads have recorded, without blocking. They include all that make the
+/// server unavailable.
+pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
+    let own = &monitor.metrics().own;
+    let values = [
+        (ProblemKind::StorageFailed, monitor.metrics().unrecoverable_error_count.get()),
+        (ProblemKind::CutOff, own.cut_off.get()),
+        (ProblemKind::DiskStalled, own.disk_stalled.get()),
+        (ProblemKind::LeaderRefused, own.leader_refused.get()),
+        (ProblemKind::SiteUnconfirmed, own.site_unconfirmed.get()),
+        (ProblemKind::Relearning, own.relearning.get()),
+        (ProblemKind::AuditUnwritable, own.audit_unwritable.get()),
+        (ProblemKind::Lagging, own.lagging.get()),
+        (ProblemKind::MemoryLow, own.memory_low.get()),
+        (ProblemKind::DamagedFilesKept, own.damaged_sets_kept.get()),
+        (ProblemKind::AclsDisabled, own.skip_acl_enabled.get()),
+        (ProblemKind::SecretsExposed, own.secrets_readable_by_others.get()),
+    ];
+    let raised = values.into_iter().filter(|(_, value)| *value > 0).map(|(kind, _)| Problem::from(kind));
+    raised.collect()
+}
+
+fn of_certificates(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {
+    let now = clock::wall_ms() / 1000;
+    let expiries = monitor.keys().certificate_expiries().into_iter();
+    expiries.filter(move |(_, end)| end - now < CERTIFICATE_WARNING_SECONDS).map(move |(port, end)| {
+        let (kind, when) = match (end - now).div_euclid(86_400) {
+            ..0 => (ProblemKind::CertificateExpired, "has expired".to_owned()),
+            0 => (ProblemKind::CertificateExpiring, "expires in less than a day".to_owned()),
+            days => (ProblemKind::CertificateExpiring, format!("expires in {days} days")),
+        };
+        Problem::new(kind, format!("the certificate of the {port} port {when}"))
+    })
+}
+
+fn of_disks(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {
+    let facts = monitor.facts();
+    [("dataDir", &facts.snapshots), ("dataLogDir", &facts.logs)].into_iter().filter_map(|(dir, path)| {
+        let space = RealDisk::new().space(path).ok()??;
+        (space.free < space.total / 100 * MIN_FREE_DISK_PERCENT).then(|| {
+            let what = format!("the disk that holds {dir} has only {} free", units::bytes(space.free));
+            Problem::new(ProblemKind::DiskLow, what)
+        })
+    })
+}
+
+fn of_load(monitor: &ServerMonitor) -> Vec<Problem> {
+    let mut found = Vec::new();
+    if let lag @ SITE_LAG_WARNING_SECONDS.. = monitor.metrics().own.site_lag_seconds.get() {
+        let what = format!("this member is {lag} s behind the active site");
+        found.push(Problem::new(ProblemKind::SiteLagging, what));
+    }
+    let Some(shared) = monitor.state().shared() else { return found };
+    let large = shared.store().tree.large_znodes(1);
+    let max_buffer = monitor.facts().max_buffer;
+    if large.data.iter().chain(&large.lists).any(|znode| is_near_max_buffer(znode.bytes, max_buffer)) {
+        found.push(ProblemKind::ZnodeNearLimit.into());
+    }
+    let waiting = shared.outstanding();
+    if waiting > MAX_OUTSTANDING_REQUESTS {
+        let what = format!("{waiting} requests are waiting to be processed");
+        found.push(Problem::new(ProblemKind::RequestsQueued, what));
+    }
+    found
+}

@@ -1,0 +1,212 @@
+//! The problems that a running server can report about itself.
+//!
+//! `oxkeeper status`, `/readyz`, the console and the gauge `oxkeeper_problem` all use this one list.
+//!
+//! # Invariants
+//!
+//! * A released name does not change, because alert rules select by it.
+
+/// How urgently an operator has to act. This is the label `severity` of the gauge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Warning,
+    Critical,
+}
+
+impl Urgency {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Urgency::Warning => "warning",
+            Urgency::Critical => "critical",
+        }
+    }
+}
+
+/// What a problem means for the health of its server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Impact {
+    /// The server is healthy for now.
+    Advisory,
+    /// The server works, but is not healthy.
+    Degraded,
+    /// The ensemble cannot rely on this member if another one stops.
+    Unreliable,
+    /// Like `Unreliable`, and new clients should go to another member.
+    Unavailable,
+}
+
+impl Impact {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Impact::Advisory => "advisory",
+            Impact::Degraded => "degraded",
+            Impact::Unreliable => "unreliable",
+            Impact::Unavailable => "unavailable",
+        }
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Impact> {
+        let all = [Impact::Advisory, Impact::Degraded, Impact::Unreliable, Impact::Unavailable];
+        all.into_iter().find(|impact| impact.name() == name)
+    }
+}
+
+macro_rules! kinds {
+    ($($kind:ident $name:literal $urgency:ident $impact:ident $what:literal, $remedy:literal;)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum ProblemKind {
+            $($kind,)*
+        }
+
+        impl ProblemKind {
+            /// All kinds, the most serious first.
+            pub(crate) const ALL: &[ProblemKind] = &[$(ProblemKind::$kind,)*];
+
+            pub(crate) fn name(self) -> &'static str {
+                match self { $(ProblemKind::$kind => $name,)* }
+            }
+
+            pub(crate) fn urgency(self) -> Urgency {
+                match self { $(ProblemKind::$kind => Urgency::$urgency,)* }
+            }
+
+            pub(crate) fn impact(self) -> Impact {
+                match self { $(ProblemKind::$kind => Impact::$impact,)* }
+            }
+
+            pub(crate) fn description(self) -> &'static str {
+                match self { $(ProblemKind::$kind => $what,)* }
+            }
+
+            pub(crate) fn remedy(self) -> &'static str {
+                match self { $(ProblemKind::$kind => $remedy,)* }
+            }
+        }
+    };
+}
+
+kinds! {
+    StorageFailed "storage_failed" Critical Unavailable
+        "the storage has failed",
+        "check the log; this server no longer acknowledges writes";
+    CutOff "cut_off" Critical Unavailable
+        "this member has lost contact with the ensemble",
+        "check the network between the members";
+    AuthenticationUnavailable "authentication_unavailable" Critical Unavailable
+        "new clients cannot authenticate",
+        "run oxkeeper doctor keytab and oxkeeper doctor tls on this host";
+    DiskStalled "disk_stalled" Critical Unreliable
+        "the disk is not responding",
+        "check the devices that hold dataDir and dataLogDir";
+    LeaderRefused "leader_refused" Critical Unreliable
+        "the leader lacks committed transactions that this member has",
+        "decide which data to keep; this member's log explains how";
+    SiteUnconfirmed "site_unconfirmed" Critical Unreliable
+        "the other site does not respond and may have been promoted",
+        "restore the connection between the sites, or run oxkeeper promote --dry-run to assess the situation";
+    MemberCertificateInvalid "member_certificate_invalid" Critical Unreliable
+        "the other members will refuse this member's certificate at the next election",
+        "run oxkeeper doctor tls, and renew the certificate or the revocation list that it names";
+    Relearning "relearning" Warning Unreliable
+        "this member has no data that it can trust",
+        "check that a majority of the other members is serving; if all members were restored from an older \
+         snapshot, see oxkeeper restore --accept-older";
+    CertificateExpired "certificate_expired" Critical Degraded
+        "a certificate has expired",
+        "replace the certificate in its file; the server loads it without a restart";
+    KeytabOutdated "keytab_outdated" Critical Degraded
+        "the KDC issues tickets for a key that is not in the keytab",
+        "export the keytab again; the server loads it without a restart";
+    AuditUnwritable "audit_unwritable" Critical Degraded
+        "the audit log cannot be written",
+        "check the disk that holds audit.file, and the file's permissions";
+    CertificateRejected "certificate_rejected" Warning Degraded
+        "a changed key store or trust store was refused, and the previous one is still in use",
+        "correct the file that the log names before the next restart";
+    KeytabRejected "keytab_rejected" Warning Degraded
+        "a changed keytab was refused, and the previous keys are still in use",
+        "run oxkeeper doctor keytab, and correct the file before the next restart";
+    Lagging "lagging" Warning Degraded
+        "this member applies transactions more slowly than the leader commits them",
+        "check its CPU and the watches of its clients";
+    MemoryLow "memory_low" Warning Degraded
+        "the memory for znodes is nearly full; writes that add data fail once it is full",
+        "find the largest subtrees on the Usage page and delete znodes, or add memory";
+    DamagedFilesKept "damaged_files_kept" Warning Degraded
+        "damaged files were set aside",
+        "check the disk, then remove version-2.damaged-*";
+    CertificateExpiring "certificate_expiring" Warning Advisory
+        "a certificate expires soon",
+        "replace the certificate in its file; the server loads it without a restart";
+    DiskLow "disk_low" Warning Advisory
+        "the disk that holds dataDir or dataLogDir is nearly full",
+        "free up space; writes fail once the disk is full";
+    ZnodeNearLimit "znode_near_limit" Warning Advisory
+        "a znode or a list of children has reached 80 % of jute.maxbuffer",
+        "the Usage page lists the largest znodes";
+    SiteLagging "site_lagging" Warning Advisory
+        "this member is behind the active site",
+        "check the network between the sites and the secondSite.bandwidth setting";
+    RequestsQueued "requests_queued" Warning Advisory
+        "many requests are waiting to be processed",
+        "find the busiest client on the Usage page, and set a limit for it";
+    AclsDisabled "acls_disabled" Warning Advisory
+        "ACLs are not checked, so every client has full access",
+        "remove skipACL from the configuration";
+    SecretsExposed "secrets_exposed" Warning Advisory
+        "files that contain secrets are readable by other users",
+        "run the commands that oxkeeper check prints";
+}
+
+impl ProblemKind {
+    pub(crate) fn parse(name: &str) -> Option<ProblemKind> {
+        ProblemKind::ALL.iter().copied().find(|kind| kind.name() == name)
+    }
+
+    /// Returns whether the problem is a missing protection, which a client should not be able to ask about.
+    pub(crate) fn is_confidential(self) -> bool {
+        matches!(self, ProblemKind::AuditUnwritable | ProblemKind::AclsDisabled | ProblemKind::SecretsExposed)
+    }
+}
+
+/// One occurrence of a problem.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Problem {
+    pub kind: ProblemKind,
+    /// The description of this case. It may name files and principals, so it is only for operators.
+    pub what: String,
+}
+
+impl Problem {
+    pub(crate) fn new(kind: ProblemKind, what: String) -> Problem {
+        Problem { kind, what }
+    }
+}
+
+impl From<ProblemKind> for Problem {
+    fn from(kind: ProblemKind) -> Problem {
+        Problem::new(kind, kind.description().to_owned())
+    }
+}
+
+/// The first line of a [`report`], which distinguishes an empty list from a missing answer.
+pub(crate) const REPORT_HEADING: &str = "Problems:\n";
+/// Replaces the name of a confidential problem in a public [`report`].
+pub(crate) const UNDISCLOSED: &str = "undisclosed";
+
+/// Whether the reader of a report may learn about confidential problems.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Disclosure {
+    Public,
+    /// The reader has access to the metrics, which show the same.
+    Full,
+}
+
+/// Formats one line for each problem, with its name and its impact.
+pub(crate) fn report(kinds: &[ProblemKind], disclosure: Disclosure) -> String {
+    let lines = kinds.iter().map(|kind| {
+        let is_hidden = disclosure == Disclosure::Public && kind.is_confidential();
+        format!("{}\t{}\n", if is_hidden { UNDISCLOSED } else { kind.name() }, kind.impact().name())
+    });
+    std::iter::once(REPORT_HEADING.to_owned()).chain(lines).collect()
+}
