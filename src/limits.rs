@@ -426,6 +426,10 @@ pub(crate) const TLS_KEY_ITERATIONS: u64 = 2_000_000;
 /// deep.
 pub(crate) const TLS_DER_DEPTH: usize = 24;
 
+/// Maximum number of certificates that are sent with a key, and that OpenSSL reads from a peer's chain. Further
+/// ones are ignored. Java refuses a longer chain.
+pub(crate) const TLS_CHAIN_CERTIFICATES: usize = 10;
+
 /// Maximum size of a password file, in bytes. A larger file is rejected.
 pub(crate) const TLS_PASSWORD_BYTES: usize = 4096;
 

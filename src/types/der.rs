@@ -134,6 +134,11 @@ impl<'a> Der<'a> {
         Ok(element)
     }
 
+    /// Iterates over the remaining elements, stopping at the first malformed one.
+    pub(crate) fn elements(mut self) -> impl Iterator<Item = Element<'a>> {
+        std::iter::from_fn(move || self.element().ok())
+    }
+
     /// Reads the next element if it has the given tag.
     pub(crate) fn optional(&mut self, tag: u8) -> Option<Element<'a>> {
         self.expect(tag).ok()

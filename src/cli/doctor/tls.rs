@@ -140,7 +140,7 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
 
 fn report_store_type(name: &str, of: &TlsStoreSettings, report: &mut DoctorReport) {
     if let Some(file) = &of.location {
-        let kind = store::kind_of(of, file).map_or_else(|e| e.to_string(), |kind| format!("{kind:?}"));
+        let kind = store::Format::of_file(file).map_or_else(|e| e.to_string(), |kind| format!("{kind:?}"));
         report.add_fact(name, format!("{} ({kind})", file.display()));
     }
 }

@@ -157,7 +157,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the key store. If unset, the file extension determines it. BCFKS is not \
+                "Format of the key store. Optional, because the content determines it. BCFKS is not \
                  supported."
             ),
             trust_store_location: row!(
@@ -198,7 +198,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the trust store. If unset, the file extension determines it. BCFKS is not \
+                "Format of the trust store. Optional, because the content determines it. BCFKS is not \
                  supported."
             ),
             context_supplier_class: row!(

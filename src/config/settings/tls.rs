@@ -43,7 +43,7 @@ pub struct TlsStoreSettings {
     pub password: Secret,
     /// `passwordPath`: a file that holds the password. Takes precedence over `password`.
     pub password_path: Option<PathBuf>,
-    /// `type`, or `None` to determine the format from the file extension.
+    /// `type`. The file's content determines how it is read.
     pub kind: Option<StoreKind>,
 }
 
@@ -178,7 +178,7 @@ impl TlsSide {
     }
 }
 
-/// Parses a store type. `None` means that the file extension determines the format.
+/// Parses a store type.
 fn kind_of(word: &str) -> Option<StoreKind> {
     match word {
         "JKS" => Some(StoreKind::Jks),

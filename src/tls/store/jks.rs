@@ -14,7 +14,8 @@
 use sha1::{Digest as _, Sha1};
 use zeroize::Zeroizing;
 
-use super::{BadStore, Entries, KeyEntry, chain_from};
+use super::chain::chain_from;
+use super::{BadStore, Entries, KeyEntry};
 use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OCTET_STRING, SEQUENCE};
@@ -82,7 +83,7 @@ fn parse_entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
         reader.take(8)?; // Skip the creation date.
         match kind {
             KEY_ENTRY => {
-                let key = decrypt_key(reader.block()?, password)?;
+                let key = decrypt_key(reader.block()?, password);
                 let length = charge_entries(reader.u32()?, &mut budget)?;
                 let mut certificates = Vec::new();
                 for _ in 0..length {
@@ -91,7 +92,10 @@ fn parse_entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
                 let (own, others) = certificates
                     .split_first()
                     .ok_or(BadStore::Malformed("has a key without certificates"))?;
-                found.keys.push(KeyEntry { key, chain: chain_from(own.clone(), others) });
+                match key {
+                    Err(BadStore::Password) => found.locked_keys += 1,
+                    key => found.keys.push(KeyEntry { key: key?, chain: chain_from(own.clone(), others) }),
+                }
             }
             TRUSTED_ENTRY => found.trusted.push(reader.certificate(version)?.to_vec()),
             _ => return Err(BadStore::Malformed("is a JKS file with an entry of an unknown type")),

@@ -5,16 +5,19 @@
 //! | [`pem`] | PEM, including encrypted keys |
 //! | [`pkcs12`] | PKCS#12, including legacy encryption algorithms |
 //! | [`jks`] | Java key stores |
+//! | [`bundle`] | DER certificates and PKCS#7 bundles |
 //!
-//! As in ZooKeeper, the format is taken from the store's `type` setting or, if that is not set, from the file
-//! extension. As in Java 9 and later, a store that is declared as JKS may actually be PKCS#12, and vice
-//! versa.
+//! The format is recognized by the file's content, whatever its extension and the store's `type` setting.
 //!
 //! # Invariants
 //!
 //! * The size of a file and the number of its entries are limited.
 //! * Private keys are zeroed in memory when they are dropped, and passwords are held in [`Secret`]s.
 
+mod ber;
+mod bundle;
+mod chain;
+mod ciphers;
 pub mod jks;
 pub(crate) mod pem;
 pub mod pkcs12;
@@ -22,13 +25,15 @@ pub mod pkcs12;
 use std::io::Read as _;
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use openssl::pkey::{PKey, Private};
 use zeroize::Zeroizing;
 
-use super::certificate::Certificate;
 use super::error::TlsError;
 use super::fips::FIPS;
 use crate::config::Secret;
-use crate::config::settings::{StoreKind, TlsStoreSettings};
+use crate::config::settings::TlsStoreSettings;
 use crate::limits::{TLS_PASSWORD_BYTES, TLS_STORE_BYTES};
 
 /// A private key with its certificate chain.
@@ -37,6 +42,13 @@ pub struct KeyEntry {
     pub key: Zeroizing<Vec<u8>>,
     /// The DER-encoded certificate for the key, followed by any intermediate certificates.
     pub chain: Vec<Vec<u8>>,
+}
+
+impl KeyEntry {
+    fn new(key: &PKey<Private>, chain: Vec<Vec<u8>>) -> Result<KeyEntry, BadStore> {
+        let unknown = |_| BadStore::Malformed("has a private key of an unknown type");
+        Ok(KeyEntry { key: Zeroizing::new(key.private_key_to_pkcs8().map_err(unknown)?), chain })
+    }
 }
 
 impl std::fmt::Debug for KeyEntry {
@@ -50,6 +62,8 @@ impl std::fmt::Debug for KeyEntry {
 pub struct Entries {
     /// The private keys, in the order in which they appear in the file.
     pub keys: Vec<KeyEntry>,
+    /// The number of keys that have a password of their own. They belong to other users of a shared store.
+    pub locked_keys: usize,
     /// The DER-encoded trusted certificates.
     pub trusted: Vec<Vec<u8>>,
 }
@@ -81,7 +95,7 @@ impl BadStore {
             BadStore::Malformed(what) => TlsError::file(
                 file,
                 what,
-                "check that the file is complete and matches the configured store type",
+                "check that the file is complete, and is in PEM, DER, PKCS#7, PKCS#12 or JKS format",
             ),
             BadStore::TooLarge => TlsError::file(
                 file,
@@ -133,47 +147,56 @@ pub(crate) fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> 
     Ok(Secret::new(line.unwrap_or(text)))
 }
 
-/// Returns the configured format of a store or, if none is configured, the format that its file extension
-/// implies.
-///
-/// # Errors
-///
-/// Returns an error if the format cannot be determined or is BCFKS.
-pub(crate) fn kind_of(store: &TlsStoreSettings, file: &Path) -> Result<StoreKind, TlsError> {
-    let name = file.to_string_lossy().to_ascii_lowercase();
-    let by_name = [
-        (".jks", StoreKind::Jks),
-        (".pem", StoreKind::Pem),
-        (".p12", StoreKind::Pkcs12),
-        (".bcfks", StoreKind::Bcfks),
-    ];
-    let found =
-        store.kind.or_else(|| by_name.iter().find(|(ext, _)| name.ends_with(ext)).map(|(_, kind)| *kind));
-    match found {
-        Some(StoreKind::Bcfks) => Err(TlsError::file(
-            file,
-            "is a BCFKS store (a format of the Bouncy Castle library for Java), which is not supported",
-            "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12",
-        )),
-        Some(kind) => Ok(kind),
-        None => Err(TlsError::file(
-            file,
-            "has no recognized extension, so its format is unknown",
-            "rename it to end in .jks, .pem or .p12, or set the store's type setting to JKS, PEM or PKCS12",
-        )),
+/// The format of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    Pem,
+    Der,
+    Pkcs7,
+    Pkcs12,
+    Jks,
+    Jceks,
+    Bcfks,
+    /// One of the other formats in Base64, without PEM's `BEGIN` and `END` lines.
+    Base64,
+}
+
+impl Format {
+    /// Recognizes the format by content. Anything unknown counts as PEM, whose parser describes the file.
+    fn of(bytes: &[u8]) -> Format {
+        // A BCFKS store starts with its encryption algorithm, PBES2, inside three sequences.
+        const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
+        match () {
+            () if bytes.starts_with(&jks::MAGIC) => Format::Jks,
+            () if bytes.starts_with(&jks::JCEKS_MAGIC) => Format::Jceks,
+            () if pkcs12::has_header(bytes) => Format::Pkcs12,
+            () if is_base64(bytes) => Format::Base64,
+            () if !bundle::is_binary(bytes) || pem::has_section(bytes) => Format::Pem,
+            () if bundle::is_pkcs7(bytes) => Format::Pkcs7,
+            () if bytes.windows(PBES2.len()).take(16).skip(10).any(|id| id == PBES2) => Format::Bcfks,
+            () => Format::Der,
+        }
+    }
+
+    /// Returns the format of `file`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read.
+    pub(crate) fn of_file(file: &Path) -> Result<Format, TlsError> {
+        Ok(Format::of(&read_bounded(file, TLS_STORE_BYTES)?))
     }
 }
 
-/// Reads the store in `file`, using the format and password from the settings in `store`.
+/// Reads the store in `file`, using the password from the settings in `store`.
 ///
 /// # Errors
 ///
 /// Returns an error if the store or its password file cannot be read, or if the store cannot be parsed.
 pub(crate) fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, TlsError> {
-    let kind = kind_of(store, file)?;
     let bytes = read_bounded(file, TLS_STORE_BYTES)?;
     let password = password_of(store)?;
-    parse(kind, &bytes, &password).map_err(|bad| {
+    parse(&bytes, &password).map_err(|bad| {
         let from = store.password_path.as_deref().filter(|_| bad == BadStore::Password);
         from.and_then(|from| diagnose_password_file(from, &password, file))
             .unwrap_or_else(|| bad.with_file(file))
@@ -202,7 +225,7 @@ fn diagnose_password_file(from: &Path, password: &Secret, store: &Path) -> Optio
 /// store.
 fn is_base64(bytes: &[u8]) -> bool {
     let known = |b: &u8| b.is_ascii_alphanumeric() || b.is_ascii_whitespace() || b"+/=".contains(b);
-    !bytes.is_empty() && bytes.iter().all(known)
+    !bytes.trim_ascii().is_empty() && bytes.iter().all(known)
 }
 
 /// Parses the contents of a store.
@@ -211,48 +234,46 @@ fn is_base64(bytes: &[u8]) -> bool {
 ///
 /// Returns an error if the password is wrong, or if the store is malformed, too large or in an unsupported
 /// format.
-pub fn parse(kind: StoreKind, bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
-    // JKS and PKCS#12 are distinguished by content, whichever of the two was configured.
-    match kind {
-        StoreKind::Pem => pem::parse(bytes, password),
-        StoreKind::Bcfks => Err(BadStore::Unsupported("is a BCFKS store", "convert it to PKCS12")),
-        StoreKind::Jks | StoreKind::Pkcs12 if bytes.starts_with(&jks::JCEKS_MAGIC) => {
-            Err(BadStore::Unsupported(
-                "is a JCEKS store, which is not supported",
-                "convert it with keytool -importkeystore -srcstoretype JCEKS -deststoretype PKCS12",
-            ))
+pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+    match Format::of(bytes) {
+        Format::Pem => pem::parse(bytes, password),
+        Format::Der | Format::Pkcs7 => Ok(Entries { trusted: bundle::parse(bytes)?, ..Entries::default() }),
+        Format::Pkcs12 => pkcs12::parse(bytes, password),
+        Format::Jks if FIPS => Err(BadStore::Unsupported(
+            "is a JKS store, which the FIPS build does not support because JKS relies on SHA-1",
+            "convert it with keytool -importkeystore -srcstoretype JKS -deststoretype PKCS12",
+        )),
+        Format::Jks => jks::parse(bytes, password),
+        Format::Jceks => Err(BadStore::Unsupported(
+            "is a JCEKS store, which is not supported",
+            "convert it with keytool -importkeystore -srcstoretype JCEKS -deststoretype PKCS12",
+        )),
+        Format::Bcfks => Err(BadStore::Unsupported(
+            "is a BCFKS store (a format of the Bouncy Castle library for Java), which is not supported",
+            "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12",
+        )),
+        Format::Base64 => {
+            let mut text = Zeroizing::new(bytes.to_vec());
+            text.retain(|byte| !byte.is_ascii_whitespace());
+            match STANDARD.decode(&*text).map(Zeroizing::new) {
+                Ok(decoded) if !is_base64(&decoded) => parse(&decoded, password),
+                _ => pem::parse(bytes, password),
+            }
         }
-        StoreKind::Jks | StoreKind::Pkcs12 if FIPS && bytes.starts_with(&jks::MAGIC) => {
-            Err(BadStore::Unsupported(
-                "is a JKS store, which the FIPS build does not support because JKS relies on SHA-1",
-                "convert it with keytool -importkeystore -srcstoretype JKS -deststoretype PKCS12",
-            ))
-        }
-        StoreKind::Jks | StoreKind::Pkcs12 if bytes.starts_with(&jks::MAGIC) => jks::parse(bytes, password),
-        StoreKind::Jks | StoreKind::Pkcs12 if is_base64(bytes) => {
-            Err(BadStore::Unsupported("is Base64 text, not a binary store", "decode it with base64 -d FILE"))
-        }
-        StoreKind::Jks | StoreKind::Pkcs12 => pkcs12::parse(bytes, password),
     }
 }
 
-/// Builds a certificate chain that starts with `own` and continues with each successive issuer found in
-/// `others`. The root certificate is omitted, because peers must already have it in their trust store.
-pub(super) fn chain_from(own: Vec<u8>, others: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    let mut chain = vec![own];
-    while chain.len() <= others.len() {
-        let Some(last) = chain.last().and_then(|der| Certificate::read(der).ok()) else { break };
-        if last.is_self_issued() {
-            break;
-        }
-        let issuer = others.iter().find(|der| {
-            let signs = |c: Certificate<'_>| c.subject == last.issuer && !c.is_self_issued();
-            Certificate::read(der).is_ok_and(signs) && !chain.contains(der)
-        });
-        let Some(issuer) = issuer.cloned() else { break };
-        chain.push(issuer);
-    }
-    chain
+/// Returns all DER-encoded certificates in a file of any supported format that needs no password.
+///
+/// # Errors
+///
+/// The same as for [`parse`].
+pub fn read_certificates(bytes: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
+    let Entries { keys, mut trusted, .. } = parse(bytes, &Secret::default())?;
+    let mut certificates: Vec<_> = keys.into_iter().flat_map(|entry| entry.chain).collect();
+    trusted.retain(|der| !certificates.contains(der));
+    certificates.append(&mut trusted);
+    Ok(certificates)
 }
 
 #[cfg(test)]
@@ -261,16 +282,41 @@ mod tests {
     use std::path::PathBuf;
 
     #[test]
-    fn the_type_comes_from_the_setting_or_the_extension() {
-        let store = |kind| TlsStoreSettings { kind, ..TlsStoreSettings::default() };
-        let kind = |given, name: &str| kind_of(&store(given), Path::new(name)).ok();
-        assert_eq!(kind(None, "/x/a.JKS"), Some(StoreKind::Jks));
-        assert_eq!(kind(None, "a.pem"), Some(StoreKind::Pem));
-        assert_eq!(kind(None, "a.p12"), Some(StoreKind::Pkcs12));
-        assert_eq!(kind(Some(StoreKind::Pem), "a.jks"), Some(StoreKind::Pem));
-        assert_eq!(kind(None, "a.pfx"), None);
-        let bcfks = kind_of(&store(None), Path::new("a.bcfks")).unwrap_err().to_string();
-        assert!(bcfks.contains("Bouncy Castle") && bcfks.contains("keytool"), "{bcfks}");
+    fn the_format_is_recognized_by_content() {
+        let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+        let der = made.cert.der().to_vec();
+        let key = made.signing_key.serialize_pem().into_bytes();
+        let header = b"\x30\x80\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02\xa0\x80\x30\x80";
+        let pkcs7 = [header, &b"\x02\x01\x01\x31\0\x30\0\xa0\x80"[..], &der, &[0; 8]].concat();
+        let armored = |label: &str| {
+            format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(&pkcs7))
+                .into_bytes()
+        };
+        for file in [
+            made.cert.pem().into_bytes(),
+            der.clone(),
+            pkcs7.clone(),
+            armored("PKCS7"),
+            armored("CERTIFICATE"),
+        ] {
+            for alone in [&file[..], STANDARD.encode(&file).as_bytes()] {
+                assert_eq!(read_certificates(alone), Ok(vec![der.clone()]));
+            }
+            for with_key in [[&key[..], &file].concat(), [&file[..], &key].concat()] {
+                let entries = parse(&with_key, &Secret::default()).unwrap();
+                assert_eq!(entries.keys[0].chain, std::slice::from_ref(&der));
+            }
+        }
+        let bcfks = b"\x30\x82\x09\0\x30\x82\x08\0\x30\x81\x90\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0d";
+        for (file, format) in [
+            (&bcfks[..], "BCFKS"),
+            (&jks::JCEKS_MAGIC, "JCEKS"),
+            (&der[..99], "DER"),
+            (&pkcs7[..99], "PKCS#7"),
+        ] {
+            let error = read_certificates(file).unwrap_err().with_file(Path::new("a"));
+            assert!(error.problem.contains(format), "{error}");
+        }
     }
 
     #[test]
@@ -298,12 +344,6 @@ mod tests {
         }
         std::fs::write(&path, "secret\n").unwrap();
         assert!(load(&store, &file).is_ok());
-        let text = openssl::base64::encode_block(&sealed);
-        let error_text = parse(StoreKind::Pkcs12, text.as_bytes(), &Secret::new("secret")).unwrap_err();
-        assert!(
-            matches!(error_text, BadStore::Unsupported("is Base64 text, not a binary store", _)),
-            "{error_text:?}"
-        );
     }
 
     #[test]

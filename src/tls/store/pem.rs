@@ -11,22 +11,26 @@
 //!   terminal.
 //! * A certificate whose OpenSSL trust settings exclude TLS is not trusted.
 
+use std::cell::Cell;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use openssl::pkey::PKey;
+use openssl::pkey::{PKey, Private};
 use zeroize::Zeroizing;
 
+use super::chain::{certifies, chain_from};
 use super::pkcs12::check_iteration_counts;
-use super::{BadStore, Entries, KeyEntry, chain_from, jks};
+use super::{BadStore, Entries, KeyEntry, bundle, ciphers};
 use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OID, SEQUENCE};
 
+const BEGIN: &str = "-----BEGIN ";
 /// The longest line of Base64 that all PEM parsers accept.
 const MAX_LINE_LENGTH: usize = 64;
-/// The labels of certificate sections: the standard one from RFC 7468, a legacy variant, and OpenSSL's label
-/// for a certificate followed by trust settings.
-const LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", TRUSTED];
+/// The labels of sections that hold certificates. CAs also put PKCS#7 bundles under the first one.
+const LABELS: [&str; 6] = ["CERTIFICATE", "X509 CERTIFICATE", TRUSTED, "PKCS7", "PKCS #7 SIGNED DATA", "CMS"];
+/// OpenSSL's label for a certificate followed by trust settings.
 const TRUSTED: &str = "TRUSTED CERTIFICATE";
 /// The OIDs of the key usages that apply to TLS: `serverAuth`, `clientAuth` and `anyExtendedKeyUsage`.
 const PURPOSES: [&[u8]; 3] =
@@ -35,23 +39,38 @@ const PURPOSES: [&[u8]; 3] =
 const REJECTED: u8 = 0xa0;
 
 /// Parses a PEM file. All of its certificates are returned as trusted. If it contains a private key, the
-/// first certificate is assumed to belong to that key, and the chain is built from the others.
+/// chain starts with the first certificate for that key.
 ///
 /// # Errors
 ///
 /// Returns an error if the file is malformed or too large, or if `password` does not decrypt its key.
 pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let text = normalize(bytes)?;
-    let certificates = certificates(&text)?;
+    // A key is often concatenated with whatever the CA returned, which may be binary.
+    let trusted =
+        [bundle::parse(bytes)?, certificates(&text)?, bundle::parse(after_sections(bytes))?].concat();
     if !has_key(&text) {
-        return Ok(Entries { keys: Vec::new(), trusted: certificates });
+        return Ok(Entries { trusted, ..Entries::default() });
     }
     encrypted_keys(&text).try_for_each(|der| check_iteration_counts(&der))?;
     let key = parse_private_key(&text, password)?;
-    let (own, others) =
-        certificates.split_first().ok_or(BadStore::Malformed("has a private key but no certificate"))?;
-    let chain = chain_from(own.clone(), others);
-    Ok(Entries { keys: vec![KeyEntry { key, chain }], trusted: certificates })
+    // A certificate for another key is no error here, because the file may serve as a trust store.
+    let own = trusted.iter().find(|der| certifies(der, &key)).or(trusted.first());
+    let own = own.ok_or(BadStore::Malformed("has a private key but no certificate"))?;
+    let keys = vec![KeyEntry::new(&key, chain_from(own.clone(), &trusted))?];
+    Ok(Entries { keys, trusted, ..Entries::default() })
+}
+
+/// Returns whether `bytes` contain the start of a PEM section.
+pub(super) fn has_section(bytes: &[u8]) -> bool {
+    bytes.windows(BEGIN.len()).any(|window| window == BEGIN.as_bytes())
+}
+
+/// Returns the bytes that follow the last `END` line.
+fn after_sections(bytes: &[u8]) -> &[u8] {
+    const DASHES: &[u8] = b"-----";
+    let last = bytes.windows(DASHES.len()).rposition(|window| window == DASHES);
+    last.map_or(&[], |at| bytes[at + DASHES.len()..].trim_ascii_start())
 }
 
 /// Normalizes PEM text so that strict parsers accept it. In the result, each `BEGIN` and `END` marker is on
@@ -62,26 +81,19 @@ pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore
 /// Returns an error if there is no PEM section. The error describes what the file contains instead.
 pub(crate) fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let lossy = Zeroizing::new(String::from_utf8_lossy(bytes).into_owned());
-    if !lossy.contains("-----BEGIN ") {
+    if !has_section(bytes) {
         return Err(diagnose_non_pem(bytes));
     }
     // Reserve an upper bound on the output size. A reallocation would leave a copy of the key in freed
     // memory.
     let mut plain = Zeroizing::new(Vec::with_capacity(lossy.len() * 2 + 2));
-    let marker = |line: &str| line.starts_with("-----");
     let mut in_headers = false;
     // A line may end with LF, CRLF or CR.
     for line in lossy.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r')) {
         let line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-        // If two files were concatenated without a line break, an `END` and a `BEGIN` marker share a line.
-        // Split them.
-        let (line, next) = match line.split_once("----------BEGIN ") {
-            Some((end, begin)) if marker(line) => {
-                (format!("{end}-----"), Some(format!("-----BEGIN {begin}")))
-            }
-            _ => (line.to_owned(), None),
-        };
-        for line in [Some(Zeroizing::new(line)), next.map(Zeroizing::new)].into_iter().flatten() {
+        // If two files were concatenated without a line break, a `BEGIN` marker is in the middle of a line.
+        let (line, next) = line.split_at(line.rfind(BEGIN).unwrap_or(0));
+        for line in Some(line).filter(|line| !line.is_empty()).into_iter().chain([next]) {
             let is_base64 = |b: &u8| b.is_ascii_alphanumeric() || b"+/=".contains(b);
             let length = if line.as_bytes().iter().all(is_base64) { MAX_LINE_LENGTH } else { usize::MAX };
             for part in line.as_bytes().chunks(length.min(line.len().max(1))) {
@@ -100,21 +112,9 @@ pub(crate) fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
 
 /// Returns an error that describes a file with no PEM section.
 fn diagnose_non_pem(bytes: &[u8]) -> BadStore {
-    match bytes {
-        _ if bytes.starts_with(&jks::MAGIC) => BadStore::Unsupported(
-            "is a JKS store, not PEM",
-            "rename it to end in .jks, or set the store's type setting to JKS",
-        ),
-        // Certificates and PKCS#12 stores begin with a DER sequence that has a long-form length.
-        [SEQUENCE, 0x80..=0xff, ..] => BadStore::Unsupported(
-            "is binary (DER or PKCS#12), not PEM",
-            "if it is a PKCS#12 store, set the store's type setting to PKCS12; if it is a certificate, \
-             convert it with openssl x509 -inform DER -in FILE",
-        ),
-        _ => diagnose_empty_or_utf16(bytes).unwrap_or(BadStore::Malformed(
-            "has no -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- line",
-        )),
-    }
+    diagnose_empty_or_utf16(bytes).unwrap_or(BadStore::Malformed(
+        "has no -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- line",
+    ))
 }
 
 /// Returns an error if the file is empty or encoded as UTF-16. Either explains why no PEM section was found.
@@ -141,7 +141,7 @@ fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
     const BROKEN: BadStore = BadStore::Malformed("has a malformed PEM section");
     let text = std::str::from_utf8(text).map_err(|_| BROKEN)?;
     let mut found = Vec::new();
-    for section in text.split("-----BEGIN ").skip(1) {
+    for section in text.split(BEGIN).skip(1) {
         let (label, rest) = section.split_once("-----\n").ok_or(BROKEN)?;
         if !LABELS.contains(&label) {
             continue;
@@ -152,11 +152,13 @@ fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
         }
         let body: String = body.split_whitespace().collect();
         let der = STANDARD.decode(body).map_err(|_| BROKEN)?;
-        if found.len() == TLS_STORE_ENTRIES {
+        if found.len() >= TLS_STORE_ENTRIES {
             return Err(BadStore::TooLarge);
         }
         if label == TRUSTED {
             found.extend(parse_trusted_certificate(&der).ok_or(BROKEN)?);
+        } else if bundle::is_pkcs7(&der) {
+            found.extend(bundle::parse(&der)?);
         } else {
             found.push(der);
         }
@@ -205,27 +207,29 @@ fn encrypted_keys(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     sections.into_iter()
 }
 
-/// Returns the first private key in PKCS#8 format, decrypting it if necessary.
-fn parse_private_key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+/// Returns the first private key, decrypting it if necessary.
+fn parse_private_key(bytes: &[u8], password: &Secret) -> Result<PKey<Private>, BadStore> {
     // OpenSSL calls the callback only for an encrypted key, so a failure after that call is attributed to the
     // password. Providing a callback also stops OpenSSL from prompting on the terminal.
-    let mut asked = false;
-    let opened = PKey::private_key_from_pem_callback(bytes, |buffer| {
-        asked = true;
-        let password = password.reveal().as_bytes();
-        let room = buffer.get_mut(..password.len()).filter(|room| !room.is_empty());
-        room.map_or(Ok(0), |room| {
-            room.copy_from_slice(password);
-            Ok(password.len())
+    let asked = Cell::new(false);
+    let open = || {
+        PKey::private_key_from_pem_callback(bytes, |buffer| {
+            asked.set(true);
+            let password = password.reveal().as_bytes();
+            let room = buffer.get_mut(..password.len()).filter(|room| !room.is_empty());
+            room.map_or(Ok(0), |room| {
+                room.copy_from_slice(password);
+                Ok(password.len())
+            })
         })
-    });
-    let key = opened.map_err(|_| {
-        if asked { BadStore::Password } else { BadStore::Malformed("has a private key that cannot be read") }
-    })?;
-    let der = key
-        .private_key_to_pkcs8()
-        .map_err(|_| BadStore::Malformed("has a private key of an unknown type"))?;
-    Ok(Zeroizing::new(der))
+    };
+    ciphers::decrypt(open, |_| {
+        if asked.get() {
+            BadStore::Password
+        } else {
+            BadStore::Malformed("has a private key that cannot be read")
+        }
+    })
 }
 
 #[cfg(test)]
@@ -323,7 +327,7 @@ mod tests {
 
     #[test]
     fn the_error_describes_a_file_that_is_not_pem() {
-        let (pem, _, der) = generate_certificate();
+        let (pem, ..) = generate_certificate();
         let utf16 = |to: fn(u16) -> [u8; 2]| pem.encode_utf16().flat_map(to).collect::<Vec<u8>>();
         for (bytes, error_text) in [
             (Vec::new(), "is empty"),
@@ -331,8 +335,6 @@ mod tests {
             (utf16(u16::to_le_bytes), "UTF-16"),
             (utf16(u16::to_be_bytes), "UTF-16"),
             ([&[0xff, 0xfe][..], &utf16(u16::to_le_bytes)].concat(), "UTF-16"),
-            (der, "binary"),
-            (jks::MAGIC.to_vec(), "JKS"),
             (b"MIIB".to_vec(), "-----BEGIN"),
         ] {
             let why =

@@ -1,9 +1,6 @@
 //! Parses PKCS#12 stores with OpenSSL, after checking that key derivation will not take too long.
 //!
-//! Stores written by `keytool` before Java 17, or by old versions of `openssl`, are encrypted with RC2 and
-//! Triple DES. These need OpenSSL's legacy provider, which is loaded on demand.
-//!
-//! `keytool` and `openssl pkcs12 -nomac` can also write stores without a MAC. OpenSSL refuses to open those
+//! `keytool` and `openssl pkcs12 -nomac` can write stores without a MAC. OpenSSL refuses to open those
 //! with a password, so a MAC is added to an in-memory copy first.
 //!
 //! # Invariants
@@ -12,64 +9,89 @@
 //! * The search for iteration counts stops at a nesting depth of [`TLS_DER_DEPTH`], which is deeper than
 //!   OpenSSL reads.
 
-use std::sync::OnceLock;
-
 use openssl::error::ErrorStack;
 use openssl::hash::{MessageDigest, hash};
 use openssl::pkcs12::{ParsedPkcs12_2, Pkcs12};
-use openssl::pkey::PKey;
-use openssl::provider::Provider;
+use openssl::pkey::{PKey, Private};
 use openssl::sign::Signer;
 use zeroize::Zeroizing;
 
-use super::super::fips::FIPS;
-use super::{BadStore, Entries, KeyEntry, chain_from};
+use super::chain::{certifies, chain_from};
+use super::{BadStore, Entries, KeyEntry, ber, ciphers};
 use crate::config::Secret;
 use crate::limits::{TLS_DER_DEPTH, TLS_KEY_ITERATIONS, TLS_STORE_ENTRIES};
 use crate::types::der::{Der, Element, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE};
 
-/// Parses a PKCS#12 file. Certificates that are not part of the key's chain are returned as trusted.
+/// Parses a PKCS#12 file. Certificates that are not part of a key's chain are returned as trusted.
 ///
 /// # Errors
 ///
-/// Returns an error if the password is wrong, if the file is malformed or too large, or if it needs the
-/// legacy provider and that is not available.
+/// Returns an error if the password is wrong, if the file is malformed or too large, or if it needs an
+/// algorithm that is not available.
 pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     check_structure(bytes)?;
     // The password is passed to OpenSSL as a C string, which cannot contain a NUL.
     if password.reveal().contains('\0') {
         return Err(BadStore::Password);
     }
-    let no_store = |_| BadStore::Malformed("is not a PKCS#12 file");
-    let sealed = with_mac(bytes, password).map_err(no_store)?;
-    let store =
-        Pkcs12::from_der(sealed.as_ref().map_or(bytes, |sealed| sealed.as_slice())).map_err(no_store)?;
-    match store.parse2(password.reveal()) {
-        Ok(parsed) => entries(parsed),
-        Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-        // A MAC that was added above was computed from the configured password and always verifies, so a
-        // wrong password shows up as a decryption failure.
-        Err(e) if sealed.is_some() && is_decryption_failure(&e) => Err(BadStore::Password),
-        Err(_) if FIPS => Err(BadStore::Unsupported(
-            "is encrypted with legacy algorithms, which the FIPS build does not support",
-            "recreate the store with keytool from Java 17 or later, or with `openssl pkcs12 -export`",
-        )),
-        // Any other failure may be caused by a legacy cipher. The guard of this match arm loads the legacy
-        // provider, and the next arm retries with it.
-        Err(_) if !load_legacy_provider() => Err(BadStore::Unsupported(
-            "is encrypted with legacy algorithms, and OpenSSL's legacy provider is not installed",
-            "install the package that contains legacy.so, or recreate the store with keytool from Java \
-             17 or later, or with `openssl pkcs12 -export`",
-        )),
-        Err(_) => match store.parse2(password.reveal()) {
-            Ok(parsed) => entries(parsed),
-            Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-            // All ciphers are now available. If a store without a MAC still cannot be opened, the password is
-            // most likely wrong.
-            Err(_) if sealed.is_some() => Err(BadStore::Password),
-            Err(_) => Err(BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")),
-        },
+    let no_store = BadStore::Malformed("is not a PKCS#12 file");
+    let der = ber::take_as_der(&mut &*bytes).map_err(|_| no_store.clone())?;
+    let sealed = ciphers::decrypt(|| with_mac(&der, password), |_| no_store.clone())?;
+    let store = Pkcs12::from_der(sealed.as_ref().unwrap_or(&der)).map_err(|_| no_store)?;
+    let classify = |errors: &ErrorStack| {
+        // A MAC that was added above always verifies, so a wrong password shows up as a decryption failure.
+        if is_mac_failure(errors) || is_decryption_failure(errors) {
+            BadStore::Password
+        } else {
+            BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")
+        }
+    };
+    let parsed = ciphers::decrypt(|| store.parse2(password.reveal()), classify)?;
+    // OpenSSL returns only the first key of a store.
+    let encrypted = encrypted_keys(&der).unwrap_or_default();
+    if encrypted.len() > TLS_STORE_ENTRIES {
+        return Err(BadStore::TooLarge);
     }
+    let further_keys = encrypted
+        .iter()
+        .skip(1)
+        .filter_map(|der| PKey::private_key_from_pkcs8_passphrase(der, password.reveal().as_bytes()).ok());
+    entries(parsed, further_keys)
+}
+
+/// Returns whether `bytes` begin with a `SEQUENCE` whose first element is the version of PKCS#12, which is 3.
+pub(super) fn has_header(bytes: &[u8]) -> bool {
+    let [SEQUENCE, length, rest @ ..] = bytes else { return false };
+    rest.get(usize::from(length.saturating_sub(0x80))..)
+        .is_some_and(|rest| rest.starts_with(&[INTEGER, 1, 3]))
+}
+
+/// Returns the `EncryptedPrivateKeyInfo` of each key. Keys have their own encryption, so tools put them in the
+/// unencrypted parts of a store.
+fn encrypted_keys(der: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
+    const SHROUDED_KEY_BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1, 2];
+    let mut store = Der(der).expect(SEQUENCE)?.children();
+    store.expect(INTEGER)?;
+    let safes = ber::take_as_der(&mut plain_content(store.expect(SEQUENCE)?)?)?;
+    let mut keys = Vec::new();
+    for safe in Der(&safes).expect(SEQUENCE)?.children().elements() {
+        let Ok(mut bags) = plain_content(safe) else { continue };
+        let bags = ber::take_as_der(&mut bags)?;
+        for bag in Der(&bags).expect(SEQUENCE)?.children().elements() {
+            let mut fields = bag.children();
+            if fields.expect(OID)?.value == SHROUDED_KEY_BAG {
+                keys.push(fields.expect(0xa0)?.value.to_vec());
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// Returns the data in a `ContentInfo` that is not encrypted.
+fn plain_content(info: Element<'_>) -> Result<&[u8], Malformed> {
+    let mut fields = info.children();
+    fields.expect(OID)?;
+    Ok(fields.expect(0xa0)?.children().expect(OCTET_STRING)?.value)
 }
 
 /// Returns a copy of the store with a MAC for `password` appended. Returns `None` if the store already has a
@@ -79,10 +101,7 @@ fn with_mac(bytes: &[u8], password: &Secret) -> Result<Option<Zeroizing<Vec<u8>>
         let mut store = Der(bytes).expect(SEQUENCE)?.children();
         let version = store.expect(INTEGER)?;
         let safe = store.expect(SEQUENCE)?;
-        let mut content = safe.children();
-        content.expect(OID)?;
-        let content = content.expect(0xa0)?.children().expect(OCTET_STRING)?.value;
-        Ok((version.whole, safe.whole, content, store.is_empty()))
+        Ok((version.whole, safe.whole, plain_content(safe)?, store.is_empty()))
     };
     let Ok((version, safe, content, true)) = parts() else { return Ok(None) };
     if password.reveal().is_empty() {
@@ -152,14 +171,10 @@ fn is_decryption_failure(errors: &ErrorStack) -> bool {
     reasons.any(|reason| reason.contains("cipherfinal error") || reason == "decode error")
 }
 
-/// Loads OpenSSL's legacy provider on the first call, and returns whether it is available. It stays loaded
-/// until the process exits.
-fn load_legacy_provider() -> bool {
-    static LEGACY: OnceLock<Option<Provider>> = OnceLock::new();
-    LEGACY.get_or_init(|| Provider::try_load(None, "legacy", true).ok()).is_some()
-}
-
-fn entries(parsed: ParsedPkcs12_2) -> Result<Entries, BadStore> {
+fn entries(
+    parsed: ParsedPkcs12_2,
+    further_keys: impl Iterator<Item = PKey<Private>>,
+) -> Result<Entries, BadStore> {
     let unreadable = |_| BadStore::Malformed("has a certificate or key that cannot be read");
     let mut others = Vec::new();
     for certificate in parsed.ca.iter().flatten() {
@@ -170,11 +185,19 @@ fn entries(parsed: ParsedPkcs12_2) -> Result<Entries, BadStore> {
     }
     let mut found = Entries::default();
     if let (Some(key), Some(own)) = (parsed.pkey, parsed.cert) {
-        let key = Zeroizing::new(key.private_key_to_pkcs8().map_err(unreadable)?);
         let own = own.to_der().map_err(unreadable)?;
-        let chain = chain_from(own, &others);
-        remove_chain(&mut others, &chain);
-        found.keys.push(KeyEntry { key, chain });
+        found.keys.push(KeyEntry::new(&key, chain_from(own.clone(), &others))?);
+        others.insert(0, own);
+    }
+    for key in further_keys {
+        // A renewed certificate may have the same key as the one that it replaces.
+        let is_unused = |der: &Vec<u8>| found.keys.iter().all(|entry| entry.chain.first() != Some(der));
+        if let Some(own) = others.iter().find(|der| is_unused(der) && certifies(der, &key)) {
+            found.keys.push(KeyEntry::new(&key, chain_from(own.clone(), &others))?);
+        }
+    }
+    for entry in &found.keys {
+        remove_chain(&mut others, &entry.chain);
     }
     found.trusted = others;
     Ok(found)
@@ -190,7 +213,7 @@ fn remove_chain(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
     }
 }
 
-/// Checks the structure of a store without decrypting anything. The store must be a single `SEQUENCE` that
+/// Checks the structure of a store without decrypting anything. The store must be a `SEQUENCE` that
 /// starts with a version, and all of its iteration counts must be within the limit.
 ///
 /// # Errors
@@ -198,12 +221,8 @@ fn remove_chain(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
 /// Returns [`BadStore::TooLarge`] if an iteration count is too high, and [`BadStore::Malformed`] if the file
 /// is not PKCS#12.
 pub fn check_structure(bytes: &[u8]) -> Result<(), BadStore> {
-    let mut outer = Der(bytes);
-    let store = outer.expect(SEQUENCE).map_err(|_| BadStore::Malformed("is not a PKCS#12 file"))?;
-    if !outer.is_empty() || store.children().expect(INTEGER).is_err() {
-        return Err(BadStore::Malformed("is not a PKCS#12 file"));
-    }
-    walk(store.children(), TLS_DER_DEPTH)
+    let der = ber::take_as_der(&mut &*bytes).ok().filter(|der| has_header(der));
+    check_iteration_counts(&der.ok_or(BadStore::Malformed("is not a complete PKCS#12 file"))?)
 }
 
 /// Checks that all iteration counts in the DER-encoded `bytes` are within the limit.
@@ -225,18 +244,24 @@ fn walk(mut elements: Der<'_>, depth: usize) -> Result<(), BadStore> {
             return Err(BadStore::TooLarge);
         }
         salt = element.tag == OCTET_STRING;
-        let inside = element.is_constructed() || holds_der(&element);
-        if inside && depth > 0 {
+        if depth == 0 {
+            continue;
+        }
+        if element.is_constructed() {
             walk(element.children(), depth - 1)?;
+        } else if let Some(nested) = nested_sequence(&element) {
+            walk(Der(&nested), depth - 1)?;
         }
     }
     Ok(())
 }
 
-/// Returns whether the element is an `OCTET STRING` that contains a DER `SEQUENCE`. PKCS#12 nests its
-/// structures this way.
-fn holds_der(element: &Element<'_>) -> bool {
-    element.tag == OCTET_STRING && element.children().expect(SEQUENCE).is_ok()
+/// Returns the `SEQUENCE` inside an `OCTET STRING`, if there is one. PKCS#12 nests its structures this way.
+fn nested_sequence(element: &Element<'_>) -> Option<Zeroizing<Vec<u8>>> {
+    let mut contents = element.value;
+    let is_nested = element.tag == OCTET_STRING && contents.starts_with(&[SEQUENCE]);
+    // A sequence that is only partly valid is still searched as far as possible.
+    is_nested.then(|| ber::take_as_der(&mut contents).unwrap_or_else(|_| element.value.to_vec().into()))
 }
 
 fn iteration_count(number: &Element<'_>) -> u64 {
