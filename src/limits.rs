@@ -110,6 +110,10 @@ pub(crate) const REPLAY_CACHE_RESERVE_EVERY: usize = 1024;
 /// of 300 seconds.
 pub(crate) const SKEW_WARNING_MS: i64 = 60_000;
 
+/// How long the clock skew of a client stays in the metrics after it has authenticated, in minutes. Clients
+/// authenticate rarely, but the alert must clear after their clocks have been corrected.
+pub(crate) const SKEW_WINDOW_MINUTES: u64 = 15;
+
 /// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
 pub(crate) const WITHOUT_LOGIN_SWEEP_MS: u64 = 250;
 

@@ -21,6 +21,21 @@ pub(crate) const ARCHIVE_MANIFEST_BYTES: usize = 32 << 20;
 /// At this rate, a million znodes of 100 bytes take half a minute.
 pub(crate) const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
 
+/// Age up to which the data of a backup counts as current, in milliseconds. It allows for an election, and for
+/// a small difference between the clocks of the members.
+pub(crate) const BACKUP_CURRENT_MS: i64 = 60_000;
+
+/// Interval at which a server notes that it is in sync, and looks for the result of a backup and for damaged
+/// files, in milliseconds.
+pub(crate) const DIRECTORY_CHECK_MS: u64 = 1000;
+
+/// Share of a file system that a scheduled backup leaves free if the server keeps its data there. It is below
+/// the threshold of the alert on disk space, so that the alert fires before backups stop.
+pub(crate) const BACKUP_RESERVE_PERCENT: u64 = 5;
+
+/// Upper bound of that reserve, in bytes, so that a large disk that is nearly full does not prevent backups.
+pub(crate) const BACKUP_RESERVE_BYTES: u64 = 4 << 30;
+
 /// The nice value of a backup process, so that a server on the same machine has priority.
 pub(crate) const BACKUP_NICENESS: i32 = 10;
 

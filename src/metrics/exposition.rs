@@ -23,6 +23,7 @@ use super::server_facts::OWN;
 use super::table::{Kind, Metrics};
 use super::tls;
 use super::window::SummaryCheckpoints;
+use crate::os::clock;
 use crate::types::text::escape_key;
 
 /// The name of the only label of a keyed metric.
@@ -45,13 +46,23 @@ pub(super) fn to_text(families: &[MetricFamily]) -> String {
     text
 }
 
-/// Returns the metric families, with quantiles computed over all recorded values. Families without samples
-/// are omitted.
+/// Returns the metric families for `mntr`, with quantiles computed over all recorded values. Oxkeeper's own
+/// metrics are omitted while they are zero, so that the output normally looks like ZooKeeper's.
 pub(crate) fn families(metrics: &Metrics, gauges: &Gauges) -> Vec<MetricFamily> {
-    families_since(metrics, gauges, &SummaryCheckpoints::new())
+    let mut all = families_since(metrics, gauges, &SummaryCheckpoints::new());
+    for family in all.iter_mut().filter(|family| family.name().starts_with("oxkeeper_")) {
+        family
+            .mut_metric()
+            .retain(|m| m.get_counter().get_value() != 0.0 || m.get_gauge().get_value() != 0.0);
+    }
+    all.retain(|family| !family.get_metric().is_empty());
+    all
 }
 
-/// Like [`families`], but computes quantiles only over the values recorded after the checkpoint `base`.
+/// Returns the metric families for a scrape, with quantiles over the values recorded after `base`.
+///
+/// Counters are included at zero wherever their labels are known in advance, because Prometheus does not
+/// count the first value of a series as an increase.
 pub(super) fn families_since(
     metrics: &Metrics,
     gauges: &Gauges,
@@ -80,10 +91,7 @@ pub(super) fn families_since(
     all.push(decision_family(metrics));
     all.extend(login_families(metrics));
     all.extend(tls_families(metrics));
-    // Oxkeeper's own counters and gauges are included only if they are non-zero, because `mntr` also prints
-    // these families and should normally look like ZooKeeper's. For a scrape, `server_facts::families` adds
-    // those that are zero.
-    all.extend(metrics.own.all().into_iter().filter(|(_, _, value)| *value > 0).map(own_family));
+    all.extend(metrics.own.all().into_iter().map(own_family));
     all.retain(|family| !family.get_metric().is_empty());
     all
 }
@@ -109,28 +117,28 @@ fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
         });
         family(name, MetricType::COUNTER, samples.collect())
     };
-    let (ahead, behind) = metrics.logins.skews();
-    let skews = [("ahead", ahead), ("behind", behind)].into_iter().filter(|(_, ms)| *ms != 0);
+    let (ahead, behind) = metrics.logins.skews(clock::mono());
+    let skews = [("ahead", ahead), ("behind", behind)].into_iter();
     let skews = skews.map(|(furthest, ms)| {
         let mut sample = Metric::from_label(vec![label("furthest", furthest)]);
         sample.set_gauge(gauge(ms as f64, None).get_gauge().clone());
         sample
     });
     let skews = skews.collect();
-    let bare_digests = metrics.logins.digest_md5_without_tls().map(|n| counter(n as f64, None));
+    let bare_digests = counter(metrics.logins.digest_md5_without_tls() as f64, None);
     let without_login = metrics.logins.without_login().map(|n| gauge(n as f64, None));
     vec![
         labelled(logins::LOGINS, "mechanism", metrics.logins.logins()),
         labelled(logins::REFUSALS, "reason", metrics.logins.refusals()),
         labelled(logins::KEYS, "key", metrics.logins.keys()),
         family(logins::SKEW, MetricType::GAUGE, skews),
-        family(logins::DIGEST_MD5_WITHOUT_TLS, MetricType::COUNTER, bare_digests.into_iter().collect()),
+        family(logins::DIGEST_MD5_WITHOUT_TLS, MetricType::COUNTER, vec![bare_digests]),
         family(logins::WITHOUT_LOGIN, MetricType::GAUGE, without_login.into_iter().collect()),
     ]
 }
 
 /// Builds the family for one counter or gauge from the `oxkeeper` module.
-pub(super) fn own_family((name, kind, value): (&'static str, Kind, u64)) -> MetricFamily {
+fn own_family((name, kind, value): (&'static str, Kind, u64)) -> MetricFamily {
     let value = value as f64;
     match kind {
         Kind::Counter => family(name, MetricType::COUNTER, vec![counter(value, None)]),
@@ -145,15 +153,14 @@ pub(super) fn labelled_count(name: &str, value: &str, count: u64) -> Metric {
     sample
 }
 
-/// Builds the families of Oxkeeper's TLS metrics. Counters that are zero have no sample.
+/// Builds the families of Oxkeeper's TLS metrics.
 fn tls_families(metrics: &Metrics) -> Vec<MetricFamily> {
     let refused = metrics.tls.all_refused().into_iter();
     let refused = refused.map(|(reason, count)| labelled_count("reason", reason.code(), count));
     let mut families = vec![family(tls::REFUSED, MetricType::COUNTER, refused.collect())];
     let (reloads, failures) = metrics.tls.reloads();
     for (name, count) in [(tls::RELOADS, reloads), (tls::RELOAD_FAILURES, failures)] {
-        let samples = (count > 0).then(|| counter(count as f64, None));
-        families.push(family(name, MetricType::COUNTER, samples.into_iter().collect()));
+        families.push(family(name, MetricType::COUNTER, vec![counter(count as f64, None)]));
     }
     families
 }
@@ -338,6 +345,21 @@ mod tests {
             oxkeeper::OxkeeperMetrics::default().all().into_iter().zip(oxkeeper::meanings())
         {
             assert_eq!(own_family(metric).help(), *meaning);
+        }
+    }
+
+    #[test]
+    fn a_scrape_has_counters_before_their_first_event() {
+        let metrics = Metrics::new(Provider::Prometheus);
+        let text = to_text(&families_since(&metrics, &Gauges::default(), &SummaryCheckpoints::new()));
+        for line in [
+            "oxkeeper_tls_reload_failures 0",
+            "oxkeeper_tls_refused{reason=\"TLS_REVOKED\"} 0",
+            "oxkeeper_login_refusals{reason=\"KRB_SKEW\"} 0",
+            "oxkeeper_digest_md5_without_tls 0",
+            "oxkeeper_audit_lost 0",
+        ] {
+            assert!(text.lines().any(|l| l == line), "{line}");
         }
     }
 

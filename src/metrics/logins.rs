@@ -8,9 +8,15 @@
 //! * Label values are Oxkeeper's own codes or the names of keys in its keytab. Text that a client sent never
 //!   becomes a label.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
 
 use super::sets::CounterSet;
+use crate::auth::reason::Reason;
+use crate::limits::SKEW_WINDOW_MINUTES;
+use crate::types::Instant;
 
 /// The counter of successful SASL authentications, with the label `mechanism`.
 pub(crate) const LOGINS: &str = "oxkeeper_logins";
@@ -37,11 +43,15 @@ pub struct LoginCounts {
     refusals: CounterSet,
     keys: CounterSet,
     digest_md5_without_tls: AtomicU64,
-    ahead_ms: AtomicI64,
-    behind_ms: AtomicI64,
+    /// The largest skews ahead and behind, in milliseconds, for each recent minute.
+    skews: Mutex<BTreeMap<u64, (i64, i64)>>,
     /// The number of unauthenticated sessions plus one. 0 means that authentication is not required, so the
     /// gauge is not exported.
     without_login: AtomicU64,
+}
+
+fn minute(at: Instant) -> u64 {
+    at.millis() / 60_000
 }
 
 impl LoginCounts {
@@ -67,17 +77,21 @@ impl LoginCounts {
     }
 
     /// Records that a client's clock is `ms` milliseconds ahead of the server's, or behind it if `ms` is
-    /// negative. Returns whether this is the largest skew so far in that direction.
-    pub(crate) fn record_skew(&self, ms: i64) -> bool {
-        let ahead = self.ahead_ms.fetch_max(ms, Relaxed);
-        let behind = self.behind_ms.fetch_min(ms, Relaxed);
+    /// negative. Returns whether this is the largest recent skew in that direction.
+    pub(crate) fn record_skew(&self, ms: i64, now: Instant) -> bool {
+        let (ahead, behind) = self.skews(now);
+        let mut skews = self.skews.lock();
+        let largest = skews.entry(minute(now)).or_default();
+        *largest = (largest.0.max(ms), largest.1.min(ms));
         ms > ahead || ms < behind
     }
 
-    /// Returns the largest skew ahead of the server's clock and the largest skew behind it, in milliseconds.
-    /// The second value is zero or negative.
-    pub(crate) fn skews(&self) -> (i64, i64) {
-        (self.ahead_ms.load(Relaxed), self.behind_ms.load(Relaxed))
+    /// Returns the largest skews ahead of and behind the server's clock within [`SKEW_WINDOW_MINUTES`], in
+    /// milliseconds. The second value is zero or negative.
+    pub(crate) fn skews(&self, now: Instant) -> (i64, i64) {
+        let mut skews = self.skews.lock();
+        skews.retain(|at, _| at + SKEW_WINDOW_MINUTES > minute(now));
+        skews.values().fold((0, 0), |all, (ahead, behind)| (all.0.max(*ahead), all.1.min(*behind)))
     }
 
     /// Sets the current number of unauthenticated sessions.
@@ -90,9 +104,12 @@ impl LoginCounts {
         self.logins.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
-    /// Returns the number of refusals for each reason code.
+    /// Returns the number of refusals for each reason code, including those that have not occurred.
     pub(crate) fn refusals(&self) -> Vec<(String, u64)> {
-        self.refusals.all().into_iter().map(|(key, count)| (key, count.get())).collect()
+        let mut all: BTreeMap<_, _> =
+            Reason::ALL.iter().map(|reason| (reason.code().to_owned(), 0)).collect();
+        all.extend(self.refusals.all().into_iter().map(|(key, count)| (key, count.get())));
+        all.into_iter().collect()
     }
 
     /// Returns the number of Kerberos authentications for each keytab key.
@@ -100,9 +117,9 @@ impl LoginCounts {
         self.keys.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
-    /// Returns the number of DIGEST-MD5 authentications without TLS, or `None` if there have been none.
-    pub(crate) fn digest_md5_without_tls(&self) -> Option<u64> {
-        Some(self.digest_md5_without_tls.load(Relaxed)).filter(|n| *n > 0)
+    /// Returns the number of DIGEST-MD5 authentications without TLS.
+    pub(crate) fn digest_md5_without_tls(&self) -> u64 {
+        self.digest_md5_without_tls.load(Relaxed)
     }
 
     /// Returns the number of unauthenticated sessions, or `None` if authentication is not required.
@@ -121,16 +138,25 @@ mod tests {
         counts.login("GSSAPI");
         counts.refused("KRB_SKEW");
         counts.refused("KRB_SKEW");
-        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (None, None));
+        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (None, 0));
         counts.set_without_login(0);
         assert_eq!(
             (counts.record_digest_md5_without_tls(), counts.record_digest_md5_without_tls()),
             (true, false)
         );
-        assert_eq!([5, 3, -1, -1].map(|ms| counts.record_skew(ms)), [true, false, true, false]);
-        assert_eq!(counts.skews(), (5, -1));
         assert_eq!(counts.logins(), [("GSSAPI".to_owned(), 1)]);
-        assert_eq!(counts.refusals(), [("KRB_SKEW".to_owned(), 2)]);
-        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (Some(0), Some(2)));
+        assert!(counts.refusals().contains(&("KRB_SKEW".to_owned(), 2)));
+        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (Some(0), 2));
+    }
+
+    #[test]
+    fn a_clock_skew_is_forgotten() {
+        let counts = LoginCounts::default();
+        let at = |minutes: u64| Instant(minutes * 60_000_000_000);
+        assert_eq!([5, 3, -1, -1].map(|ms| counts.record_skew(ms, at(0))), [true, false, true, false]);
+        assert!(!counts.record_skew(4, at(1)));
+        assert_eq!(counts.skews(at(SKEW_WINDOW_MINUTES - 1)), (5, -1));
+        assert_eq!(counts.skews(at(SKEW_WINDOW_MINUTES)), (4, 0));
+        assert_eq!(counts.skews(at(SKEW_WINDOW_MINUTES + 1)), (0, 0));
     }
 }

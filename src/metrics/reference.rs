@@ -69,7 +69,7 @@ time since the server started.
 In ZooKeeper's metrics, the label `key` is the name of a top-level znode or a server ID. A counter or summary tracks at most
 {METRIC_SET_KEYS} keys. Further keys, and keys longer than 256 bytes, are combined under the key `*`.
 
-Alert rules are in `packaging/prometheus`, and a dashboard is in `packaging/grafana`.
+The package includes [alert rules](alerts.md) and a Grafana dashboard.
 
 ## ZooKeeper's metrics
 

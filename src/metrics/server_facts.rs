@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType, Summary as Samples};
 
-use super::exposition::{counter, counter_value, family, gauge, label, labelled_count, own_family};
+use super::exposition::{counter, counter_value, family, gauge, label, labelled_count};
 use super::slow;
 use super::stages::{self, Stage};
 use super::steps::{self, Step};
@@ -36,6 +36,10 @@ pub(crate) struct ServerFacts {
     pub keytab: Vec<KeytabKey>,
     /// The space on the file systems of `dataDir` and `dataLogDir`.
     pub disks: Vec<DirectorySpace>,
+    /// The age of the last good backup in seconds, or `None` if no backups are scheduled.
+    pub backup_age: Option<f64>,
+    /// The name of each connection limit, and the share of it that is in use.
+    pub connection_limits: Vec<(&'static str, f64)>,
     /// Number of znodes whose ACL allows anyone to make changes, or `None` if the server is not serving.
     pub world_writable: Option<u64>,
     /// The largest top-level subtrees.
@@ -157,6 +161,10 @@ own_rows! {
          (label `log`), in bytes. It is omitted for a file system that reports no size.";
     "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of the file system of `dataDir` (label `data`) or `dataLogDir` (label `log`), in bytes. \
          It is omitted for a file system that reports no size.";
+    "oxkeeper_backup_age_seconds" "gauge" "" "Age of the data in this server's last good scheduled backup, in seconds. It is omitted until \
+         the first such backup starts, and is infinite until one has succeeded.";
+    "oxkeeper_connection_limit_ratio" "gauge" "limit" "Share of `maxCnxns` that is in use, and share of `maxClientCnxns` that the busiest address uses, \
+         from 0 to 1. It is 0 for a limit that is turned off.";
     "oxkeeper_world_writable_znodes" "gauge" "" "Number of znodes whose ACL allows anyone to write data, create or delete children, or change \
          the ACL.";
     "oxkeeper_subtree_znodes" "gauge" "path" "Number of znodes below each of the largest top-level znodes.";
@@ -181,7 +189,7 @@ own_rows! {
          client had not authenticated, by reason.";
     "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service principal and key version of the ticket. \
          When the count of an old key stops growing, that key can be removed from the keytab.";
-    "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Largest clock skew seen among authenticated clients, in milliseconds. The value is positive \
+    "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Largest clock skew among the clients that authenticated in the last 15 minutes, in milliseconds. The value is positive \
          for the label `ahead` and negative for the label `behind`.";
     "oxkeeper_digest_md5_without_tls" "counter" "" "Number of DIGEST-MD5 authentications on connections without TLS.";
     "oxkeeper_sessions_without_login" "gauge" "" "Number of sessions that have not authenticated. It is exported only if the server requires \
@@ -216,6 +224,12 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     };
     all.push(of("oxkeeper_disk_free_bytes", disks(|disk| disk.free)));
     all.push(of("oxkeeper_disk_total_bytes", disks(|disk| disk.total)));
+    all.push(of(
+        "oxkeeper_backup_age_seconds",
+        beyond.backup_age.iter().map(|age| gauge(*age, None)).collect(),
+    ));
+    let usage = beyond.connection_limits.iter().map(|(limit, share)| labelled("limit", limit, *share));
+    all.push(of("oxkeeper_connection_limit_ratio", usage.collect()));
     let open = beyond.world_writable.map(|n| gauge(n as f64, None));
     all.push(of("oxkeeper_world_writable_znodes", open.into_iter().collect()));
     all.push(problem_family(&beyond.problems));
@@ -230,9 +244,6 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_audit_enabled", flag(beyond.audit_enabled)));
     all.push(of("oxkeeper_serving", flag(beyond.serving)));
     all.push(of("oxkeeper_mode", vec![labelled("mode", beyond.mode, 1.0)]));
-    // `exposition::families_since` exports these metrics only while they are non-zero. Alert rules also need
-    // the zeros, so add them here.
-    all.extend(metrics.own.all().into_iter().filter(|(_, _, value)| *value == 0).map(own_family));
     all.extend(beyond.jvm_aliases.iter().flat_map(jvm_alias_families));
     all.retain(|family| !family.get_metric().is_empty());
     all
@@ -389,6 +400,8 @@ mod tests {
                 expires: Some(86_340),
             }],
             disks: vec![DirectorySpace { dir: "log", free: 7, total: 9 }],
+            backup_age: Some(90.0),
+            connection_limits: vec![("maxCnxns", 0.5)],
             world_writable: Some(4),
             limits: vec![LimitFacts { name: "batch".to_owned(), delayed: 7, refused: 2 }],
             subtrees: vec![Subtree {
@@ -463,7 +476,7 @@ mod tests {
             "oxkeeper_longest_list_bytes{path=\"/b\"} 6000",
             "oxkeeper_limit_delayed{limit=\"batch\"} 7",
             "oxkeeper_limit_refused{limit=\"batch\"} 2",
-            "oxkeeper_skip_acl_enabled 0",
+            "oxkeeper_backup_age_seconds 90",
             "oxkeeper_mode{mode=\"leader\"} 1",
             "jvm_memory_bytes_used{area=\"heap\"} 50",
             "jvm_memory_bytes_max{area=\"heap\"} 100",

@@ -13,6 +13,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::decisions::DecisionCounts;
 use super::history::History;
 use super::kinds::{Counter, Detail, SUMMARY_CELLS, Summary};
@@ -26,6 +28,7 @@ use super::stats::ServerStats;
 use super::steps::Steps;
 use super::tls::TlsCounts;
 use super::top::Top;
+use crate::types::backup::LastBackup;
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,6 +102,8 @@ macro_rules! metrics {
             pub tls: TlsCounts,
             /// Counters and gauges without labels that only Oxkeeper has.
             pub own: OxkeeperMetrics,
+            /// The result of the scheduled backups.
+            pub(crate) last_backup: Mutex<LastBackup>,
             /// The time that requests spend in each processing stage.
             pub stages: Stages,
             /// The longest step of each kind on latency-critical threads.
@@ -147,6 +152,7 @@ macro_rules! metrics {
                     logins: LoginCounts::default(),
                     tls: TlsCounts::default(),
                     own: OxkeeperMetrics::default(),
+                    last_backup: Mutex::default(),
                     stages: Stages::default(),
                     steps: Steps::default(),
                     slow: SlowOperations::default(),

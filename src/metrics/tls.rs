@@ -55,10 +55,10 @@ impl TlsCounts {
         self.failures.inc();
     }
 
-    /// Returns the number of refused handshakes for each reason that has occurred.
+    /// Returns the number of refused handshakes for each reason that concerns TLS or has occurred.
     pub(crate) fn all_refused(&self) -> Vec<(Reason, u64)> {
         let counts = Reason::ALL.iter().zip(&self.refused).map(|(reason, counter)| (*reason, counter.get()));
-        counts.filter(|(_, n)| *n > 0).collect()
+        counts.filter(|(reason, n)| *n > 0 || reason.code().starts_with("TLS_")).collect()
     }
 
     /// Returns the number of successful reloads and the number of failed reloads.
@@ -78,7 +78,8 @@ mod tests {
         counts.refused(Reason::TlsRevoked);
         counts.refused(Reason::TlsHost);
         counts.reloaded();
-        assert_eq!(counts.all_refused(), [(Reason::TlsRevoked, 2), (Reason::TlsHost, 1)]);
+        let occurred: Vec<_> = counts.all_refused().into_iter().filter(|(_, n)| *n > 0).collect();
+        assert_eq!(occurred, [(Reason::TlsRevoked, 2), (Reason::TlsHost, 1)]);
         assert_eq!(counts.reloads(), (1, 0));
     }
 }

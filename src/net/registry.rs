@@ -131,6 +131,19 @@ impl<C: Send + Sync + 'static> Registry<C> {
         (inner.max_per_address, inner.max_total) = (max_per_address, max_total);
     }
 
+    /// Returns the share of `maxClientCnxns` that the busiest address uses, or 0 if there is no limit.
+    pub(crate) fn address_limit_usage(&self) -> f64 {
+        let inner = self.inner.lock();
+        let busiest = || inner.per_address.values().copied().max().unwrap_or(0);
+        inner.max_per_address.map_or(0.0, |max| f64::from(busiest()) / f64::from(max))
+    }
+
+    /// Returns the share of `maxCnxns` that is in use, or 0 if there is no limit.
+    pub(crate) fn total_limit_usage(&self) -> f64 {
+        let inner = self.inner.lock();
+        inner.max_total.map_or(0.0, |max| inner.entries.len() as f64 / f64::from(max))
+    }
+
     /// Registers a connection from `peer`, unless a connection limit is reached.
     ///
     /// `open` creates the service's state for the connection. It runs with the registry locked, so it must

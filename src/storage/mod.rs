@@ -19,6 +19,7 @@
 //! * After a write or sync has failed, the storage stays in [`DiskHealth::Failed`] and rejects all further
 //!   writes. The exception is a write that failed because the disk was full, which may be retried.
 
+pub(crate) mod backup_status;
 mod committed;
 pub(crate) mod cut;
 pub(crate) mod epoch;

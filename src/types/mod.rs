@@ -4,6 +4,7 @@
 //! they are parsed once, where the input arrives, and cannot be mixed up afterwards.
 
 pub(crate) mod acl;
+pub(crate) mod backup;
 pub(crate) mod calendar;
 pub(crate) mod capacity;
 pub(crate) mod decision;

@@ -9,6 +9,7 @@ mod audit_complete;
 mod audit_many;
 mod audit_routes;
 mod audit_script;
+mod backup;
 mod canary;
 mod clients;
 mod crash;

@@ -96,7 +96,7 @@ struct KerberosMeters(Arc<Metrics>);
 
 impl KerberosMetrics for KerberosMeters {
     fn skew_ms(&self, ms: i64) {
-        if self.0.logins.record_skew(ms) && ms.abs() >= SKEW_WARNING_MS {
+        if self.0.logins.record_skew(ms, crate::os::clock::mono()) && ms.abs() >= SKEW_WARNING_MS {
             let seconds = ms.abs() / 1000;
             let side = if ms > 0 { "ahead of" } else { "behind" };
             warn!(

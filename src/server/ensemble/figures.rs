@@ -10,13 +10,11 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use crate::disk::Disk;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::peer::PacketKind;
 use crate::replica::member::RoleChange;
 use crate::replica::{ApplyLag, LagLevel};
-use crate::storage::LogReader;
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
 
@@ -169,8 +167,7 @@ impl MemberMetrics {
     }
 
     /// Records whether the member needs repair, and warns if the repair is stuck for lack of a leader.
-    /// Returns `true` if a repair has just completed.
-    pub(crate) fn update_repair_state(&mut self, relearns: bool) -> bool {
+    pub(crate) fn update_repair_state(&mut self, relearns: bool) {
         if relearns && self.take_repair_reminder(clock::mono()) {
             warn!(
                 "this member is not being repaired: it has no trustworthy data, and the other members \
@@ -180,7 +177,7 @@ impl MemberMetrics {
             );
         }
         if relearns == self.needs_repair {
-            return false;
+            return;
         }
         self.needs_repair = relearns;
         self.metrics.own.relearning.set(u64::from(relearns));
@@ -188,7 +185,6 @@ impl MemberMetrics {
             // A new member with an empty data directory also gets here, so the message mentions no damage.
             info!("this member has copied the data from the leader, and now votes");
         }
-        !relearns
     }
 
     /// Returns `true` once for every [`REPAIR_REMINDER`] that the current election has lasted.
@@ -273,16 +269,6 @@ impl MemberMetrics {
         } else {
             info!("this member is no longer waiting for contact in its role");
         }
-    }
-
-    /// Updates the number of damaged file sets that were moved aside. Counting them lists directories, so it
-    /// runs on a separate thread.
-    pub(crate) fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
-        let metrics = Arc::clone(&self.metrics);
-        let log = log.clone();
-        let count = move || metrics.own.damaged_sets_kept.set(u64::from(log.damaged_sets()));
-        // If no thread can be spawned, the gauge is corrected at the next startup.
-        let _ = std::thread::Builder::new().name("damaged sets".to_owned()).spawn(count);
     }
 
     /// Records that all transactions up to `upto` are committed. Only the leader counts commits.

@@ -228,10 +228,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             links.pause_reading(member.installing());
         }
         self.metrics.record_commits(member.node().committed());
-        if self.metrics.update_repair_state(member.needs_repair()) {
-            // The repair has moved the damaged files aside.
-            self.metrics.count_damaged_sets(&self.log);
-        }
+        self.metrics.update_repair_state(member.needs_repair());
         self.metrics.update_lag(member.node().apply_lag());
         self.metrics.update_cut_off(member.is_cut_off());
         self.metrics.update_disk_stall(member.is_disk_stalled());

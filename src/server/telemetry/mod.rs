@@ -8,10 +8,12 @@
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`problems`] | detects the problems that the server reports about itself |
+//! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub(crate) mod audit;
+pub(crate) mod directories;
 pub(crate) mod ended_sessions;
 pub(crate) mod gauges;
 pub(crate) mod monitor;

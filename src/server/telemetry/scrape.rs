@@ -86,6 +86,7 @@ impl Scraper {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.monitor.state().serving();
         let mode = self.monitor.state().mode();
+        let last_backup = *self.metrics().last_backup.lock();
         ServerFacts {
             certificates: {
                 let ends = self.monitor.keys().certificate_expiries().into_iter();
@@ -93,6 +94,8 @@ impl Scraper {
             },
             keytab: self.keytab_keys(seconds),
             disks: self.disks(),
+            backup_age: last_backup.age_seconds(clock::wall_ms()),
+            connection_limits: self.connection_limits(),
             world_writable: serving.map(|serving| serving.shared.store().tree.world_writable()),
             subtrees: serving.map(|serving| subtrees(&serving.shared)).unwrap_or_default(),
             large: serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default(),
@@ -106,6 +109,14 @@ impl Scraper {
                 .machine
                 .map(|memory_limit| JvmAliasFigures { figures: process::figures(), memory_limit }),
         }
+    }
+
+    fn connection_limits(&self) -> Vec<(&'static str, f64)> {
+        let [plain, secure] = self.monitor.state().listeners().registries();
+        vec![
+            ("maxClientCnxns", plain.address_limit_usage().max(secure.address_limit_usage())),
+            ("maxCnxns", plain.total_limit_usage().max(secure.total_limit_usage())),
+        ]
     }
 
     fn disks(&self) -> Vec<DirectorySpace> {

@@ -66,7 +66,7 @@ impl Sessions {
             now_ms: clock::wall_ms(),
             sessions: rows.collect(),
             more: all.len().saturating_sub(SESSIONS_LISTED),
-            refusals: metrics.logins.refusals().into_iter().collect(),
+            refusals: metrics.logins.refusals().into_iter().filter(|(_, count)| *count > 0).collect(),
         }
     }
 }

@@ -12,7 +12,6 @@ use super::read::SegmentReader;
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::{self, Dirs, SegmentFile};
-use crate::storage::set_aside;
 use crate::types::Zxid;
 
 /// A handle for reading the logs on any thread while the writer appends. Clones share the same index.
@@ -28,11 +27,6 @@ impl<D: Disk> LogReader<D> {
     #[cfg(test)]
     pub(crate) fn new(disk: D, dirs: Dirs) -> LogReader<D> {
         LogReader { disk, dirs, index: LogIndex::default() }
-    }
-
-    /// Returns the number of sets of damaged files that have been set aside.
-    pub(crate) fn damaged_sets(&self) -> u32 {
-        set_aside::count(&self.disk, &self.dirs)
     }
 
     /// Opens a segment at the closest indexed position at or before `zxid`.

@@ -90,7 +90,8 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
         assert!(status == 0 && !said.contains("znode_count"), "{key:?}: {said}");
     }
     let (_, text) = scrape(&pki, ports.metrics, Some("client.pem"));
-    assert!(text.contains("oxkeeper_tls_refused{reason="), "the refusals are counted");
+    let is_counted = |line: &str| line.starts_with("oxkeeper_tls_refused{") && !line.ends_with(" 0");
+    assert!(text.lines().any(is_counted), "the refusals are counted");
 
     // A reload ignores an invalid store. Valid stores take effect on all three ports.
     let whole = std::fs::read_to_string(pki.path("admin.pem")).expect("read");

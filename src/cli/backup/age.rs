@@ -1,0 +1,69 @@
+//! Determines how old the data of a backup is. A backup of a stopped or lagging member succeeds, but lacks
+//! the ensemble's recent writes.
+
+use std::io::{self, Write};
+
+use crate::admin::console::units::span;
+use crate::cli::archive::Manifest;
+use crate::limits::BACKUP_CURRENT_MS;
+use crate::os::clock;
+use crate::os::disk::RealDisk;
+use crate::storage::Dirs;
+use crate::storage::backup_status::SyncPoint;
+use crate::types::java::rfc3339;
+
+/// The state of the server at the start of a backup.
+pub(super) struct BackupStart {
+    pub at_ms: i64,
+    in_sync: Option<SyncPoint>,
+}
+
+impl BackupStart {
+    /// Call this before listing the server's files. `restore --at` assumes that the backup contains
+    /// everything that was logged up to `at_ms`.
+    pub(super) fn now(disk: &RealDisk, dirs: &Dirs) -> BackupStart {
+        BackupStart { in_sync: SyncPoint::read(disk, dirs), at_ms: clock::wall_ms() }
+    }
+
+    /// Returns whether the server was in sync just before the backup.
+    pub(super) fn is_in_sync(&self) -> bool {
+        self.in_sync.is_some_and(|point| self.is_recent(point.at_ms))
+    }
+
+    fn is_recent(&self, ms: i64) -> bool {
+        self.at_ms.saturating_sub(ms) <= BACKUP_CURRENT_MS
+    }
+
+    /// Returns the time up to which the backup is known to hold all writes.
+    pub(super) fn current_at(&self, manifest: &Manifest) -> Option<i64> {
+        // The server's note does not apply to files that end before it, such as those of a member with a
+        // stalled disk. The zxid at which an epoch starts belongs to no transaction.
+        let is_covered = |point: &SyncPoint| point.zxid <= manifest.last() || point.zxid.counter() == 0;
+        let noted = self.in_sync.filter(is_covered).map(|point| point.at_ms);
+        let logged = manifest.logs.last().map(|log| log.latest_time);
+        noted.max(logged).map(|ms| ms.min(self.at_ms))
+    }
+
+    pub(super) fn is_current(&self, manifest: &Manifest) -> bool {
+        self.current_at(manifest).is_some_and(|ms| self.is_recent(ms))
+    }
+
+    /// Prints the age of the data to `out`, and a warning to standard error unless the data is current.
+    pub(super) fn report_age(&self, manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
+        match self.current_at(manifest) {
+            Some(ms) => {
+                let age = span(self.at_ms.saturating_sub(ms));
+                writeln!(out, "the data is {age} old: it is known to be complete up to {}", rfc3339(ms))?;
+            }
+            None => writeln!(out, "the age of the data is unknown")?,
+        }
+        if !self.is_current(manifest) {
+            eprintln!(
+                "warning: recent writes may be missing, because this server is stopped, lags behind its \
+                 ensemble, or does not record that it is in sync (ZooKeeper does not); check it with \
+                 oxkeeper status, or back up another member"
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,187 @@
+//! `oxkeeper backup`: copies a running server's snapshots and transaction log into an archive, and verifies
+//! archives.
+//!
+//! The command does not contact the server. It reads the server's files while they are being written, up to
+//! the last complete record, and syncs the log before it includes that record in the backup. This also works
+//! on the directories of a ZooKeeper server.
+//!
+//! Snapshots and logs are never modified. Reads are rate-limited, and copied data is dropped from the page
+//! cache so that it does not displace the server's data.
+//!
+//! The exit status is 0 if the archive is complete and durable, 1 if it is not, and 2 for a usage error.
+
+mod age;
+mod directory;
+mod job;
+mod scheduled;
+
+use self::age::BackupStart;
+use self::directory::PendingBackup;
+use self::job::{Backup, Outcome};
+use super::archive::manifest::{Manifest, RecordedDigest};
+use super::archive::{CopyThrottle, open, tar, verify};
+use super::directories::DataArgs;
+use super::fault::CommandError;
+use super::progress::Progress;
+use crate::cli::output::{self, Destination, counted};
+use crate::disk::Disk;
+use crate::limits::{BACKUP_BYTES_PER_SECOND, BACKUP_NICENESS};
+use crate::os::clock;
+use crate::os::disk::RealDisk;
+use crate::types::java::rfc3339;
+use clap::{Args, Subcommand};
+use std::io::{self, Write};
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+/// Exit status of a failed backup or verification.
+const FAILED: i32 = 1;
+
+/// Back up a server's data while it runs
+///
+/// The first backup copies the newest snapshot and the transactions logged after it. Each later backup into
+/// the same directory is incremental: it adds the transactions logged since the previous one. An archive
+/// contains znode data and password digests, so protect it as well as the server's own disk.
+#[derive(Debug, Clone, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+#[command(after_help = "Examples:
+  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/zk
+  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/daily --keep-days 7
+  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to - > zk.tar")]
+pub(crate) struct BackupArgs {
+    #[command(subcommand)]
+    what: Option<BackupCommand>,
+    /// The server whose data is backed up.
+    #[command(flatten)]
+    data: DataArgs,
+    /// Directory to write the backup to, or "-" to write a tar archive to standard output
+    #[arg(long, value_name = "DIR")]
+    to: Option<PathBuf>,
+    /// Keep one verified archive per day below DIR for this many days, and report the result to the server
+    #[arg(long, value_name = "DAYS")]
+    keep_days: Option<NonZeroUsize>,
+    /// In the first backup, copy all snapshots and logs, so that earlier points in time can be restored
+    #[arg(long)]
+    all: bool,
+    /// In an incremental backup, also copy the newest snapshot, which makes a restore faster
+    #[arg(long)]
+    snapshot: bool,
+    /// Read at most this many MiB per second; 0 means no limit
+    #[arg(long, value_name = "MIB", default_value_t = BACKUP_BYTES_PER_SECOND >> 20)]
+    rate: u64,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+enum BackupCommand {
+    /// Verify every checksum, record and znode of an archive
+    #[command(after_help = "Examples:
+  oxkeeper backup verify /backup/zk")]
+    Verify {
+        /// The backup directory or tar file
+        archive: PathBuf,
+    },
+}
+
+/// Runs `oxkeeper backup` and returns the exit status.
+pub(crate) fn run(args: &BackupArgs) -> i32 {
+    let done = match &args.what {
+        Some(BackupCommand::Verify { archive }) => verify_archive(archive),
+        None => backup(args),
+    };
+    match done {
+        Ok(()) => 0,
+        Err(fault) => fault.report("backup", FAILED),
+    }
+}
+
+fn verify_archive(path: &Path) -> Result<(), CommandError> {
+    let archive = open(&RealDisk::new(), path)?;
+    verify::verify(&archive, &mut CopyThrottle::new(None), &mut Progress::on_terminal())?;
+    let mut out = output::stdout();
+    describe(&archive.manifest, &mut out)?;
+    writeln!(out, "the archive is intact: all checksums and records are valid")?;
+    Ok(())
+}
+
+/// Prints a human-readable summary of an archive's contents.
+pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), CommandError> {
+    let bytes: u64 = m.files().map(|f| f.size).sum();
+    writeln!(out, "created {} by {}, {bytes} bytes", m.made, m.by)?;
+    for s in &m.snapshots {
+        writeln!(out, "snapshot {}: {}", s.zxid.0, counted(s.znodes, "znode"))?;
+    }
+    for l in &m.logs {
+        let from = rfc3339(l.first_time);
+        let to = rfc3339(l.latest_time);
+        let first = l.first.0;
+        let last = l.last.0;
+        let count = counted(l.transactions, "transaction");
+        writeln!(out, "log {first} to {last}: {count}, {from} to {to}")?;
+    }
+    if let Some(RecordedDigest { zxid, digest, .. }) = &m.digest {
+        writeln!(out, "digest {digest} at {}", zxid.0)?;
+    }
+    Ok(())
+}
+
+fn backup(args: &BackupArgs) -> Result<(), CommandError> {
+    let Some(to) = &args.to else {
+        return Err(CommandError::Usage(
+            "no destination given: pass --to DIR, or --to - to write a tar archive to standard output"
+                .to_owned(),
+        ));
+    };
+    let dirs = args.data.dirs()?;
+    let disk = RealDisk::new();
+    for dir in [dirs.snap(), dirs.log()] {
+        if !disk.exists(&dir).map_err(|e| CommandError::io("cannot access", &dir, &e))? {
+            return Err(CommandError::Usage(format!(
+                "{} does not exist: check that dataDir and dataLogDir are those in the server's \
+                 configuration",
+                dir.display()
+            )));
+        }
+    }
+    // Lower this process's priority so that a server on the same machine runs first. A failure is ignored,
+    // because the rate limit still protects the server.
+    let own = rustix::process::getpriority_process(None).unwrap_or(0);
+    let _ = rustix::process::setpriority_process(None, BACKUP_NICENESS.max(own));
+    let rate = Some(args.rate.saturating_mul(1 << 20)).filter(|r| *r > 0);
+    let start = BackupStart::now(&disk, &dirs);
+    let pace = CopyThrottle::new(rate);
+    let mut backup = Backup { disk, dirs, start, pace, all: args.all, snapshot: args.snapshot };
+    match (to.as_os_str() == "-", args.keep_days) {
+        (true, None) => backup_to_stdout(&mut backup),
+        (true, Some(_)) => {
+            Err(CommandError::Usage("--keep-days needs a directory: pass --to DIR".to_owned()))
+        }
+        (false, None) => backup_to_directory(&mut backup, to),
+        (false, Some(days)) => scheduled::run(&mut backup, to, days),
+    }
+}
+
+/// Writes a full backup to standard output as a tar archive.
+fn backup_to_stdout(backup: &mut Backup) -> Result<(), CommandError> {
+    let destination = Destination::of_stdout();
+    if destination == Destination::Terminal {
+        let why =
+            "--to - writes a tar archive, but standard output is a terminal; redirect it to a file or a pipe";
+        return Err(CommandError::Usage(why.to_owned()));
+    }
+    let plan = backup.plan_full()?;
+    let notices = plan.notices.clone();
+    let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
+    let mut out = io::BufWriter::new(destination.stdout());
+    let progress = &mut Progress::on_terminal();
+    let manifest = tar::write(backup.empty_manifest(), plan, seconds, &mut backup.pace, progress, &mut out)?;
+    let snapshots = manifest.snapshots.iter().map(|s| s.zxid.0).collect();
+    // Standard output carries the archive, so the summary goes to standard error.
+    Outcome { manifest, notices, snapshots }.print(&backup.start, &mut output::stderr())
+}
+
+fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandError> {
+    let _lock = directory::create_and_lock(root)?;
+    let outcome = PendingBackup::plan(backup, root)?.copy(backup)?;
+    directory::mark_complete(root)?;
+    outcome.print(&backup.start, &mut output::stdout())
+}

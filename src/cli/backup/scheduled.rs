@@ -1,0 +1,212 @@
+//! `oxkeeper backup --keep-days`: the unattended backup that the systemd timer runs. It keeps one archive per
+//! day below a directory, verifies what it writes, deletes old archives, and reports to the server.
+//!
+//! # Invariants
+//!
+//! * A complete archive is deleted only after a newer one with current data has been verified as a whole.
+//! * Only files that a backup writes are deleted, and only in directories that are named like a
+//!   [`DailyArchive`]. Links are not followed.
+//! * Archives are ordered by their numbers and counted by their days, so neither a wrong clock nor a long
+//!   pause makes them expire.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use super::directory::{self, IN_PROGRESS_MARKER, PendingBackup};
+use super::job::{Backup, Outcome};
+use crate::admin::console::units::bytes;
+use crate::cli::archive::manifest::{FOLDER, MANIFEST};
+use crate::cli::archive::{open, verify};
+use crate::cli::directories::owner::act_as_owner;
+use crate::cli::fault::CommandError;
+use crate::cli::output;
+use crate::cli::progress::Progress;
+use crate::disk::Disk as _;
+use crate::limits::{BACKUP_RESERVE_BYTES, BACKUP_RESERVE_PERCENT};
+use crate::storage::{backup_status, names};
+use crate::types::backup::LastBackup;
+use crate::types::java::rfc3339;
+
+/// A directory with a name such as `auto-000012-2026-11-20`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct DailyArchive {
+    number: u32,
+    /// The day of its first backup, in UTC.
+    day: String,
+    path: PathBuf,
+}
+
+impl DailyArchive {
+    fn new(root: &Path, number: u32, day: &str) -> DailyArchive {
+        DailyArchive { number, day: day.to_owned(), path: root.join(format!("auto-{number:06}-{day}")) }
+    }
+
+    /// Returns every entry of `root` that has such a name, oldest first.
+    fn list(root: &Path) -> io::Result<Vec<DailyArchive>> {
+        let parse = |path: PathBuf| {
+            let (number, day) = path.file_name()?.to_str()?.strip_prefix("auto-")?.split_once('-')?;
+            let is_day = day.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00";
+            Some(DailyArchive::new(root, number.parse().ok()?, day)).filter(|it| is_day && it.path == path)
+        };
+        let mut all = Vec::new();
+        for entry in fs::read_dir(root)? {
+            all.extend(parse(entry?.path()));
+        }
+        all.sort();
+        Ok(all)
+    }
+
+    fn has(&self, file: &str) -> bool {
+        !self.path.is_symlink() && self.path.join(file).is_file()
+    }
+
+    /// The marker remains until the first backup has been verified.
+    fn is_complete(&self) -> bool {
+        self.has(MANIFEST) && !self.has(IN_PROGRESS_MARKER)
+    }
+
+    /// Deletes the archive. A failure is only a warning, because it must not prevent new backups.
+    fn delete(&self) {
+        if let Err(e) = self.remove_files() {
+            eprintln!("warning: cannot delete {}: {e}; delete it by hand", self.path.display());
+        }
+    }
+
+    fn remove_files(&self) -> io::Result<()> {
+        // With the marker in place of the manifest, the next run finishes an interrupted deletion.
+        let marker = self.path.join(IN_PROGRESS_MARKER);
+        for manifest in [MANIFEST, &format!("{MANIFEST}.tmp")] {
+            if self.has(manifest) {
+                fs::rename(self.path.join(manifest), &marker)?;
+            }
+        }
+        let members = self.path.join(FOLDER.trim_end_matches('/'));
+        if members.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            for entry in fs::read_dir(&members)? {
+                let name = entry?.file_name().to_string_lossy().into_owned();
+                if names::log_zxid(&name).is_some() || names::snapshot_zxid(&name).is_some() {
+                    fs::remove_file(members.join(name))?;
+                }
+            }
+            fs::remove_dir(members)?;
+        }
+        if marker.exists() {
+            fs::remove_file(marker)?;
+        }
+        fs::remove_dir(&self.path)
+    }
+}
+
+/// Backs up into today's archive below `root`, and keeps the archives of `days` days.
+pub(super) fn run(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Result<(), CommandError> {
+    if backup_status::read_last_backup(&backup.disk, &backup.dirs) == LastBackup::NotScheduled {
+        // This arms the alert even if no backup ever succeeds. The report at the end shows any error.
+        let _ = report_to_server(backup, None);
+    }
+    let _lock = directory::create_and_lock(root)?;
+    let list = || DailyArchive::list(root).map_err(|e| CommandError::io("cannot list", root, &e));
+    list()?.iter().filter(|archive| archive.has(IN_PROGRESS_MARKER)).for_each(DailyArchive::delete);
+    let (archive, outcome) = extend_or_start(backup, root, &list()?)?;
+    let _name = backup.disk.sync_dir(root).map_err(|e| CommandError::io("cannot sync", root, &e))?;
+    println!("backed up to {}", archive.path.display());
+    outcome.print(&backup.start, &mut output::stdout())?;
+    let expired = expired(list()?, days);
+    if !expired.is_empty() && backup.start.is_current(&outcome.manifest) {
+        verify_except(backup, &archive.path, &BTreeSet::new())?;
+        for old in expired.iter().filter(|old| **old != archive) {
+            println!("deleting {}", old.path.display());
+            old.delete();
+        }
+    }
+    report_to_server(backup, backup.start.current_at(&outcome.manifest))
+}
+
+/// Extends the newest archive, or starts another one on a new day or if the newest cannot be extended.
+fn extend_or_start(
+    backup: &mut Backup,
+    root: &Path,
+    existing: &[DailyArchive],
+) -> Result<(DailyArchive, Outcome), CommandError> {
+    let now = rfc3339(backup.start.at_ms);
+    let today = now.split('T').next().unwrap_or_default();
+    let newest = existing.iter().rfind(|archive| archive.is_complete());
+    if let Some(newest) = newest.filter(|newest| newest.day == today || !backup.start.is_in_sync()) {
+        match add_verified(backup, &newest.path) {
+            // Daily copies of a stopped member's data would push the earlier history out.
+            Ok(outcome) if newest.day == today || !backup.start.is_current(&outcome.manifest) => {
+                return Ok((newest.clone(), outcome));
+            }
+            Ok(_) => {}
+            Err(e) => eprintln!("note: starting a new archive, because the last one cannot be extended: {e}"),
+        }
+    }
+    let number = existing.last().map_or(1, |last| last.number.saturating_add(1));
+    let archive = DailyArchive::new(root, number, today);
+    let outcome = add_verified(backup, &archive.path).inspect_err(|_| {
+        if archive.has(IN_PROGRESS_MARKER) {
+            archive.delete();
+        }
+    })?;
+    Ok((archive, outcome))
+}
+
+fn add_verified(backup: &mut Backup, path: &Path) -> Result<Outcome, CommandError> {
+    let _lock = directory::create_and_lock(path)?;
+    let pending = PendingBackup::plan(backup, path)?;
+    check_space(backup, path, pending.bytes())?;
+    let verified = pending.existing_members();
+    let outcome = pending.copy(backup)?;
+    verify_except(backup, path, &verified)?;
+    directory::mark_complete(path)?;
+    Ok(outcome)
+}
+
+/// Verifies an archive. Of the members in `verified`, it checks only the lengths.
+fn verify_except(backup: &mut Backup, path: &Path, verified: &BTreeSet<String>) -> Result<(), CommandError> {
+    let mut archive = open(&backup.disk, path)?;
+    archive.manifest.snapshots.retain(|member| !verified.contains(&member.file.name));
+    archive.manifest.logs.retain(|member| !verified.contains(&member.file.name));
+    verify::verify(&archive, &mut backup.pace, &mut Progress::on_terminal())
+}
+
+/// Refuses a copy that would take the last free space of a file system on which the server keeps its data.
+fn check_space(backup: &Backup, path: &Path, needed: u64) -> Result<(), CommandError> {
+    let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
+    let is_shared = backup.dirs.folders().any(|folder| device(&folder) == device(path));
+    let Ok(Some(space)) = backup.disk.space(path) else { return Ok(()) };
+    let reserve = BACKUP_RESERVE_BYTES.min(space.total / 100 * BACKUP_RESERVE_PERCENT);
+    if is_shared && needed > space.free.saturating_sub(reserve) {
+        return Err(CommandError::Refused(format!(
+            "copying {} to {} would leave the server less than {} on the same file system: delete old \
+             archives and lower --keep-days, or back up to another file system",
+            bytes(needed),
+            path.display(),
+            bytes(reserve)
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the complete archives that precede those of the last `days` days with a backup.
+fn expired(all: Vec<DailyArchive>, days: NonZeroUsize) -> Vec<DailyArchive> {
+    let mut seen = BTreeSet::new();
+    let is_kept = |archive: &DailyArchive| {
+        seen.insert(archive.day.clone());
+        seen.len() <= days.get()
+    };
+    all.into_iter().rev().filter(DailyArchive::is_complete).skip_while(is_kept).collect()
+}
+
+fn report_to_server(backup: &Backup, current_at_ms: Option<i64>) -> Result<(), CommandError> {
+    let folder = backup.dirs.oxkeeper();
+    // Only ZooKeeper has used these directories, and it would not read the report.
+    if !folder.exists() {
+        return Ok(());
+    }
+    let _owner = act_as_owner(&backup.dirs)?;
+    backup_status::write_last_backup(&backup.disk, &backup.dirs, current_at_ms)
+        .map_err(|e| CommandError::io("the backup is complete, but cannot be recorded in", &folder, &e))
+}

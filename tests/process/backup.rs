@@ -1,0 +1,171 @@
+//! Tests scheduled backups (`oxkeeper backup --keep-days`), and the age that a backup reports.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use crate::need;
+use crate::support::dirs::{Dir, copy_into};
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::{Group, Plan};
+use crate::support::pki::eventually;
+use crate::support::raw_client::Wire;
+use crate::support::small_disk::SmallDisk;
+use crate::support::{Kind, Server, Spec, ox, process};
+
+const STALE: &str = "recent writes may be missing";
+
+/// Runs a backup that keeps two days, checks its exit status, and returns its output.
+pub fn back_up(data: &Path, to: &Path, expected: i32) -> String {
+    let mut command = ox::command(&["backup", "--keep-days", "2", "--rate", "0"]);
+    command.arg("--data-dir").arg(data).arg("--to").arg(to);
+    let (status, output) = process::run(command, None, SETTLE).unwrap();
+    assert_eq!(status.code(), Some(expected), "{output}");
+    output
+}
+
+fn sync_note(data: &Path) -> PathBuf {
+    data.join("oxkeeper/in-sync")
+}
+
+pub fn wait_for_sync_note(data: &Path) {
+    eventually("the server notes that it is in sync", || {
+        fs::read(sync_note(data)).is_ok_and(|it| !it.is_empty())
+    });
+}
+
+fn start(spec: Spec) -> Server {
+    let server = ox::start(&spec.cfg("preAllocSize=64")).unwrap();
+    wait_for_sync_note(server.data_dir());
+    server
+}
+
+fn create(server: &Server, path: &str) {
+    assert_eq!(Wire::connect(server.port(), 30_000).unwrap().create(path, b"x", 0).unwrap(), 0);
+}
+
+fn entries(root: &Path) -> Vec<PathBuf> {
+    let mut all: Vec<_> = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path()).collect();
+    all.sort();
+    all
+}
+
+/// Fills `root` with archives of the first four days of 2020, and returns their paths.
+fn old_archives(data: &Path, root: &Path) -> [PathBuf; 4] {
+    let first = Dir::new("archive");
+    back_up(data, first.path(), 0);
+    [1, 2, 3, 4].map(|n| {
+        let path = root.join(format!("auto-00000{n}-2020-01-0{n}"));
+        copy_into(&entries(first.path())[0], &path).unwrap();
+        path
+    })
+}
+
+#[test]
+fn retention_deletes_only_old_archives_of_its_own() {
+    let server = start(Spec::new());
+    let root = Dir::new("backups");
+    let [linked, annotated, old, kept] = old_archives(server.data_dir(), root.path());
+    let renamed = root.path().join("before-upgrade");
+    fs::rename(&linked, &renamed).unwrap();
+    symlink(&renamed, &linked).unwrap();
+    let foreign = [
+        root.write("notes.txt", ""),
+        root.write("auto-000000-2019-01-01/version-2/log.1", ""),
+        root.write("auto-000002-2020-01-02/version-2/notes.txt", ""),
+        linked.join("manifest.json"),
+    ];
+    let interrupted = root.write("auto-000005-2020-01-05/.oxkeeper-backup-begun", "");
+
+    let output = back_up(server.data_dir(), root.path(), 0);
+    assert!(!output.contains(STALE), "an idle server is current: {output}");
+    assert!(foreign.iter().all(|file| file.exists()), "{output}");
+    assert!(kept.join("manifest.json").exists());
+    assert!(!old.exists() && !interrupted.exists() && !annotated.join("manifest.json").exists());
+}
+
+#[test]
+fn stale_and_failed_backups_delete_nothing() {
+    let mut server = start(Spec::new());
+    let root = Dir::new("backups");
+    let archives = old_archives(server.data_dir(), root.path());
+    server.stop();
+    let stopped = SystemTime::UNIX_EPOCH.elapsed().unwrap() - Duration::from_secs(3 * 86_400);
+    let note = format!("{:016} {:016x}", stopped.as_millis(), 0);
+    fs::write(sync_note(server.data_dir()), format!("{note} {:08x}\n", crc32fast::hash(note.as_bytes())))
+        .unwrap();
+    let output = back_up(server.data_dir(), root.path(), 0);
+    assert!(output.contains("the data is 3 d 0 h old") && output.contains(STALE), "{output}");
+    assert_eq!(entries(root.path()), archives);
+
+    for damaged in [b"".as_slice(), b"\xff\0", format!("{note} 0\n").as_bytes()] {
+        fs::write(sync_note(server.data_dir()), damaged).unwrap();
+        assert!(back_up(server.data_dir(), root.path(), 0).contains("the age of the data is unknown"));
+    }
+
+    fs::write(archives[3].join("manifest.json"), "damaged").unwrap();
+    fs::write(server.data_dir().join("version-2/snapshot.0"), "damaged").unwrap();
+    back_up(server.data_dir(), root.path(), 1);
+    assert_eq!(entries(root.path()), archives);
+}
+
+#[test]
+fn another_history_or_a_damaged_archive_starts_a_new_archive() {
+    let root = Dir::new("backups");
+    let servers = ["/first", "/second"].map(|path| {
+        let server = start(Spec::new());
+        create(&server, path);
+        back_up(server.data_dir(), root.path(), 0);
+        server
+    });
+    fs::remove_file(entries(root.path())[1].join("version-2/snapshot.0")).unwrap();
+    back_up(servers[1].data_dir(), root.path(), 0);
+    assert_eq!(entries(root.path()).len(), 3, "archives of one day do not push each other out");
+
+    create(&servers[1], "/later");
+    back_up(servers[1].data_dir(), root.path(), 0);
+    let mut diff = ox::command(&["diff", &servers[1].address()]);
+    diff.arg(entries(root.path()).pop().unwrap());
+    let (status, output) = process::run(diff, None, SETTLE).unwrap();
+    assert!(status.success(), "{output}");
+}
+
+#[test]
+fn a_backup_leaves_space_for_the_server() {
+    let home = Dir::new("shared-disk");
+    let disk = need!("backups on a small disk", SmallDisk::mount(home.path(), 100));
+    let server = start(Spec::new().data_dir(&disk.path().join("data")));
+    let root = disk.path().join("backups");
+    disk.fill();
+    let filler = fs::File::options().write(true).open(disk.path().join("filler")).unwrap();
+    filler.set_len(filler.metadata().unwrap().len() - (1 << 20)).unwrap();
+    drop(filler);
+    assert!(back_up(server.data_dir(), &root, 1).contains("would leave the server less than"));
+    back_up(server.data_dir(), Dir::new("other-disk").path(), 0);
+    disk.clear();
+    back_up(server.data_dir(), &root, 0);
+    assert_eq!(entries(&root).len(), 1);
+}
+
+#[test]
+fn a_member_without_a_leader_does_not_vouch_for_its_data() {
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines.push("readonlymode.enabled=true".to_owned());
+    let mut group = Group::start(&plan).unwrap();
+    let data = group.member(1).data_dir().to_owned();
+    let root = Dir::new("backups");
+    wait_for_sync_note(&data);
+    assert!(!back_up(&data, root.path(), 0).contains(STALE));
+
+    group.members.iter_mut().for_each(|member| member.kill());
+    fs::remove_file(sync_note(&data)).unwrap();
+    group.launch(1).unwrap();
+    eventually("read-only mode", || group.member(1).ask("isro").is_ok_and(|mode| mode == "ro"));
+    // The thread that writes the note also counts these directories, which shows that it has had its turn.
+    for set in 1..=2 {
+        fs::create_dir(data.join(format!("version-2.damaged-{set}"))).unwrap();
+        eventually("a recount", || group.member(1).metric("oxkeeper_damaged_sets_kept") == Some(set));
+    }
+    assert!(back_up(&data, root.path(), 0).contains(STALE));
+}
