@@ -5,8 +5,11 @@
 //! # Invariants
 //!
 //! * Sending a notification never blocks.
+//! * The latest notification of each kind is never lost. All services share systemd's socket, whose queue can
+//!   be full at boot, so a notification that cannot be sent is kept for [`Notify::flush`].
 //! * A status text is always sent as a single line, because a line break would start a new protocol field.
 
+use std::collections::VecDeque;
 use std::ffi::OsStr;
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
@@ -14,9 +17,20 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::process::getpid;
 
 use super::clock;
+
+/// The kind of a notification. A notification supersedes an unsent one of the same kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NotificationKind {
+    Ready,
+    Status,
+    Reloading,
+    KeepAlive,
+    Stopping,
+}
 
 /// A socket for sending notifications to the service manager.
 #[derive(Debug)]
@@ -24,6 +38,8 @@ pub(crate) struct Notify {
     socket: UnixDatagram,
     manager: SocketAddr,
     watchdog: Option<Duration>,
+    /// Unsent notifications, oldest first, and at most one of each kind.
+    pending: Mutex<VecDeque<(NotificationKind, String)>>,
 }
 
 impl Notify {
@@ -52,7 +68,7 @@ impl Notify {
         };
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
-        Ok(Notify { socket, manager, watchdog })
+        Ok(Notify { socket, manager, watchdog, pending: Mutex::default() })
     }
 
     /// Returns the watchdog timeout, if there is one. The service manager kills the process if it receives no
@@ -63,35 +79,52 @@ impl Notify {
 
     /// Reports that the service is ready, either after startup or after [`Notify::reloading`].
     pub(crate) fn ready(&self, status: &str) {
-        self.send(&format!("READY=1\nSTATUS={}", single_line(status)));
+        self.send(NotificationKind::Ready, format!("READY=1\nSTATUS={}", single_line(status)));
     }
 
     /// Sets the human-readable status that `systemctl status` shows.
     pub(crate) fn status(&self, status: &str) {
-        self.send(&format!("STATUS={}", single_line(status)));
+        self.send(NotificationKind::Status, format!("STATUS={}", single_line(status)));
     }
 
     /// Reports that a reload has started. With `Type=notify-reload`, newer versions of systemd use the
     /// timestamp to distinguish this reload from an earlier one.
     pub(crate) fn reloading(&self) {
         let micros = clock::mono().0 / 1000;
-        self.send(&format!("RELOADING=1\nMONOTONIC_USEC={micros}\nSTATUS=reloading"));
+        self.send(
+            NotificationKind::Reloading,
+            format!("RELOADING=1\nMONOTONIC_USEC={micros}\nSTATUS=reloading"),
+        );
     }
 
     /// Sends a keep-alive to the watchdog.
     pub(crate) fn alive(&self) {
-        self.send("WATCHDOG=1");
+        self.send(NotificationKind::KeepAlive, "WATCHDOG=1".to_owned());
     }
 
     /// Reports that the service is shutting down.
     pub(crate) fn stopping(&self, status: &str) {
-        self.send(&format!("STOPPING=1\nSTATUS={}", single_line(status)));
+        self.send(NotificationKind::Stopping, format!("STOPPING=1\nSTATUS={}", single_line(status)));
     }
 
-    /// Sends a notification without blocking. If the service manager is unreachable or its queue is full, the
-    /// notification is dropped.
-    fn send(&self, state: &str) {
-        let _ = self.socket.send_to_addr(state.as_bytes(), &self.manager);
+    /// Sends the pending notifications in order, as far as the service manager accepts them. This must be
+    /// called periodically.
+    pub(crate) fn flush(&self) {
+        let mut pending = self.pending.lock();
+        while let Some((_, text)) = pending.front() {
+            if self.socket.send_to_addr(text.as_bytes(), &self.manager).is_err() {
+                return;
+            }
+            pending.pop_front();
+        }
+    }
+
+    fn send(&self, kind: NotificationKind, text: String) {
+        let mut pending = self.pending.lock();
+        pending.retain(|(unsent, _)| *unsent != kind);
+        pending.push_back((kind, text));
+        drop(pending);
+        self.flush();
     }
 }
 
@@ -137,6 +170,29 @@ mod tests {
     }
 
     #[test]
+    fn notifications_wait_for_room_in_a_full_queue() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("notify");
+        let systemd = UnixDatagram::bind(&path).expect("a socket");
+        systemd.set_nonblocking(true).expect("non-blocking");
+        let notify = Notify::to(path.as_os_str(), None).expect("a notifier");
+        let queued = (0..1_000_000).take_while(|_| notify.socket.send_to(b"other", &path).is_ok()).count();
+        notify.ready("looking");
+        notify.status("follower");
+        notify.alive();
+        notify.status("leader");
+        for _ in 0..queued {
+            assert_eq!(received(&systemd), "other");
+        }
+        notify.flush();
+        for expected in ["READY=1\nSTATUS=looking", "WATCHDOG=1", "STATUS=leader"] {
+            assert_eq!(received(&systemd), expected);
+        }
+        notify.flush();
+        assert!(systemd.recv(&mut [0]).is_err(), "nothing is sent twice");
+    }
+
+    #[test]
     fn an_abstract_name_is_reached_and_an_empty_one_refused() {
         let name = format!("oxkeeper-notify-{}", getpid().as_raw_nonzero());
         let address = SocketAddr::from_abstract_name(name.as_bytes()).expect("a name");
@@ -144,7 +200,7 @@ mod tests {
         Notify::to(OsStr::new(&format!("@{name}")), None).expect("a notifier").alive();
         assert_eq!(received(&systemd), "WATCHDOG=1");
         assert!(Notify::to(OsStr::new(""), None).is_err());
-        // Sending to a socket that does not exist is silently ignored.
+        // Sending to a socket that does not exist is not an error.
         Notify::to(OsStr::new("/nowhere/at/all"), None).expect("a notifier").alive();
     }
 

@@ -76,6 +76,7 @@ pub(crate) async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, 
     let mut quiet = 0;
     loop {
         look.tick().await;
+        notify.flush();
         let now = StatusLine::of(&state);
         quiet += 1;
         // Report a new role immediately, but new counters only occasionally, to keep the load on systemd low.
