@@ -12,6 +12,13 @@ if [ -f "$oxkeeper_bin/oxkeeper" ]; then
     oxkeeper_home=$(dirname "$oxkeeper_bin")
 fi
 
+# uses_zookeepers_config: succeeds on a host that has ZooKeeper's configuration, while the package's own has been
+# neither edited nor used. That is the case during a migration, and on MRS.
+uses_zookeepers_config() {
+    [ -e /etc/zookeeper/conf/zoo.cfg ] && [ ! -e /var/lib/oxkeeper/version-2 ] &&
+        cmp -s /etc/oxkeeper/zoo.cfg /usr/share/oxkeeper/defaults/zoo.cfg
+}
+
 # default_config_dir: prints the directory of zoo.cfg for a caller that names none.
 default_config_dir() {
     local linked_from
@@ -21,7 +28,7 @@ default_config_dir() {
         echo "$linked_from/conf"
     elif [ -n "$oxkeeper_home" ] && [ -d "$oxkeeper_home/conf" ]; then
         echo "$oxkeeper_home/conf"
-    elif [ -e /etc/oxkeeper/zoo.cfg ]; then
+    elif [ -r /etc/oxkeeper/zoo.cfg ] && ! uses_zookeepers_config; then
         echo /etc/oxkeeper
     else
         echo /etc/zookeeper/conf

@@ -101,7 +101,17 @@ pub(crate) fn default_config() -> PathBuf {
     if let Some(dir) = std::env::var_os("ZOOCFGDIR").filter(|d| !d.is_empty()) {
         return Path::new(&dir).join(name);
     }
-    find_in_dirs(&CONFIG_DIRS, &name)
+    let found = find_in_dirs(&CONFIG_DIRS, &name);
+    let zookeepers = Path::new("/etc/zookeeper/conf/zoo.cfg");
+    if zookeepers.exists() && is_unused_default(&found) { zookeepers.to_owned() } else { found }
+}
+
+/// Returns whether `config` is the package's configuration, and has been neither edited nor used. That is
+/// the case during a migration, and on MRS. `zkEnv.sh` applies the same rule.
+fn is_unused_default(config: &Path) -> bool {
+    let Ok(default) = std::fs::read("/usr/share/oxkeeper/defaults/zoo.cfg") else { return false };
+    std::fs::read(config).is_ok_and(|text| text == default)
+        && !Path::new("/var/lib/oxkeeper/version-2").exists()
 }
 
 /// The directories to search for the configuration: `conf` in the working directory, which holds the sample
