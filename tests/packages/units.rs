@@ -55,14 +55,12 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("ReadWriteDirectories", 1),
     ("RemoveIPC", 232),
     ("Restart", 1),
-    ("RestartPreventExitStatus", 189),
     ("RestartSec", 1),
     ("RestrictAddressFamilies", 211),
     ("RestrictNamespaces", 233),
     ("RestrictRealtime", 231),
     ("RuntimeDirectory", 211),
     ("RuntimeDirectoryMode", 211),
-    ("StartLimitBurst", 38),
     ("StartLimitInterval", 38),
     ("StartLimitIntervalSec", 230),
     ("StateDirectory", 235),
@@ -181,6 +179,16 @@ fn the_unit_matches_the_servers_timeouts_and_directories() {
     ] {
         assert!(config.contains(&format!("{directory}{}", unit[key])), "{key}");
     }
+}
+
+#[test]
+fn the_service_never_gives_up() {
+    let unit: BTreeMap<_, _> = directives("oxkeeper.service").into_iter().collect();
+    assert_eq!(unit["Restart"], "on-failure");
+    assert_eq!(unit["StartLimitIntervalSec"], "0");
+    assert!(!unit.contains_key("RestartPreventExitStatus"));
+    let old: BTreeMap<_, _> = directives("old-systemd.conf").into_iter().collect();
+    assert_eq!(old["StartLimitInterval"], "0");
 }
 
 #[test]
