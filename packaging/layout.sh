@@ -29,10 +29,11 @@ monitoring() { # monitoring DIRECTORY
 
 system_package() { # system_package UNITS ZSH_COMPLETIONS LICENCES: the directories in which distributions differ
     put 755 usr/bin "$generated/oxkeeper"
-    put 640 etc/oxkeeper packaging/etc/*
+    mkdir -p "$root/etc/oxkeeper"
+    put 644 usr/share/oxkeeper/defaults packaging/etc/*
     wrappers usr/libexec/oxkeeper
-    put 755 usr/libexec/oxkeeper packaging/adapt-units
-    put 644 "$1" systemd/*.service
+    put 755 usr/libexec/oxkeeper packaging/{adapt-units,install-configuration}
+    put 644 "$1" systemd/*.{service,timer}
     put 644 usr/share/oxkeeper/systemd systemd/*.conf
     put_as usr/lib/sysusers.d/oxkeeper.conf systemd/oxkeeper.sysusers
     put_as usr/lib/tmpfiles.d/oxkeeper.conf systemd/oxkeeper.tmpfiles
@@ -54,6 +55,8 @@ deb)
 rpm)
     system_package usr/lib/systemd/system usr/share/zsh/site-functions usr/share/licenses/oxkeeper
     put 644 usr/share/licenses/oxkeeper LICENSE
+    # Unlike the deb, the RPM owns its configuration files: rpm never prompts, and would rename files that it stops owning.
+    put 640 etc/oxkeeper packaging/etc/*
     ;;
 tar)
     # The layout of ZooKeeper's own tarball.

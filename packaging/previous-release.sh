@@ -1,22 +1,42 @@
 #!/bin/bash
-# Builds the previous release from git history into the cache, unless it is there, and prints the binary's path.
+# Builds the previous release from git history into the cache, unless it is there, and prints the path of the result.
+#
+#   packaging/previous-release.sh            its binary
+#   packaging/previous-release.sh packages   a directory with its packages, built by its own scripts
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. packaging/arch.sh
 
 COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
-binary=$releases/oxkeeper-$COMMIT
 
-if [ ! -x "$binary" ]; then
-    if ! git cat-file -e "$COMMIT^{commit}" 2> /dev/null; then
-        echo "This checkout lacks commit $COMMIT. Run git fetch --unshallow, or set OXKEEPER_PREVIOUS_BINARY." >&2
+build_binary() {
+    "${CARGO:-cargo}" build --locked --bin oxkeeper --target-dir target
+    mv target/debug/oxkeeper "$result"
+}
+
+build_packages() {
+    env -u RELEASE -u CARGO_TARGET_DIR DIST=dist SOURCE_DATE_EPOCH="$committed" packaging/package.sh
+    mv dist "$result"
+}
+
+kind=${1:-binary}
+case $kind in
+binary) result=$releases/oxkeeper-$COMMIT ;;
+packages) result=$releases/packages-$COMMIT-$ARCH ;;
+*) echo "usage: $0 [packages]" >&2; exit 2 ;;
+esac
+
+if [ ! -e "$result" ]; then
+    if ! committed=$(git log -1 --format=%ct "$COMMIT" 2> /dev/null); then
+        echo "This checkout lacks commit $COMMIT. Run git fetch --unshallow, or set OXKEEPER_PREVIOUS_${kind^^}." >&2
         exit 1
     fi
     mkdir -p "$releases"
     work=$(mktemp -d "$releases/.build.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     git archive "$COMMIT" | tar -x -C "$work"
-    (cd "$work" && OXKEEPER_COMMIT=${COMMIT:0:10} "${CARGO:-cargo}" build --locked --bin oxkeeper --target-dir target >&2)
-    mv "$work/target/debug/oxkeeper" "$binary"
+    cd "$work"
+    OXKEEPER_COMMIT=${COMMIT:0:10} "build_$kind" >&2
 fi
-echo "$binary"
+echo "$result"

@@ -71,6 +71,7 @@ lacking_for_package_tests() {
     [ $FAMILY = debian ] || return 0
     has qemu-system-$MACHINE                         || want "qemu-system-$([ $ARCH = arm64 ] && echo arm || echo x86)"
     has mmdebstrap                                   || want mmdebstrap
+    has systemd-nspawn                               || want systemd-container
     has cpio                                         || want cpio
     has rpm                                          || want rpm
     has lintian                                      || want lintian

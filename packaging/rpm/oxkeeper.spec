@@ -51,7 +51,7 @@ cp -a %{staged}/. %{buildroot}
 %config(noreplace) %attr(640,root,oxkeeper) /etc/oxkeeper/*
 /usr/bin/oxkeeper
 /usr/libexec/oxkeeper
-/usr/lib/systemd/system/*.service
+/usr/lib/systemd/system/*
 /usr/lib/sysusers.d/oxkeeper.conf
 /usr/lib/tmpfiles.d/oxkeeper.conf
 /usr/share/oxkeeper

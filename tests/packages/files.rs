@@ -58,15 +58,14 @@ fn both_packages_keep_the_released_files_in_their_places() {
         let files = layout(format);
         for (path, mode) in [
             ("usr/bin/oxkeeper", 0o755),
-            ("etc/oxkeeper/zoo.cfg", 0o640),
-            ("etc/oxkeeper/jaas.conf", 0o640),
-            ("etc/oxkeeper/java.env", 0o640),
-            ("etc/oxkeeper/logging", 0o640),
+            ("usr/libexec/oxkeeper/install-configuration", 0o755),
             ("usr/libexec/oxkeeper/zkEnv.sh", 0o644),
             ("usr/libexec/oxkeeper/zkServer.sh", 0o755),
             ("usr/libexec/oxkeeper/zkCli.sh", 0o755),
             (&format!("{units}/oxkeeper.service"), 0o644),
             (&format!("{units}/oxkeeper@.service"), 0o644),
+            (&format!("{units}/oxkeeper-backup.service"), 0o644),
+            (&format!("{units}/oxkeeper-backup.timer"), 0o644),
             ("usr/lib/sysusers.d/oxkeeper.conf", 0o644),
             ("usr/lib/tmpfiles.d/oxkeeper.conf", 0o644),
             ("usr/share/oxkeeper/systemd/zookeeper.conf", 0o644),
@@ -76,6 +75,11 @@ fn both_packages_keep_the_released_files_in_their_places() {
             ("usr/share/doc/oxkeeper/images/console-overview.png", 0o644),
         ] {
             assert_eq!(files.get(path), Some(&mode), "{format}: {path}");
+        }
+        for name in ["zoo.cfg", "jaas.conf", "java.env", "logging"] {
+            assert_eq!(files.get(&format!("usr/share/oxkeeper/defaults/{name}")), Some(&0o644));
+            // dpkg would prompt for a file that the deb owns, so its script installs them instead.
+            assert_eq!(files.get(&format!("etc/oxkeeper/{name}")), (format == "rpm").then_some(&0o640));
         }
     }
 }

@@ -181,11 +181,11 @@ deb_part() {
     served deb
     new=$root/new.deb
     repacked "$deb" 99.0-1 "$new"
-    holds "deb: upgraded" inside dpkg --force-confold -i /new.deb
+    holds "deb: upgraded" inside dpkg -i /new.deb
     holds "deb: edited configuration stays at the upgrade" edited
     holds "deb: modes stay at the upgrade" is /etc/oxkeeper/zoo.cfg 'root:oxkeeper 640'
     holds "deb: data stay at the upgrade" kept
-    holds "deb: downgraded" inside dpkg --force-downgrade --force-confold -i /ox.deb
+    holds "deb: downgraded" inside dpkg --force-downgrade -i /ox.deb
     holds "deb: edited configuration stays at the downgrade" edited
     holds "deb: removed" inside dpkg -r oxkeeper
     holds "deb: edited configuration stays at the removal" edited
