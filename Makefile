@@ -41,7 +41,7 @@ image:      ## build the container image: an OCI layout in ./dist/image and oxke
 	@packaging/setup.sh package
 	@packaging/package.sh image
 
-package-test: package ## test the packages on emulated machines, in fresh roots and with the oldest libraries (needs root)
+package-test: package ## test the packages under systemd, on emulated machines, in fresh roots and with the oldest libraries (needs root)
 	@packaging/setup.sh package-test
 	@tests/packages/run $(ARGS)
 

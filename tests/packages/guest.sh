@@ -1,6 +1,9 @@
 #!/bin/bash
-# guest.sh REALM: runs on the machines that machines.sh boots. Installs each package, and uses the service as an
-# operator, a Kerberos client and Prometheus do. It uses nothing that systemd 219 lacks.
+# guest.sh REALM PART...: runs on a machine of machines.sh or a host of hosts.sh. Installs the packages, and uses the
+# service as an operator, a Kerberos client and Prometheus do. It uses nothing that systemd 219 lacks. The parts are:
+#
+#   kernel    what depends on the kernel: the sandbox without user namespaces, and the figures from /proc
+#   formats   the deb, the RPM and the tarball, with upgrades, reinstallation and the other units
 # shellcheck disable=SC2317 # holds and fails call the functions
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 work=/test realm=$1
@@ -17,13 +20,6 @@ same_process() { [ "$(property MainPID)" = "$pid" ] && [ "$(property ActiveState
 stopped_cleanly() {
     service stop || return 1
     [ "$(property Result)/$(property ExecMainStatus)" = success/0 ] || fail_with_journal
-}
-eventually() {
-    for _ in $(seq 120); do
-        "$@" && return
-        sleep 1
-    done
-    return 1
 }
 
 # send PORT TEXT: prints the answer.
@@ -58,7 +54,7 @@ figures_are_correct() {
     http_get 7000 /metrics | awk -v earliest="$started" -v now="$(date +%s)" -v resident="$resident" '
         /^process_start_time_seconds / { print; good += $2 >= earliest - 2 && $2 <= now + 2 }
         /^process_resident_memory_bytes / { print; good += $2 > resident / 2 && $2 < resident * 2 }
-        END { exit good != 2 }' && send 2181 envi | grep -E '^os.memory.max=[1-9][0-9]{2,3}MB'
+        END { exit good != 2 }' && send 2181 envi | grep -E '^os.memory.max=[1-9][0-9]{2,6}MB'
 }
 
 prometheus_has_the_znodes() { http_get 9090 '/api/v1/query?query=znode_count%3E0' 2> /dev/null | grep '"job":"oxkeeper"'; }
@@ -103,15 +99,18 @@ install_package() { # install_package old|new
     rpm) rpm --nodeps -U /test/"$1"/*.rpm ;;
     esac
 }
-remove_package() {
+purge_package() {
     case $format in
     deb) dpkg --force-depends -P oxkeeper ;;
     rpm) rpm --nodeps -e oxkeeper ;;
-    esac && rm -rf /etc/oxkeeper /var/lib/oxkeeper /var/log/oxkeeper && ! compgen -G "$UNITS/oxkeeper*"
+    esac
+}
+remove_package() {
+    purge_package && rm -rf /etc/oxkeeper /var/lib/oxkeeper /var/log/oxkeeper && ! compgen -G "$UNITS/oxkeeper*"
 }
 
 as_shipped() {
-    holds "$name: installed" install_package old
+    holds "$name: installed" install_package new
     holds "$name: the unit starts with the shipped configuration" service start
     holds "$name: the system call filter is in force" status_has '^Seccomp:\s+2'
     holds "$name: the server has no capabilities" status_has '^CapBnd:\s+0+$'
@@ -133,13 +132,31 @@ with_kerberos_and_tls() {
     sed -i 's/^4lw.commands.whitelist=.*/4lw.commands.whitelist=srvr/' /etc/oxkeeper/zoo.cfg
     holds "$name: reloaded" service reload
     holds "$name: the reload took effect" eventually ruok_is_refused
-    holds "$name: upgraded" install_package new
-    holds "$name: neither reload nor upgrade restarted it" same_process
+    holds "$name: the reload did not restart it" same_process
     holds "$name: restarted" service restart
     holds "$name: the client reads what it wrote" kerberos_client get /kept
     holds "$name: it stops cleanly again" stopped_cleanly
 }
 ruok_is_refused() { send 2181 ruok | grep 'not executed'; }
+
+upgrade_and_reinstall() {
+    holds "$name: an older package is installed" install_package old
+    secure
+    holds "$name: it starts" service start
+    holds "$name: it is enabled" service enable
+    holds "$name: a Kerberos client writes to it" kerberos_client create /kept x
+    pid=$(property MainPID)
+    holds "$name: upgraded" install_package new
+    holds "$name: the upgrade did not restart it" same_process
+    holds "$name: restarted after the upgrade" service restart
+    holds "$name: data and configuration are kept" kerberos_client get /kept
+    holds "$name: purged" purge_package
+    holds "$name: installed again" install_package new
+    fails "$name: the service is no longer enabled" systemctl is-enabled oxkeeper
+    fails "$name: the data is not served without authentication" service start
+    cp /usr/share/oxkeeper/defaults/zoo.cfg /etc/oxkeeper/zoo.cfg
+    holds "$name: unless the operator asks for that" serves_and_stops oxkeeper
+}
 
 # minimal_configuration DIRECTORY DATA OWNER
 minimal_configuration() {
@@ -147,7 +164,7 @@ minimal_configuration() {
     printf '%s\n' "dataDir=$2" clientPort=2181 clientPortAddress=127.0.0.1 admin.enableServer=false > "$1/zoo.cfg"
     chown "$3" "$1/zoo.cfg"
 }
-serves_and_stops() { service start "$1" && plain_client create /written x && service stop "$1"; }
+serves_and_stops() { service start "$1" && plain_client create -s /written x && service stop "$1"; }
 
 other_units() {
     minimal_configuration /etc/oxkeeper/second /var/lib/oxkeeper/second oxkeeper
@@ -159,10 +176,15 @@ other_units() {
     install -d -o omm -g wheel /srv/BigData/zookeeper /var/log/Bigdata/audit/zookeeper/quorumpeer
     minimal_configuration /etc/zookeeper/conf /srv/BigData/zookeeper omm
     grep ^audit /usr/share/doc/oxkeeper/examples/zoo.cfg.mrs >> /etc/zookeeper/conf/zoo.cfg
+    echo rescue.socket=/run/oxkeeper/rescue.sock >> /etc/zookeeper/conf/zoo.cfg
     install -D -m 644 /usr/share/oxkeeper/systemd/mrs.conf $UNITS/oxkeeper.service.d/mrs.conf
     systemctl daemon-reload
     holds "$name: the drop-in for MRS serves" serves_and_stops oxkeeper
-    rm -r $UNITS/oxkeeper.service.d/mrs.conf /etc/zookeeper
+    cp /usr/share/oxkeeper/systemd/old-systemd.conf $UNITS/oxkeeper.service.d/01-old.conf
+    systemctl daemon-reload
+    systemd-tmpfiles --create oxkeeper.conf
+    holds "$name: it also serves with the drop-in for old systemd" serves_and_stops oxkeeper
+    rm -r $UNITS/oxkeeper.service.d/{mrs,01-old}.conf /etc/zookeeper
     rmdir --ignore-fail-on-non-empty $UNITS/oxkeeper.service.d
 }
 
@@ -179,19 +201,32 @@ tarball() {
     holds "$name: zkServer.sh stops it" as_nobody "$home/bin/zkServer.sh" stop
 }
 
+part_kernel() {
+    echo 0 > /proc/sys/user/max_user_namespaces
+    format=deb name="$(uname -m) without user namespaces"
+    as_shipped
+    with_kerberos_and_tls
+    holds "$name: removed" remove_package
+}
+
+part_formats() {
+    for format in deb rpm; do
+        name="$(uname -m) $format"
+        as_shipped
+        with_kerberos_and_tls
+        other_units
+        holds "$name: removed" remove_package
+        upgrade_and_reinstall
+        holds "$name: removed again" remove_package
+    done
+    name="$(uname -m) tarball"
+    tarball
+}
+
 echo 'Client { com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true; };' > /test/client.jaas
 printf '%s\n' zookeeper.client.secure=true zookeeper.ssl.trustStore.location=/test/ca.pem > /test/client.properties
 echo '{scrape_configs: [{job_name: oxkeeper, scrape_interval: 3s, static_configs: [{targets: ["127.0.0.1:7000"]}]}]}' \
     > /test/prometheus.yml
-echo 0 > /proc/sys/user/max_user_namespaces
-ok "Linux $(uname -r), $(systemctl --version | head -n 1), $(getconf GNU_LIBC_VERSION), no user namespaces"
-for format in deb rpm; do
-    name="$(uname -m) $format"
-    as_shipped
-    with_kerberos_and_tls
-    other_units
-    holds "$name: removed" remove_package
-done
-name="$(uname -m) tarball"
-tarball
+ok "Linux $(uname -r), $(systemctl --version | head -n 1), $(getconf GNU_LIBC_VERSION)"
+for part in "${@:2}"; do "part_$part"; done
 [ "$failed" = 0 ] && echo 'all parts passed'

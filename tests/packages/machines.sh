@@ -1,7 +1,7 @@
 #!/bin/bash
 # machines.sh [RELEASE...]: boots each Debian release on an emulated machine, with its own kernel and systemd, and
-# tests the deb, the RPM and the tarball in dist/ there (guest.sh). The machines have no network. Needs root, and a
-# package mirror for the first run.
+# runs the part `kernel` of guest.sh there. For another architecture, which hosts.sh cannot run, it also runs the part
+# `formats`. The machines have no network. Needs root, and a package mirror for the first run.
 # shellcheck disable=SC2317 # holds calls the functions
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
@@ -46,14 +46,16 @@ make_test_files() {
     local files=$work/files
     mkdir -p "$files"/{test/{new,old},etc/systemd/system}
     cp dist/*_"$ARCH".deb dist/*."$MACHINE".rpm dist/*-"$MACHINE".tar.gz "$files/test/new" || return 1
-    # Release 1 is the number that the first released packages had.
-    RELEASE=1 DIST=$files/test/old packaging/package.sh archives > /dev/null || return 1
-    rm "$files"/test/old/*.tar.gz
+    if [ -n "$CROSS" ]; then
+        # Release 1 is the number that the first released packages had.
+        RELEASE=1 DIST=$files/test/old packaging/package.sh archives > /dev/null || return 1
+        rm "$files"/test/old/*.tar.gz
+    fi
     cp tests/packages/{guest,parts}.sh "$dir"/{ccache,keytabs/zookeeper.keytab,tls/ca.pem,tls/server.pem} "$files/test"
     cp "$dir/krb5.conf" "$files/etc"
     cat > "$files/etc/systemd/system/test.service" <<X
 [Service]
-ExecStart=/bin/bash /test/guest.sh $realm
+ExecStart=/bin/bash /test/guest.sh $realm kernel ${CROSS:+formats}
 ExecStopPost=/bin/sh -c 'echo o > /proc/sysrq-trigger'
 StandardOutput=tty
 TTYPath=/dev/$CONSOLE

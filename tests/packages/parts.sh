@@ -5,11 +5,19 @@ ok()      { printf 'ok      %s\n' "$*"; }
 fail()    { printf 'FAILED  %s\n' "$*"; failed=1; }
 not_run() { printf 'not run %s\n' "$*"; }
 # holds DESCRIPTION COMMAND...
-holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 3 "$work/said")"; fi; }
+holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 12 "$work/said")"; fi; }
 # A measured time or a count is printed with the part.
 figure() { sed -n -e 's/^best/: best/p' -e 's/^(busy/ &/p' -e 's/^(figure \(.*\))/: \1/p' "$work/said" | tr -d '\n'; }
 fails() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then fail "$what"; else ok "$what"; fi; }
 has() { command -v "$1" > /dev/null 2>&1; }
+# eventually COMMAND...: retries for two minutes.
+eventually() {
+    local deadline=$((SECONDS + 120))
+    until "$@"; do
+        [ $SECONDS -lt $deadline ] || return 1
+        sleep 1
+    done
+}
 
 # The mirror of Debian 12 that this machine itself uses, if it is one.
 mirror() {

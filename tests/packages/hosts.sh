@@ -1,0 +1,44 @@
+#!/bin/bash
+# hosts.sh [SCENARIO...]: uses the packages as a site does, on hosts that run systemd under systemd-nspawn. Commands
+# are taken from the manual where it has them. Needs root, and a package mirror for the first run.
+#
+#   DIST                         the directory of the packages to test (default: dist)
+#   OXKEEPER_PREVIOUS_PACKAGES   a directory with the previous release's deb and RPM (default: built from git history)
+# shellcheck disable=SC2317 # the trap calls clean_up
+set -uo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
+export LC_ALL=C.UTF-8
+umask 022
+. packaging/arch.sh
+. tests/packages/parts.sh
+. tests/packages/hosts/containers.sh
+. tests/packages/hosts/site.sh
+. tests/packages/hosts/ensemble.sh
+. tests/packages/hosts/packages.sh
+. tests/packages/hosts/migration.sh
+[ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration
+
+clean_up() {
+    local host
+    for host in "${!ADDRESS[@]}"; do destroy "$host"; done
+    remove_network
+    rm -rf --one-file-system "$work"
+}
+
+for scenario in "$@"; do
+    has "scenario_$scenario" || { echo "there is no scenario $scenario" >&2; exit 2; }
+done
+[ "$(id -u)" = 0 ] || { not_run "hosts with systemd: needs root"; exit 0; }
+has systemd-nspawn || { not_run "hosts with systemd: systemd-nspawn is not installed"; exit 0; }
+new=$(realpath -e "${DIST:-dist}") || exit 1
+old=$(realpath -e "${OXKEEPER_PREVIOUS_PACKAGES:-$(packaging/previous-release.sh packages)}") || exit 1
+work=$(mktemp -d "${TMPDIR:-/tmp}/oxkeeper-hosts.XXXXXX") || exit 1
+trap clean_up EXIT
+make_network && make_root && make_site_files || exit 1
+for scenario in "$@"; do
+    printf '\n--- %s\n' "$scenario"
+    begun=$SECONDS
+    "scenario_$scenario"
+    echo "$scenario took $((SECONDS - begun)) s"
+done
+exit "$failed"
