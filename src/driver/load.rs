@@ -10,7 +10,7 @@ use crate::lineage::{Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
-use crate::storage::lineage_files::{is_lineage_outdated, read_lineage, write_lineage};
+use crate::storage::lineage_files::{clear_lineage, is_lineage_outdated, read_lineage};
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
@@ -336,7 +336,7 @@ fn load_database<D: Disk>(
         LineageTracker::at_snapshot(Lineage::default(), found.last)
     };
     if is_outdated {
-        write_lineage(disk, &dirs.snap(), &Lineage::default())?;
+        clear_lineage(disk, dirs)?;
     }
     let divergence = load.rebuild.divergence().cloned();
     let differences = load.rebuild.differences().to_vec();

@@ -22,6 +22,7 @@
 //!   before anything is written.
 
 use super::branch::HistoryLock;
+use super::checkpoint::{CheckpointSchedule, CheckpointTask};
 use super::exact::ExactFrom;
 use super::lineage::LineageWriter;
 use super::load::DiskLoader;
@@ -38,13 +39,14 @@ use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
 
-/// Work whose duration depends on the size of the log or the tree. The disk thread hands it to a background
-/// thread so that it does not delay log writes.
+/// Slow work that the disk thread hands to a background thread, so that it does not delay log writes.
 pub(crate) enum BackgroundWork<D: Disk> {
     /// Look up a learner's last zxid in the log.
     Search(LogSearch<D>),
     /// Free a received snapshot that is no longer needed.
     Free(Box<StagedSnapshot<D>>),
+    /// Make the committed zxid and the ensemble id durable.
+    Checkpoint(CheckpointTask<D>),
 }
 
 impl<D: Disk> BackgroundWork<D> {
@@ -55,6 +57,10 @@ impl<D: Disk> BackgroundWork<D> {
             BackgroundWork::Search(search) => {
                 let (found, failure) = search.run();
                 (Some(found), failure)
+            }
+            BackgroundWork::Checkpoint(task) => {
+                task.run();
+                (None, None)
             }
             BackgroundWork::Free(staged) => {
                 drop(staged);
@@ -86,6 +92,7 @@ pub struct MemberWorker<D: Disk> {
     background: Option<Box<dyn Fn(BackgroundWork<D>) + Send>>,
     history_lock: HistoryLock,
     lineage: LineageWriter,
+    checkpoints: CheckpointSchedule,
     /// The operations that have not been executed yet, oldest first.
     waiting: VecDeque<DiskOp>,
     /// A complete snapshot that is waiting to be installed, and the link on which it arrived.
@@ -152,6 +159,7 @@ impl<D: Disk> MemberWorker<D> {
             background: None,
             history_lock: branch,
             lineage: LineageWriter::default(),
+            checkpoints: CheckpointSchedule::default(),
             waiting: VecDeque::new(),
             staged: None,
             installed: None,
@@ -372,6 +380,9 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Executes one operation that has a completion of its own, other than a search.
     fn execute(&mut self, op: &DiskOp) -> Result<DiskDone> {
+        if matches!(op, DiskOp::Truncate(_) | DiskOp::Install { .. }) {
+            self.checkpoints.cancel();
+        }
         match *op {
             DiskOp::Append(_)
             | DiskOp::Find { .. }
@@ -532,7 +543,13 @@ impl<D: Disk> MemberWorker<D> {
             Ok(()) => self.recorded = self.committed.take().unwrap_or(self.recorded),
             // `committed` stays set, so the next call tries again.
             Err(e) if e.is_shortage() => {}
-            Err(e) => self.worker.fail(e),
+            Err(e) => return self.worker.fail(e),
+        }
+        // The lineage of a standalone server shows that its whole log is committed.
+        if self.epochs.is_some()
+            && let Some(task) = self.checkpoints.poll(self.worker.storage())
+        {
+            self.in_background(BackgroundWork::Checkpoint(task));
         }
     }
 

@@ -16,6 +16,7 @@
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
 mod branch;
+mod checkpoint;
 mod exact;
 mod lineage;
 mod load;

@@ -3,13 +3,16 @@
 use super::*;
 use crate::disk::mem::{InjectedIoError, MemDisk};
 use crate::disk::{Disk, Durable};
+use crate::lineage::Lineage;
 use crate::replica::{DiskDone, DiskOp, StorageState};
+use crate::storage::lineage_files::{begin_checkpoint, read_lineage};
 use crate::storage::{Dirs, SpaceThresholds, StorageRules};
 use crate::tree::TreeConfig;
 use crate::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
-use crate::types::{Acl, LinkId, Zxid};
+use crate::types::{Acl, LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use bytes::BytesMut;
+use std::num::NonZeroU64;
 use std::path::Path;
 
 const LINK: LinkId = LinkId(3);
@@ -150,6 +153,59 @@ fn a_standalone_server_records_its_whole_log_as_committed() {
     worker.handle(&mut appends(epoch(3, 3..=4)));
     worker.refresh();
     assert_eq!(worker.storage().committed(), Zxid::new(3, 4));
+}
+
+const ENSEMBLE_ID: Option<NonZeroU64> = NonZeroU64::new(77);
+
+/// Opens a member that has logged nine transactions, and has written its lineage without a sync.
+fn member_with_lineage() -> WorkerFixture {
+    let mut rig = open(&MemDisk::new());
+    rig.submit([DiskOp::SetAcceptedEpoch(1), DiskOp::SetCurrentEpoch(1)]);
+    rig.submit(appends(epoch(1, 1..=9)));
+    rig.submit([DiskOp::SaveLineage(Box::new(Lineage::of_ensemble(ENSEMBLE_ID)))]);
+    rig
+}
+
+fn commit_and_checkpoint(rig: &mut WorkerFixture, counter: u32) {
+    rig.submit([DiskOp::Committed(Zxid::new(1, counter))]);
+    (0..checkpoint::REFRESHES_PER_CHECKPOINT).for_each(|_| rig.worker.refresh());
+}
+
+#[test]
+fn the_last_checkpoint_survives_a_power_failure_during_the_next_one() {
+    mutant::assert_detects(&["checkpoint-ignored"], || {
+        let mut rig = member_with_lineage();
+        for counter in [1, 3, 5] {
+            commit_and_checkpoint(&mut rig, counter);
+        }
+        let mut lineage = Lineage::of_ensemble(ENSEMBLE_ID);
+        lineage.mark_chosen(1);
+        rig.submit([DiskOp::SaveLineage(Box::new(lineage)), DiskOp::Committed(Zxid::new(1, 8))]);
+        rig.worker.refresh();
+        assert!(begin_checkpoint(&rig.disk, &dirs()).unwrap().is_some());
+        for seed in 0..200 {
+            let mut rng = SplitMix64::new(seed);
+            let image = rig.disk.crash(&mut |n| rng.below(n as u64) as usize);
+            assert!(open(&image).worker.storage().committed() >= Zxid::new(1, 5), "seed {seed}");
+            assert_eq!(read_lineage(&image, &dirs().snap()).ensemble_id(), ENSEMBLE_ID, "seed {seed}");
+        }
+    });
+}
+
+#[test]
+fn a_checkpoint_does_not_outlive_the_transactions_that_it_covers() {
+    let mut rig = member_with_lineage();
+    commit_and_checkpoint(&mut rig, 7);
+    let (sender, tasks) = std::sync::mpsc::channel();
+    rig.worker.set_background(move |task| sender.send(task).unwrap());
+    commit_and_checkpoint(&mut rig, 8);
+    commit_and_checkpoint(&mut rig, 9);
+    rig.submit([DiskOp::Truncate(Zxid::new(1, 4))]);
+    tasks.try_recv().unwrap().run();
+    assert!(tasks.try_recv().is_err(), "a second task was started before the first had finished");
+    rig.submit([DiskOp::SetAcceptedEpoch(2), DiskOp::SetCurrentEpoch(2)]);
+    rig.submit(appends(epoch(2, 1..=2)));
+    assert_eq!(rig.worker.storage().committed(), Zxid::ZERO);
 }
 
 #[test]

@@ -114,6 +114,11 @@ impl Lineage {
         Lineage { base: last, ..Lineage::default() }
     }
 
+    /// Describes a history of which only the ensemble is known.
+    pub(crate) fn of_ensemble(ensemble_id: Option<NonZeroU64>) -> Lineage {
+        Lineage { ensemble_id, ..Lineage::default() }
+    }
+
     pub(crate) fn base(&self) -> Zxid {
         self.base
     }

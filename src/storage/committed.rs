@@ -3,15 +3,16 @@
 //! A member uses this zxid to recognize a leader that lacks committed transactions. The value is only a lower
 //! bound, so it is updated in place without a sync. The first value is synced, though: after a power failure
 //! even an outdated bound is enough to show that a leader with an empty database lacks committed
-//! transactions. If the file is missing or fails its checksum, no bound is known.
+//! transactions. A [`Checkpoint`] takes over if the file is outdated or torn.
 //!
-//! The file is removed, and the removal is synced, before the history that it describes is replaced.
+//! Both are removed, and the removal is synced, before the history that they describe is replaced.
 
+use super::checkpoint::Checkpoint;
 use super::error::{Result, StorageError};
-use super::names::Dirs;
+use super::names::{Dirs, LINEAGE};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SMALL_FILE_BYTES;
-use crate::types::Zxid;
+use crate::types::{Zxid, mutant};
 use std::io;
 
 pub(super) const NAME: &str = "committed";
@@ -20,8 +21,14 @@ fn encode(zxid: Zxid) -> String {
     format!("{:016x} {:08x}\n", zxid.0, crc32fast::hash(&zxid.0.to_be_bytes()))
 }
 
-/// Returns the recorded zxid, or `None` if the file is missing, unreadable or corrupt.
+/// Returns the highest zxid that is recorded as committed.
 pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
+    let checkpoint = Checkpoint::read(disk, &dirs.snap()).filter(|_| !mutant::on("checkpoint-ignored"));
+    read_file(disk, dirs).max(checkpoint.map(|checkpoint| checkpoint.committed))
+}
+
+/// Returns `None` if the file is missing, unreadable or corrupt.
+fn read_file<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
     let bytes = disk.read_small(&dirs.oxkeeper().join(NAME), SMALL_FILE_BYTES).ok()?;
     let text = std::str::from_utf8(&bytes).ok()?;
     let zxid = Zxid(i64::from_str_radix(text.get(..16)?, 16).ok()?);
@@ -42,9 +49,13 @@ pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()
     }
 }
 
-/// Durably removes the file if the recorded zxid is greater than `end`.
+/// Durably removes every record of a zxid that is greater than `end`.
 pub(super) fn remove_if_after<D: Disk>(disk: &D, dirs: &Dirs, end: Zxid) -> Result<()> {
-    if read(disk, dirs).is_none_or(|zxid| zxid <= end) {
+    if Checkpoint::read(disk, &dirs.snap()).is_some_and(|checkpoint| checkpoint.committed > end) {
+        Checkpoint::remove(disk, dirs)
+            .map_err(|e| StorageError::io("cannot write", &dirs.snap().join(LINEAGE), &e))?;
+    }
+    if read_file(disk, dirs).is_none_or(|zxid| zxid <= end) {
         return Ok(());
     }
     let path = dirs.oxkeeper().join(NAME);

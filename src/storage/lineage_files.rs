@@ -7,17 +7,18 @@
 //! Recovery derives the spans after the snapshot from the log. The lineage therefore has to be durable only
 //! by the time of the next snapshot, and an election never waits for it to be synced.
 
+use super::checkpoint::{Checkpoint, PAGE_BYTES};
+use super::committed;
 use super::error::{Result, StorageError};
 use super::log::read::SegmentReader;
 use super::mark::MarkFiles;
-use super::names::{self, Dirs};
+use super::names::{self, Dirs, LINEAGE};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::{Reader, Writer};
 use crate::lineage::{Conflict, Lineage};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-pub(super) const LINEAGE: &str = "oxkeeper.lineage";
 const CONFLICT: &str = "oxkeeper.conflict";
 
 /// Size limit for reading either file. A conflict between two full lineages takes 4 KiB.
@@ -39,9 +40,12 @@ fn read<D: Disk, T>(disk: &D, path: &Path, decode: fn(&mut Reader<'_>) -> Option
     decode(&mut Reader::new(body))
 }
 
-/// Returns the lineage that is stored in the snapshot directory `dir`, or an empty one.
+/// Returns the lineage that is stored in the snapshot directory `dir`, or else an empty one with the ensemble id
+/// of the last checkpoint.
 pub(crate) fn read_lineage<D: Disk>(disk: &D, dir: &Path) -> Lineage {
-    read(disk, &dir.join(LINEAGE), Lineage::read).unwrap_or_default()
+    read(disk, &dir.join(LINEAGE), Lineage::read).unwrap_or_else(|| {
+        Lineage::of_ensemble(Checkpoint::read(disk, dir).and_then(|last| last.ensemble_id))
+    })
 }
 
 /// Returns whether ZooKeeper has appended to the log since Oxkeeper last did, which shows as a segment without
@@ -59,14 +63,53 @@ pub(crate) fn is_lineage_outdated<D: Disk>(disk: &D, dirs: &Dirs) -> bool {
 /// Overwrites the lineage in place, without a sync.
 pub(crate) fn write_lineage<D: Disk>(disk: &D, dir: &Path, lineage: &Lineage) -> Result<()> {
     let path = dir.join(LINEAGE);
+    let bytes = frame(|out| lineage.encode(out));
+    assert!(bytes.len() as u64 <= PAGE_BYTES, "the lineage would overwrite a checkpoint");
     let write = || {
         let mut file = if disk.exists(&path)? { disk.open_write(&path)? } else { disk.create_new(&path)? };
-        file.write_all_at(&frame(|out| lineage.encode(out)), 0)
+        file.write_all_at(&bytes, 0)
     };
     write().map_err(|e| StorageError::io("cannot write", &path, &e))
 }
 
-/// Replaces the lineage atomically and durably.
+/// Empties an existing lineage and removes its checkpoints. This needs no free space.
+pub(crate) fn clear_lineage<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
+    write_lineage(disk, &dirs.snap(), &Lineage::default())?;
+    Checkpoint::remove(disk, dirs)
+        .map_err(|e| StorageError::io("cannot write", &dirs.snap().join(LINEAGE), &e))
+}
+
+/// A checkpoint that has been written, but not synced.
+pub(crate) struct UnsyncedCheckpoint<D: Disk> {
+    file: D::File,
+    /// The file's directory, if the file's name may not be durable yet.
+    dir: Option<PathBuf>,
+}
+
+impl<D: Disk> UnsyncedCheckpoint<D> {
+    pub(crate) fn sync(mut self, disk: &D) -> io::Result<()> {
+        let _contents = self.file.sync()?;
+        self.dir.map_or(Ok(()), |dir| disk.sync_dir(&dir).map(drop))
+    }
+}
+
+/// Copies the committed zxid and the ensemble id to a checkpoint, unless they are unchanged.
+pub(crate) fn begin_checkpoint<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Option<UnsyncedCheckpoint<D>>> {
+    let previous = Checkpoint::read(disk, &dirs.snap());
+    let next = Checkpoint {
+        committed: committed::read(disk, dirs).unwrap_or_default(),
+        ensemble_id: read_lineage(disk, &dirs.snap()).ensemble_id(),
+    };
+    if Some(next) <= previous {
+        return Ok(None);
+    }
+    Ok(Some(UnsyncedCheckpoint {
+        file: next.write(disk, dirs)?,
+        dir: previous.is_none().then(|| dirs.snap()),
+    }))
+}
+
+/// Replaces the lineage atomically and durably, and removes its checkpoints.
 pub(crate) fn replace_lineage<D: Disk>(disk: &D, dir: &Path, lineage: &Lineage) -> Result<()> {
     let path = dir.join(LINEAGE);
     let written = disk.replace(&path, &frame(|out| lineage.encode(out)));

@@ -20,6 +20,7 @@
 //!   writes. The exception is a write that failed because the disk was full, which may be retried.
 
 pub(crate) mod backup_status;
+mod checkpoint;
 mod committed;
 pub(crate) mod cut;
 pub(crate) mod epoch;

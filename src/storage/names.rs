@@ -87,6 +87,9 @@ pub(crate) fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
 /// `dataDir` or `dataLogDir`, the two may belong to different histories.
 pub const RESTORING: &str = "version-2.restoring";
 
+/// The file in the snapshot directory that holds the lineage and its checkpoints.
+pub(super) const LINEAGE: &str = "oxkeeper.lineage";
+
 /// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
 pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
 

@@ -10,7 +10,6 @@
 //! * At most [`KEPT_SETS`] sets are kept, and they give way to the live database (see [`trim`]).
 
 use super::error::{Result, StorageError};
-use super::lineage_files::LINEAGE;
 use super::names::{self, Dirs};
 use super::preserve::{copy, remove_copy};
 use super::snapshot::find_valid;
@@ -102,7 +101,7 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
     let move_all = || {
         let is_kept = has_data && !mutant::on("replaced-files-deleted");
         let set = if is_kept { if_possible(open_set(disk, dirs))? } else { None };
-        let lineage = dirs.snap().join(LINEAGE);
+        let lineage = dirs.snap().join(names::LINEAGE);
         let lineage = disk.exists(&lineage)?.then_some(&lineage);
         for file in snapshots.iter().map(|snapshot| &snapshot.path).chain(lineage) {
             move_file(disk, file, set.as_ref().map(Dirs::snap).as_deref())?;

@@ -336,6 +336,12 @@ impl<D: Disk> Storage<D> {
         self.reader().after(zxid, self.last())
     }
 
+    /// Returns the disk and the directories for use on another thread, unless they hold damaged files, which
+    /// must stay as they are.
+    pub(crate) fn writable_files(&self) -> Option<(D, Dirs)> {
+        self.damaged.is_none().then(|| (self.disk.clone(), self.dirs.clone()))
+    }
+
     /// Returns a reader that can be used on any thread while this storage appends. It shares this storage's
     /// log index.
     pub(crate) fn reader(&self) -> LogReader<D> {

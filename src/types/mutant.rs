@@ -176,6 +176,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("standalone-data-ignored", "the data of a former standalone server do not count as history"),
     ("last-copy-unelected", "empty members never vote for the only member that has data"),
     ("lost-log-disk-unnoticed", "a member whose dataLogDir was emptied votes with its snapshots"),
+    ("checkpoint-ignored", "a power failure makes a member forget which transactions are committed"),
     ("marks-lag", "under steady writes the durable marks lag, so old damage looks like an interrupted write"),
     ("unadopted-trusted", "a wiped member votes after receiving data but before adopting an epoch"),
     ("snapshot-without-sessions", "a snapshot has no sessions (ZOOKEEPER-3144)"),

@@ -96,15 +96,15 @@ impl<D: Disk> IncomingSnapshot<D> {
     }
 }
 
-/// Spawns the thread for slow work that must not delay the disk thread: searching the log for a learner's
-/// position, and freeing abandoned snapshots.
+/// Spawns the threads for slow work that must not delay the disk thread: searching the log for a learner's
+/// position, freeing abandoned snapshots, and syncing checkpoints.
 ///
-/// Returns a function that submits work. Results for the member are passed to `on_done`. The thread exits when
+/// Returns a function that submits work. Results for the member are passed to `on_done`. The threads exit when
 /// the returned function is dropped.
 ///
 /// # Errors
 ///
-/// Fails if the thread cannot be spawned.
+/// Fails if a thread cannot be spawned.
 pub(crate) fn background_thread<D: Disk>(
     on_done: impl Fn(DiskDone) + Send + 'static,
 ) -> io::Result<impl Fn(BackgroundWork<D>) + Send + 'static> {
@@ -122,7 +122,14 @@ pub(crate) fn background_thread<D: Disk>(
         }
     };
     std::thread::Builder::new().name("log background".to_owned()).spawn(run)?;
-    Ok(move |work| drop(sender.send(work)))
+    // Checkpoints have a thread of their own, because a learner's search must not wait for a sync.
+    let (checkpoints, receiver) = mpsc::channel::<BackgroundWork<D>>();
+    let run = move || receiver.into_iter().for_each(|work| drop(work.run()));
+    std::thread::Builder::new().name("checkpoint".to_owned()).spawn(run)?;
+    Ok(move |work| match work {
+        BackgroundWork::Checkpoint(_) => drop(checkpoints.send(work)),
+        BackgroundWork::Search(_) | BackgroundWork::Free(_) => drop(sender.send(work)),
+    })
 }
 
 /// Streams a snapshot to a learner. Holds `None` if the database was replaced before the transfer could

@@ -58,6 +58,7 @@ impl Member {
             _ => {}
         }
         let is_voter = self.cx.membership.quorums().is_voter(from);
+        let was_elected = self.is_elected_rival(note.leader);
         let is_first = is_voter && self.record_vote(from, note, now);
         if self.has_withdrawn() {
             return;
@@ -85,6 +86,21 @@ impl Member {
         if is_first && note.history.is_some() && (is_ignored || note.abstains()) {
             self.cx.election.repeat_vote(from);
         }
+        // The earlier reports of this leader were ignored. Ask for them again now, because the next regular
+        // repetition of the vote can be a minute away.
+        if !was_elected
+            && self.is_elected_rival(note.leader)
+            && matches!(self.phase, MemberPhase::Electing(_))
+        {
+            let me = self.cx.config.me;
+            for voter in self.cx.membership.quorums().voters().into_iter().filter(|voter| *voter != me) {
+                self.cx.election.repeat_vote(voter);
+            }
+        }
+    }
+
+    fn is_elected_rival(&self, leader: ServerId) -> bool {
+        self.cx.voters.is_rival(leader) && self.cx.voters.is_elected(leader, &self.cx.membership.quorums())
     }
 
     /// Lets the rules see a voter's notification before the election does, so that this member can withdraw
