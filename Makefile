@@ -69,6 +69,7 @@ clients:    ## run real clients and Curator's full test suite against Java and O
 hadoop:     ## run Hadoop, HBase, Kafka and kazoo's suite against secure three-member ensembles, Oxkeeper and Java (30 minutes)
 	@packaging/setup.sh all
 	OXKEEPER_CLIENTS=full $(PLAIN) --test interop -- --nocapture --test-threads=1 clients::hadoop clients::kazoo $(ARGS)
+	OXKEEPER_CLIENTS=full $(PLAIN) --test process -- --nocapture tutorial::components $(ARGS)
 
 process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
@@ -85,7 +86,7 @@ mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combi
 upgrade:    ## build the previous release from git history; test its data directories and a rolling upgrade under load
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
-	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process ensemble::upgrade -- --nocapture --test-threads=1 $(ARGS)
+	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
 
 sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture

@@ -76,6 +76,7 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     // `check_startup` discards the settings if it finds an error. The settings are still needed to connect to
     // the ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
+    super::setup::check_config_link(&mut loaded);
     check_startup(&mut loaded);
     ports::check(&mut loaded);
     addresses::check(&mut loaded);

@@ -1,21 +1,24 @@
 //! Keys, signing requests and certificates for the members, and the certificate authority that signs them.
 //!
-//! All keys are ECDSA keys on the P-256 curve, which every ZooKeeper TLS client supports. A member is a TLS
-//! server for clients, and both a server and a client for other members, so its certificate allows both uses.
+//! A member is a TLS server for clients, and both a server and a client for other members, so its certificate
+//! allows both uses.
 
+use clap::ValueEnum;
 use openssl::asn1::Asn1Time;
 use openssl::bn::{BigNum, MsbOption};
 use openssl::ec::{EcGroup, EcKey};
 use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
 use openssl::nid::Nid;
-use openssl::pkey::{PKey, Private};
+use openssl::pkey::{Id, PKey, Private};
+use openssl::rsa::Rsa;
 use openssl::stack::Stack;
 use openssl::x509::extension::{
     AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName,
     SubjectKeyIdentifier,
 };
 use openssl::x509::{X509, X509Builder, X509Extension, X509Name, X509NameRef, X509Req, X509v3Context};
+use serde::{Deserialize, Serialize};
 
 use super::names::{Host, Realm};
 use crate::os::clock;
@@ -38,8 +41,12 @@ pub(crate) struct CertificateAuthority {
 
 impl CertificateAuthority {
     pub(crate) fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
-        let key = generate_key()?;
-        let name = subject(&format!("Oxkeeper CA of {realm}"))?;
+        let key = KeyType::default().generate()?;
+        // Two authorities share a trust store during a rotation, and Java's PEM reader keeps only one
+        // certificate per subject.
+        let mut tag = BigNum::new()?;
+        tag.rand(32, MsbOption::ONE, false)?;
+        let name = subject(&format!("Oxkeeper CA {} of {realm}", tag.to_hex_str()?))?;
         let mut builder = begin_certificate(&name, &name, &key, AUTHORITY_DAYS)?;
         builder.append_extension(BasicConstraints::new().critical().ca().pathlen(0).build()?)?;
         builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
@@ -67,7 +74,7 @@ impl CertificateAuthority {
         let name = subject(host.as_str())?;
         let mut builder = begin_certificate(&name, self.certificate.subject_name(), key, days)?;
         let context = builder.x509v3_context(Some(&self.certificate), None);
-        let mut extensions = member_extensions(host, &context)?;
+        let mut extensions = member_extensions(host, key, &context)?;
         extensions.push(AuthorityKeyIdentifier::new().keyid(false).build(&context)?);
         for extension in extensions {
             builder.append_extension(extension)?;
@@ -77,9 +84,43 @@ impl CertificateAuthority {
     }
 }
 
-pub(crate) fn generate_key() -> Result<PKey<Private>, ErrorStack> {
-    let curve = EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?;
-    PKey::from_ec_key(EcKey::generate(&curve)?)
+/// The algorithm and size of a key. Every ZooKeeper TLS client supports the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum KeyType {
+    #[default]
+    EcP256,
+    EcP384,
+    Rsa2048,
+    Rsa3072,
+    Rsa4096,
+}
+
+impl KeyType {
+    pub(crate) fn generate(self) -> Result<PKey<Private>, ErrorStack> {
+        let curve = match self {
+            Self::EcP256 => EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?,
+            Self::EcP384 => EcGroup::from_curve_name(Nid::SECP384R1)?,
+            Self::Rsa2048 | Self::Rsa3072 | Self::Rsa4096 => {
+                return PKey::from_rsa(Rsa::generate(self.bits())?);
+            }
+        };
+        PKey::from_ec_key(EcKey::generate(&curve)?)
+    }
+
+    pub(crate) fn matches(self, key: &PKey<Private>) -> bool {
+        key.bits() == self.bits()
+    }
+
+    fn bits(self) -> u32 {
+        match self {
+            Self::EcP256 => 256,
+            Self::EcP384 => 384,
+            Self::Rsa2048 => 2048,
+            Self::Rsa3072 => 3072,
+            Self::Rsa4096 => 4096,
+        }
+    }
 }
 
 /// Returns a certificate signing request for a member, in PEM format.
@@ -89,7 +130,7 @@ pub(crate) fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8
     builder.set_subject_name(&name)?;
     builder.set_pubkey(key)?;
     let mut extensions = Stack::new()?;
-    for extension in member_extensions(host, &builder.x509v3_context(None))? {
+    for extension in member_extensions(host, key, &builder.x509v3_context(None))? {
         extensions.push(extension)?;
     }
     builder.add_extensions(&extensions)?;
@@ -97,16 +138,25 @@ pub(crate) fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8
     builder.build().to_pem()
 }
 
-fn member_extensions(host: &Host, context: &X509v3Context<'_>) -> Result<Vec<X509Extension>, ErrorStack> {
+fn member_extensions(
+    host: &Host,
+    key: &PKey<Private>,
+    context: &X509v3Context<'_>,
+) -> Result<Vec<X509Extension>, ErrorStack> {
     let mut names = SubjectAlternativeName::new();
     if host.is_address() {
         names.ip(host.as_str());
     } else {
         names.dns(host.as_str());
     }
+    let mut usage = KeyUsage::new();
+    usage.critical().digital_signature();
+    if key.id() == Id::RSA {
+        usage.key_encipherment();
+    }
     Ok(vec![
         BasicConstraints::new().critical().build()?,
-        KeyUsage::new().critical().digital_signature().build()?,
+        usage.build()?,
         ExtendedKeyUsage::new().server_auth().client_auth().build()?,
         names.build(context)?,
     ])

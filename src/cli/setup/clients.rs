@@ -18,8 +18,8 @@ struct Component {
     folder: &'static str,
     /// The first component of the program's Kerberos principal.
     user: &'static str,
-    /// The environment variable that holds the program's JVM flags.
-    variable: &'static str,
+    /// The template of the script that sets the program's JVM flags.
+    environment: &'static str,
     settings_file: &'static str,
     settings: &'static str,
 }
@@ -28,28 +28,28 @@ const COMPONENTS: [Component; 4] = [
     Component {
         folder: "zkfc",
         user: "hdfs",
-        variable: "HDFS_ZKFC_OPTS",
+        environment: include_str!("templates/zkfc-env.sh"),
         settings_file: "core-site.xml",
         settings: include_str!("templates/core-site.xml"),
     },
     Component {
         folder: "yarn",
         user: "yarn",
-        variable: "YARN_RESOURCEMANAGER_OPTS",
+        environment: include_str!("templates/yarn-env.sh"),
         settings_file: "yarn-site.xml",
         settings: include_str!("templates/yarn-site.xml"),
     },
     Component {
         folder: "hbase",
         user: "hbase",
-        variable: "HBASE_OPTS",
+        environment: include_str!("templates/hbase-env.sh"),
         settings_file: "hbase-site.xml",
         settings: include_str!("templates/hbase-site.xml"),
     },
     Component {
         folder: "kafka",
         user: "kafka",
-        variable: "KAFKA_OPTS",
+        environment: include_str!("templates/kafka-env.sh"),
         settings_file: "server.properties",
         settings: include_str!("templates/server.properties"),
     },
@@ -70,7 +70,7 @@ pub(crate) fn connection_flags(plan: &SetupPlan, trust_store: &str) -> Vec<Strin
     }
 }
 
-pub(crate) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
+pub(super) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
     let realm = plan.realm.to_string();
     let connect_string = plan.connect_string(members);
     let flags = connection_flags(plan, &format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
@@ -78,15 +78,14 @@ pub(crate) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
         Preset::Standard => ("$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(), "true"),
         Preset::Mrs => (plan.mrs_pseudo_host(), "false"),
     };
-    let mut files = Vec::new();
+    let for_users = include_str!("templates/user-jaas.conf");
+    let mut files = vec![File::public(Path::new(CLIENTS).join("hbase/user-jaas.conf"), for_users)];
     for component in &COMPONENTS {
-        let inherited = format!("${{{}:-}}", component.variable);
+        let environment = [include_str!("templates/client-env.sh"), component.environment].join("\n");
         let values = [
             ("installed", INSTALLED),
             ("folder", component.folder),
             ("user", component.user),
-            ("variable", component.variable),
-            ("inherited", &*inherited),
             ("realm", &*realm),
             ("connect_string", &*connect_string),
             ("flags", &*flags),
@@ -96,7 +95,7 @@ pub(crate) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
         let folder = Path::new(CLIENTS).join(component.folder);
         for (name, template) in [
             (component.settings_file, component.settings),
-            ("env.sh", include_str!("templates/client-env.sh")),
+            ("env.sh", &*environment),
             ("jaas.conf", include_str!("templates/client-jaas.conf")),
         ] {
             files.push(File::public(folder.join(name), fill(template, &values)));

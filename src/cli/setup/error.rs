@@ -4,8 +4,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use openssl::error::ErrorStack;
+use openssl::x509::X509VerifyResult;
 
 use super::names::Host;
+use crate::tls::TlsError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SetupError {
@@ -20,12 +22,58 @@ pub(crate) enum SetupError {
     TooManyMembers(u8),
     #[error("--admin cannot be used with --preset mrs, where the super user is the servers' own principal")]
     AdminWithMrs,
-    #[error("{} is not empty, and setup never overwrites files; choose a new directory, or add a host with --add", .0.display())]
+    #[error("{} is not empty, and is not the directory of a completed run; choose a new directory", .0.display())]
     NotEmpty(PathBuf),
-    #[error("{}: {why}; --add needs the complete output directory of an earlier run", path.display())]
+    #[error("{} has no setup.json; name the directory of an earlier run, or give --realm and the hosts", .0.display())]
+    NoEnsemble(PathBuf),
+    #[error(
+        "{0} differs from the first run in this directory, and cannot be changed; omit it, or choose a new directory"
+    )]
+    FixedOption(&'static str),
+    #[error("{0} is not a member in this directory; check the name, or add the host with --add")]
+    NotMember(Host),
+    #[error("{}: {why}; setup needs the complete output directory of the earlier runs", path.display())]
     Unusable { path: PathBuf, why: String },
-    #[error("cannot write {}: {source}; remove what this run created before you try again", path.display())]
+    #[error("{}: {why}; correct the file and run setup again", path.display())]
+    Settings { path: PathBuf, why: String },
+    #[error("{0}")]
+    Read(#[from] TlsError),
+    #[error("cannot write {}: {source}; remove the cause and repeat the command", path.display())]
     Write { path: PathBuf, source: io::Error },
+    #[error("{} contains no readable certificate; use a file in PEM, DER or PKCS#7 format", .0.display())]
+    NoCertificate(PathBuf),
+    #[error("{} contains no certificate for a host's current key; have the latest server.csr signed", .0.display())]
+    NotRequested(PathBuf),
+    #[error(
+        "peers would reject the certificate of {host}: {why}; it must be valid now, name that host, and allow \
+         both server and client authentication"
+    )]
+    Unsuitable { host: Host, why: X509VerifyResult },
+    #[error(
+        "the certificate of {host} does not lead to the ensemble's authority: {why}; supply the intermediate \
+         certificates too, or change to its authority with --rotate-ca start and switch"
+    )]
+    Untrusted { host: Host, why: X509VerifyResult },
+    #[error("the certificate of your authority is needed; name its file with --ca")]
+    NoAuthority,
+    #[error(
+        "--ca cannot be used here; pass --csr in the first run, or change the authority with --rotate-ca start"
+    )]
+    UnexpectedAuthority,
+    #[error(
+        "the certificate of {0} would no longer be trusted; follow the steps of --rotate-ca, and import a \
+         certificate from the new authority before the last one"
+    )]
+    AuthorityInUse(Host),
+    #[error(
+        "the new and the installed certificates have no authority in common, so members that still use the \
+         installed ones would reject this member; use the directory that the ensemble was installed from"
+    )]
+    UnrelatedAuthority,
+    #[error("the next step of the rotation is --rotate-ca {0}")]
+    StepOutOfOrder(&'static str),
+    #[error("{0} (--force overrides this check)")]
+    Refused(Box<SetupError>),
     #[error("cannot create a key or certificate: {0}")]
     Crypto(#[from] ErrorStack),
 }
@@ -38,8 +86,13 @@ impl SetupError {
     /// Returns 2 for a usage error, like every other command, and 1 otherwise.
     pub(crate) fn exit_code(&self) -> i32 {
         match self {
-            Self::Duplicate(_) | Self::Address(_) | Self::TooManyMembers(_) | Self::AdminWithMrs => 2,
-            Self::NotEmpty(_) | Self::Unusable { .. } | Self::Write { .. } | Self::Crypto(_) => 1,
+            Self::Duplicate(_)
+            | Self::Address(_)
+            | Self::TooManyMembers(_)
+            | Self::AdminWithMrs
+            | Self::NoAuthority
+            | Self::UnexpectedAuthority => 2,
+            _ => 1,
         }
     }
 }

@@ -29,7 +29,8 @@ pub(crate) enum BadName {
 }
 
 /// An IPv4 address, or a host name in lower case, which is how Kerberos clients spell it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub(crate) struct Host(String);
 
 /// A Kerberos realm.
@@ -89,6 +90,14 @@ impl FromStr for User {
 
     fn from_str(text: &str) -> Result<Self, BadName> {
         is_plain_word(text).then(|| User(text.to_owned())).ok_or(BadName::User)
+    }
+}
+
+impl TryFrom<String> for Host {
+    type Error = BadName;
+
+    fn try_from(text: String) -> Result<Self, BadName> {
+        text.parse()
     }
 }
 

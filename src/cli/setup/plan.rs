@@ -1,15 +1,23 @@
 //! The options that apply to all hosts of an ensemble, and the principals and addresses derived from them.
 
+use std::path::{Path, PathBuf};
+
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use super::authority::KeyType;
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
 
 /// The highest server ID that is assigned. TTL znodes require server IDs of at most 254.
 const HIGHEST_ID: u8 = 254;
 const DEFAULT_ADMIN: &str = "zkadmin";
+const DEFAULT_DAYS: u16 = 825;
 
+/// The directory that holds a directory for each member.
+pub(crate) const HOSTS: &str = "hosts";
+/// The quorum and election ports, as they appear in a `server.N` line.
+pub(crate) const PEER_PORTS: &str = ":2888:3888";
 pub(crate) const TLS_PORT: u16 = 2281;
 /// The plaintext client port that FusionInsight uses.
 pub(crate) const MRS_PORT: u16 = 24002;
@@ -27,13 +35,23 @@ pub(crate) enum Preset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Issuer {
-    /// An authority that the first run created.
+    /// An authority that `setup` created.
     Generated,
     /// The organization's own authority, for which only signing requests are written.
     Site,
 }
 
-/// The options of the first run, as saved in `setup.json`.
+/// The progress of a change to another certificate authority. Both authorities are trusted meanwhile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Rotation {
+    /// The old authority still issues certificates. The value is the kind of the new one.
+    Started(Issuer),
+    /// The new authority issues certificates.
+    Switched,
+}
+
+/// The options, as saved in `setup.json`. Unused ones are omitted, so that earlier releases can read the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SetupPlan {
@@ -42,6 +60,22 @@ pub(crate) struct SetupPlan {
     pub issuer: Issuer,
     pub reconfig: bool,
     pub admin: Option<User>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub remote_metrics: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub console: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub key_type: Option<KeyType>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub days: Option<u16>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub observers: Vec<Host>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rotation: Option<Rotation>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,8 +85,9 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    fn server_line(&self) -> String {
-        format!("server.{}={}:2888:3888", self.id, self.host)
+    /// The member's directory, relative to the output directory.
+    pub(crate) fn folder(&self) -> PathBuf {
+        Path::new(HOSTS).join(self.host.as_str())
     }
 }
 
@@ -74,12 +109,14 @@ impl SetupPlan {
         Ok(Member { id: highest + 1, host: host.clone() })
     }
 
-    /// Returns the `server.N` lines. `joiner` is the member that is being added, if any. With `reconfig`, it
-    /// starts as an observer and is made a voter once it has the data.
-    pub(crate) fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
-        let line = |member: &Member| {
-            let role = if self.reconfig && Some(member) == joiner { ":observer" } else { "" };
-            member.server_line() + role
+    pub(crate) fn days(&self) -> u16 {
+        self.days.unwrap_or(DEFAULT_DAYS)
+    }
+
+    pub(crate) fn server_lines(&self, members: &[Member]) -> String {
+        let line = |Member { id, host }: &Member| {
+            let role = if self.observers.contains(host) { ":observer" } else { "" };
+            format!("server.{id}={host}{PEER_PORTS}{role}")
         };
         members.iter().map(line).collect::<Vec<_>>().join("\n")
     }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::process::Command;
 
 use clap::Parser;
 use openssl::pkey::PKey;
@@ -13,6 +15,7 @@ use crate::cli::configuration::ConfigArgs;
 use crate::config::Settings;
 
 const THREE: &str = "--realm EXAMPLE.COM ZK1.example.com zk2.example.com zk3.example.com";
+const ZK1: &str = "hosts/zk1.example.com";
 
 #[derive(Parser)]
 struct Line {
@@ -21,8 +24,23 @@ struct Line {
 }
 
 fn setup(out: &Path, words: &str) -> Result<String, SetupError> {
-    let line = ["setup", "--out", out.to_str().unwrap()].into_iter().chain(words.split(' '));
-    execute(&Line::try_parse_from(line).unwrap().args)
+    let line = ["setup", "--out", out.to_str().unwrap()].into_iter().chain(words.split_whitespace());
+    let args = Line::try_parse_from(line).unwrap().args;
+    let mut warnings = Warnings::new(args.force);
+    let report = execute(&args, &mut warnings)?;
+    Ok(warnings.lines().iter().flat_map(|line| ["warning: ", line, "\n"]).collect::<String>() + &report)
+}
+
+fn assert_unchanged(out: &Path, words: &str) {
+    let before = contents(out);
+    let report = setup(out, words).unwrap();
+    assert!(report.starts_with("Nothing changed.\n") && contents(out) == before, "{words}: {report}");
+}
+
+fn assert_refused(out: &Path, words: &str, reason: &str) {
+    let before = contents(out);
+    let error = setup(out, words).unwrap_err().to_string();
+    assert!(error.contains(reason) && contents(out) == before, "{words}: {error}");
 }
 
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -96,28 +114,35 @@ fn only_the_owner_can_read_keys() {
 }
 
 #[test]
-fn nothing_is_overwritten() {
+fn later_runs_keep_the_keys_and_the_first_options() {
     let out = tempfile::tempdir().unwrap();
     let out = out.path();
     setup(out, &format!("--reconfig {THREE}")).unwrap();
     let before = contents(out);
-    assert!(matches!(setup(out, THREE), Err(SetupError::NotEmpty(_))));
-    assert!(matches!(setup(out, "--add zk1.example.com"), Err(SetupError::Duplicate(_))));
-    assert!(matches!(setup(out, "--add 10.0.0.4"), Err(SetupError::Address(_))));
-    assert_eq!(contents(out), before);
+    for words in [THREE, "", "--add zk1.example.com", "--promote zk1.example.com", "--renew --within 60"] {
+        assert_unchanged(out, words);
+    }
+    assert_refused(out, "--add 10.0.0.4", "IP address");
+    assert_refused(out, "--realm OTHER zk1.example.com", "--realm differs");
+    assert_refused(out, "--renew zk9.example.com", "not a member");
+    assert_refused(out, &format!("{THREE} zk9.example.com"), "not a member");
+    assert_refused(&out.join("ca"), THREE, "not empty");
 
     let host = format!("{}.example.com", "a".repeat(63));
     setup(out, &format!("--add {host}")).unwrap();
     let folder = out.join("hosts").join(&host);
-    let mut after = contents(out);
+    let after = contents(out);
     let certificate = X509::from_pem(&after[&folder.join("server.crt")]).unwrap();
-    after.retain(|path, _| !path.starts_with(&folder));
-    assert_eq!(after, before);
+    let mut keys =
+        before.keys().filter(|path| path.extension().is_some_and(|end| end == "key" || end == "crt"));
+    assert!(keys.all(|path| after[path] == before[path]));
     let authority = X509::from_pem(&before[&out.join("ca/ca.pem")]).unwrap();
     assert!(certificate.verify(&authority.public_key().unwrap()).unwrap());
     assert_eq!(certificate.subject_alt_names().unwrap()[0].dnsname(), Some(&*host));
     let quorum = load(out, &host).quorum;
     assert_eq!((quorum.my_id, quorum.ensemble.members.len(), quorum.ensemble.voters()), (Some(4), 4, 3));
+    setup(out, &format!("--promote {host}")).unwrap();
+    assert_eq!(load(out, "zk1.example.com").quorum.ensemble.voters(), 4);
 }
 
 #[test]
@@ -125,7 +150,7 @@ fn names_in_an_edited_directory_are_checked_again() {
     let out = tempfile::tempdir().unwrap();
     let out = out.path();
     let is_refused = || matches!(setup(out, "--add zk4.example.com"), Err(SetupError::Unusable { .. }));
-    assert!(is_refused());
+    assert_refused(out, "--add zk4.example.com", "no setup.json");
     setup(out, THREE).unwrap();
     fs::rename(out.join("hosts/zk3.example.com"), out.join("hosts/zk3 old")).unwrap();
     assert!(is_refused());
@@ -159,4 +184,168 @@ fn the_mrs_preset_uses_the_shared_principal_and_leaves_its_keys_alone() {
     assert_eq!(settings.quorum.sasl.service_principal, "zookeeper/hadoop.hadoop.com");
     assert_eq!(settings.quorum.sasl.allowed_principals, ["zookeeper/hadoop.hadoop.com@HADOOP.COM"]);
     assert!(settings.auth.compare_short_name);
+}
+
+#[test]
+fn unusual_names_get_a_warning() {
+    let out = tempfile::tempdir().unwrap();
+    let report = setup(out.path(), "--realm example.com zk1 zk2.example.com").unwrap();
+    assert_eq!(report.matches("warning: ").count(), 2, "{report}");
+    assert!(report.contains("EXAMPLE.COM") && report.contains("zk1 is not a fully qualified"), "{report}");
+}
+
+#[test]
+fn later_members_get_the_sites_settings_and_options() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    fs::write(out.join("site.cfg"), "secureClientPort : 22\\\r\n  82").unwrap();
+    setup(out, &format!("--remote-metrics {THREE}")).unwrap();
+    fs::write(out.join(ZK1).join("site.cfg"), "secureClientPort=2283\n").unwrap();
+    setup(out, "--add zk4.example.com").unwrap();
+    assert_eq!(load(out, "zk4.example.com").client.secure_client_port, Some(2282));
+    assert_eq!(load(out, "zk1.example.com").client.secure_client_port, Some(2283));
+    let config = || fs::read_to_string(out.join("hosts/zk4.example.com/zoo.cfg")).unwrap();
+    assert!(config().contains("httpHost=0.0.0.0"));
+    setup(out, "--remote-metrics=false").unwrap();
+    assert!(config().contains("httpHost=127.0.0.1"));
+    fs::write(out.join("site.cfg"), "\nserver.9=a:1:2").unwrap();
+    assert_refused(out, "", "line 2 sets server.9");
+}
+
+#[test]
+fn edited_files_are_kept_with_and_without_checksums() {
+    for has_checksums in [true, false] {
+        let out = tempfile::tempdir().unwrap();
+        let out = out.path();
+        setup(out, THREE).unwrap();
+        if !has_checksums {
+            fs::remove_file(out.join("checksums.json")).unwrap();
+        }
+        let path = out.join(ZK1).join("zoo.cfg");
+        let edited = fs::read_to_string(&path).unwrap() + "snapCount=5000\n";
+        fs::write(&path, &edited).unwrap();
+        let report = setup(out, "--add zk4.example.com").unwrap();
+        assert_eq!(report.matches("has been edited").count(), 1, "{report}");
+        assert_eq!(fs::read_to_string(&path).unwrap(), edited);
+        assert_eq!(load(out, "zk2.example.com").quorum.ensemble.voters(), 4);
+    }
+}
+
+/// Builds the stores of zk1 as `install.sh` does. Returns their directory and the number of warnings.
+fn stores_over(out: &Path, installed: &Path) -> Result<(tempfile::TempDir, usize), SetupError> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut stage = Directory::open(folder.path());
+    let mut warnings = Warnings::new(false);
+    stores::assemble(
+        &mut stage,
+        &"zk1.example.com".parse().unwrap(),
+        &out.join(ZK1),
+        installed,
+        &mut warnings,
+    )?;
+    stage.commit()?;
+    Ok((folder, warnings.lines().len()))
+}
+
+#[test]
+fn each_step_of_a_rotation_works_with_the_one_before() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    setup(out, THREE).unwrap();
+    let (first, _) = stores_over(out, out).unwrap();
+    let (mut installed, _) = stores_over(out, out).unwrap();
+    let steps =
+        [("start", "finish", 2, Some(0)), ("switch", "start", 2, Some(1)), ("finish", "switch", 1, None)];
+    for (step, wrong_step, authorities, warnings_if_skipped) in steps {
+        let words = format!("--rotate-ca {step}");
+        setup(out, &words).unwrap();
+        assert_unchanged(out, &words);
+        assert_refused(out, &format!("--rotate-ca {wrong_step}"), "the next step");
+        setup(out, &format!("--add {step}.example.com")).unwrap();
+        assert_eq!(chain::read(&out.join("clients/ca.pem")).unwrap().len(), authorities);
+        assert_eq!(stores_over(out, first.path()).ok().map(|(_, count)| count), warnings_if_skipped);
+        let (next, warnings) = stores_over(out, installed.path()).unwrap();
+        assert_eq!(warnings, 0);
+        installed = next;
+    }
+    assert_eq!(contents(&out.join("ca")).len(), 2);
+    let report = setup(out, "--renew zk1.example.com --within 900").unwrap();
+    assert_eq!(report.matches("server.key").count(), 1, "{report}");
+    assert_eq!(stores_over(out, installed.path()).unwrap().1, 0);
+}
+
+#[test]
+fn a_sites_certificates_are_verified_before_they_replace_working_ones() {
+    let parent = tempfile::tempdir().unwrap();
+    let out = &parent.path().join("ensemble");
+    let save = |name: &str, pem: Vec<u8>| {
+        let path = parent.path().join(name);
+        fs::write(&path, X509::from_pem(&pem).unwrap().to_der().unwrap()).unwrap();
+        path.display().to_string()
+    };
+    let authorities =
+        ["OLD", "NEW"].map(|name| authority::CertificateAuthority::generate(&name.parse().unwrap()).unwrap());
+    let ca = |number: usize| format!("--ca {}", save("ca", authorities[number].certificate_pem().unwrap()));
+    let import = |number: usize, key: &str, host: &str| {
+        let key = PKey::private_key_from_pem(&fs::read(out.join(ZK1).join(key)).unwrap()).unwrap();
+        assert_eq!(key.rsa().unwrap().size(), 256);
+        format!(
+            "--import {}",
+            save("signed", authorities[number].issue(&host.parse().unwrap(), &key, 9).unwrap())
+        )
+    };
+    let host = "zk1.example.com";
+    setup(out, "--csr --key-type rsa2048 --realm EXAMPLE.COM zk1.example.com").unwrap();
+    assert_unchanged(out, "");
+    assert_refused(out, &import(0, "server.key", host), "--ca");
+    setup(out, &format!("{} {}", ca(0), import(0, "server.key", host))).unwrap();
+
+    setup(out, "--renew").unwrap();
+    assert_unchanged(out, "--renew");
+    stores_over(out, out).unwrap();
+    assert_refused(out, &ca(0).replace("--ca", "--import"), "no certificate for a host");
+    assert_refused(out, &import(1, "next.key", host), "does not lead to");
+    let misnamed = import(0, "next.key", "other.example.com");
+    assert_refused(out, &misnamed, "mismatch");
+    assert!(setup(out, &format!("--force {misnamed}")).unwrap().starts_with("warning: "));
+    assert!(stores_over(out, out).is_err());
+
+    assert_refused(out, &ca(1), "no longer be trusted");
+    assert_refused(out, "--rotate-ca start", "--ca");
+    setup(out, &format!("--rotate-ca start {}", ca(1))).unwrap();
+    setup(out, "--rotate-ca switch").unwrap();
+    assert_refused(out, "--rotate-ca finish", "no longer be trusted");
+    let words = import(1, "next.key", host);
+    setup(out, &words).unwrap();
+    assert_unchanged(out, &words);
+    setup(out, "--rotate-ca finish").unwrap();
+    stores_over(out, out).unwrap();
+}
+
+#[test]
+fn a_components_own_jaas_file_stays_in_effect() {
+    let out = tempfile::tempdir().unwrap();
+    setup(out.path(), THREE).unwrap();
+    for (folder, variables, generated) in [
+        ("zkfc", &["HADOOP_OPTS", "HDFS_ZKFC_OPTS"][..], "jaas.conf"),
+        ("yarn", &["HADOOP_OPTS", "YARN_RESOURCEMANAGER_OPTS"], "jaas.conf"),
+        ("kafka", &["KAFKA_OPTS"], "jaas.conf"),
+        ("hbase", &["HBASE_OPTS", "HBASE_REGIONSERVER_OPTS"], "jaas.conf"),
+        ("hbase", &["HBASE_OPTS"], "user-jaas.conf"),
+    ] {
+        let effective = |own: &str| {
+            let script = format!(
+                "hostname() {{ echo a; }}; {own}\n. ./env.sh; . ./env.sh; echo ${}",
+                variables.join(" $")
+            );
+            let mut shell = Command::new("sh");
+            shell.args(["-ec", &script]).current_dir(out.path().join("clients").join(folder));
+            let flags = String::from_utf8(shell.output().unwrap().stdout).unwrap();
+            flags.rsplit_once("login.config=").unwrap().1.split_whitespace().next().unwrap().to_owned()
+        };
+        assert_eq!(effective(""), format!("/etc/oxkeeper-clients/{folder}/{generated}"));
+        for variable in variables {
+            assert_eq!(effective(&format!("{variable}=-Djava.security.auth.login.config=own")), "own");
+        }
+    }
 }

@@ -1,7 +1,10 @@
 //! Extracts the shell commands from the pages of the manual.
 
-const PAGES: [&str; 2] =
-    [include_str!("../../../docs/tutorial.md"), include_str!("../../../docs/members.md")];
+const PAGES: [&str; 3] = [
+    include_str!("../../../docs/tutorial.md"),
+    include_str!("../../../docs/members.md"),
+    include_str!("../../../docs/certificates.md"),
+];
 
 /// Returns the commands in the indented block after the comment `<!-- step: NAME -->`. Each line is one
 /// command.
@@ -15,7 +18,8 @@ pub fn step(name: &str) -> Vec<&'static str> {
 
 #[test]
 fn every_command_in_the_pages_belongs_to_a_step_that_a_test_names() {
-    let tests = [include_str!("mod.rs"), include_str!("operations.rs")].concat();
+    let tests =
+        [include_str!("mod.rs"), include_str!("operations.rs"), include_str!("certificates.rs")].concat();
     for page in PAGES {
         let names = page.lines().filter_map(|line| line.strip_prefix("<!-- step: ")?.strip_suffix(" -->"));
         let mut commands = 0;

@@ -1,10 +1,14 @@
-//! Runs the commands of `docs/tutorial.md` and `docs/members.md` on simulated hosts with a real KDC.
+//! Runs the commands of `docs/tutorial.md`, `docs/members.md` and `docs/certificates.md` on simulated
+//! hosts with a real KDC.
 //!
 //! `make test` runs the tutorial. `make process` also runs the maintenance procedures on the resulting
 //! ensemble while a client is writing.
 
+mod certificates;
+mod components;
 mod manual;
 mod operations;
+mod reruns;
 mod site;
 
 use site::{ADMIN, NAMENODE, Site};
@@ -78,18 +82,20 @@ const MRS_ACCOUNT: &str = "groupadd -f wheel; id omm || useradd --no-log-init -g
 const MRS_KEYTAB: &str = "kadmin.local addprinc -randkey zookeeper/hadoop.example.com
     kadmin.local ktadd -k zookeeper.keytab zookeeper/hadoop.example.com
     for folder in ensemble/hosts/*; do cp zookeeper.keytab $folder; done";
-const SIGN_REQUESTS: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=Site -keyout site.key -out ca.pem
-    for folder in ensemble/hosts/*; do
-        openssl x509 -req -in $folder/server.csr -copy_extensions copy -CA ca.pem -CAkey site.key -out $folder/server.crt
-        cp ca.pem $folder
+/// Saves the authority's files as they are, without `setup --import`.
+const SAVE_CERTIFICATES: &str = "for folder in ensemble/hosts/*; do
+        cp signed/${folder##*/} $folder/server.crt
+        cp site-ca.crt $folder/ca.pem
     done";
 
 #[test]
 fn the_mrs_preset_serves_with_certificates_of_the_sites_authority() {
     let mut site = need!("the MRS preset of oxkeeper setup", Site::start(&THREE));
-    site.run(ADMIN, &(manual::step("generate").join("\n") + " --preset mrs --csr"));
+    site.run(ADMIN, &(manual::step("generate").join("\n") + " --preset mrs --csr --key-type rsa2048"));
     site.run(ADMIN, MRS_KEYTAB);
-    site.run(ADMIN, SIGN_REQUESTS);
+    site.run(ADMIN, certificates::CREATE_AUTHORITY);
+    site.run(ADMIN, certificates::SIGN_REQUESTS);
+    site.run(ADMIN, SAVE_CERTIFICATES);
     for member in THREE {
         site.run(member, MRS_ACCOUNT);
         site.set("HOST", site::full_name(member));
@@ -103,4 +109,7 @@ fn the_mrs_preset_serves_with_certificates_of_the_sites_authority() {
     }
     site.wait_for(ADMIN, "sh ensemble/shell.sh whoami", "zookeeper/hadoop.example.com@EXAMPLE.COM");
     assert_eq!(site.run("zk1", "stat -c %U /srv/BigData/zookeeper/version-2"), "omm\n");
+    site.step(&[ADMIN], "update");
+    site.step(&[ADMIN], "copy-all");
+    assert_eq!(site.step(&["zk1"], "install"), "Nothing changed.\n");
 }

@@ -2,7 +2,7 @@
 //! must keep its session and all its writes.
 
 use super::site::{ADMIN, NAMENODE, Site, full_name};
-use super::{THREE, install, manual, wait_for_mode};
+use super::{THREE, certificates, install, manual, wait_for_mode};
 use crate::need;
 use crate::support::actor::Actor;
 use crate::support::ensemble::size::is_full;
@@ -57,13 +57,26 @@ impl Operator {
         FIVE[id - 1]
     }
 
-    fn rolling_restart(&mut self) {
-        let mut members: Vec<_> = wait_for_mode(&self.site, &THREE, "").into_iter().zip(THREE).collect();
-        members.sort_by_key(|(status, _)| status.contains("Mode: leader"));
-        for (_, member) in members {
+    fn leader(&self, members: &[&'static str]) -> Option<&'static str> {
+        let mut statuses = wait_for_mode(&self.site, members, "").into_iter().zip(members);
+        statuses.find(|(status, _)| status.contains("Mode: leader")).map(|(_, member)| *member)
+    }
+
+    /// Restarts `members` in order, but the leader last. Each must serve again before the next one stops.
+    fn rolling_restart(&mut self, members: &[&'static str]) {
+        let leader = self.leader(members);
+        let mut ordered = members.to_vec();
+        ordered.sort_by_key(|member| Some(*member) == leader);
+        for member in ordered {
             self.site.step(&[member], "restart");
-            self.verify(&THREE, &format!("the restart of {member}"));
+            self.verify(members, &format!("the restart of {member}"));
         }
+    }
+
+    fn roll_out(&mut self, members: &[&'static str]) {
+        self.site.step(&[ADMIN], "copy-all");
+        self.site.step(members, "install");
+        self.rolling_restart(members);
     }
 
     fn add(&mut self, id: usize) {
@@ -74,9 +87,14 @@ impl Operator {
         site.step(&[new], "install");
         match self.method {
             Method::Restart => {
-                site.step(&FIVE[..id - 1], "add-line");
-                site.step(&FIVE[..id - 1], "stop");
-                site.step(&FIVE[..id], "start");
+                let old = &FIVE[..id - 1];
+                self.roll_out(old);
+                self.site.step(&[new], "start");
+                wait_for_mode(&self.site, &[new], "observer");
+                self.site.step(&[ADMIN], "make-voter");
+                self.roll_out(&[&[new], old].concat());
+                let config = self.site.wait_for(ADMIN, "sh ensemble/shell.sh config", "version=");
+                assert_eq!(config.matches(":participant").count(), id, "{config}");
             }
             Method::Reconfig => {
                 site.step(&[ADMIN], "add-observer");
@@ -91,17 +109,18 @@ impl Operator {
 
     fn remove(&mut self, id: usize) {
         let old = self.select(id);
-        let site = &mut self.site;
+        self.site.step(&[ADMIN], "forget");
         match self.method {
             Method::Restart => {
-                site.step(&FIVE[..id - 1], "remove-line");
-                site.step(&FIVE[..id], "stop");
-                site.step(&FIVE[..id - 1], "start");
+                if self.leader(&[old]).is_some() {
+                    self.rolling_restart(&[old]);
+                }
+                self.roll_out(&FIVE[..id - 1]);
             }
-            Method::Reconfig => drop(site.step(&[ADMIN], "remove")),
+            Method::Reconfig => drop(self.site.step(&[ADMIN], "remove")),
         }
-        site.step(&[old], "disable");
-        site.step(&[ADMIN], "forget");
+        self.site.step(&[old], "disable");
+        self.site.step(&[ADMIN], "delete-principal");
         self.verify(&FIVE[..id - 1], &format!("removing {old}"));
     }
 
@@ -114,13 +133,13 @@ impl Operator {
         self.verify(&THREE, &format!("replacing {member}"));
     }
 
-    fn renew_certificate(&mut self, id: usize) {
-        let member = self.select(id);
-        self.site.step(&[ADMIN], "renew");
-        let serial = self.site.run(ADMIN, "openssl x509 -noout -serial -in ensemble/hosts/$HOST/server.crt");
-        let served = "openssl s_client -connect $HOST:2281 2> /dev/null | openssl x509 -noout -serial";
-        self.site.wait_for(ADMIN, served, &serial);
-        self.verify(&THREE, &format!("renewing the certificate of {member}"));
+    fn replace_certificates(&mut self) {
+        certificates::renew(&mut self.site);
+        certificates::rotate(&mut self.site);
+        certificates::rotate_to_own_authority(&mut self.site);
+        self.verify(&THREE, "replacing the certificates");
+        // Only new connections show that the running members and the client have loaded the new files.
+        self.rolling_restart(&THREE);
     }
 
     fn back_up_and_restore(&mut self) {
@@ -149,13 +168,12 @@ fn operate(method: Method) {
     }
     let site = need!(&part, Site::start(&FIVE));
     let mut operator = Operator::start(site, method);
-    operator.rolling_restart();
     operator.add(4);
     operator.add(5);
     operator.remove(5);
     operator.remove(4);
     operator.replace(2);
-    operator.renew_certificate(3);
+    operator.replace_certificates();
     operator.back_up_and_restore();
 }
 

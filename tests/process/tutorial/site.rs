@@ -82,7 +82,7 @@ impl Site {
         let mut probe = Command::new("unshare");
         probe.args(["--mount", "--uts", "--pid", "--fork", "sh", "-ec"]).current_dir(dir.path());
         probe.arg(
-            "PATH=$PATH:/usr/sbin; for p in krb5kdc kadmin.local javac nsenter runuser; do command -v $p; done
+            "PATH=$PATH:/usr/sbin; for p in krb5kdc kadmin.local javac nsenter runuser curl; do command -v $p; done
              mkdir probe; mount -t tmpfs tmpfs probe; cd probe; mkdir upper work
              mount -t overlay overlay -o lowerdir=/var/backups,upperdir=upper,workdir=work /var/backups",
         );

@@ -1,0 +1,155 @@
+//! The command line of `oxkeeper setup`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, ValueEnum};
+
+use super::authority::KeyType;
+use super::error::SetupError;
+use super::names::{Host, Realm, User};
+use super::plan::{Issuer, Preset, SetupPlan};
+
+/// Write and maintain the files of an ensemble with Kerberos and TLS
+///
+/// Writes a directory for each host with zoo.cfg, myid, a JAAS file, a TLS key and certificate, and a script
+/// that installs them. Also writes the kadmin commands that create the keytabs, and client settings for ZKFC,
+/// YARN, HBase and Kafka. The command does not use the network.
+///
+/// A later run on the same directory remembers the options, brings the files up to date, and prints "Nothing
+/// changed." if they already were. See tutorial.md and certificates.md in the manual for the steps.
+#[derive(Debug, Clone, Args)]
+#[command(group = ArgGroup::new("task").conflicts_with("realm"), after_help = "\
+Examples:
+  oxkeeper setup --realm EXAMPLE.COM --out ensemble zk1.example.com zk2.example.com zk3.example.com
+  oxkeeper setup --out ensemble --add zk4.example.com --observer
+  oxkeeper setup --out ensemble --renew
+  oxkeeper setup --preset mrs --realm HADOOP.COM --out ensemble 192.168.0.11 192.168.0.12 192.168.0.13")]
+pub(crate) struct SetupArgs {
+    /// The members' fully qualified host names, as clients use them
+    #[arg(value_name = "HOST", requires = "realm", conflicts_with = "task")]
+    pub(super) hosts: Vec<Host>,
+    /// The Kerberos realm
+    #[arg(long, requires = "hosts")]
+    realm: Option<Realm>,
+    /// The output directory: a new or empty one, or that of an earlier run
+    #[arg(long, value_name = "DIR")]
+    pub(super) out: PathBuf,
+    /// The set of ports, paths and principals to use [default: standard]
+    #[arg(long, value_enum)]
+    preset: Option<Preset>,
+    /// Allow membership changes without a restart; the server can then rewrite its zoo.cfg
+    #[arg(long)]
+    reconfig: bool,
+    /// The name of the principal to create as the super user [default: zkadmin]
+    #[arg(long, value_name = "NAME")]
+    admin: Option<User>,
+    /// Let other hosts read the metrics on port 7000, without authentication
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    remote_metrics: Option<bool>,
+    /// Open the console to other hosts on port 8080, with HTTPS and Kerberos
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    console: Option<bool>,
+
+    /// Add a host to the output directory of an earlier run
+    #[arg(long, value_name = "HOST", group = "task", help_heading = MEMBERS)]
+    pub(super) add: Option<Host>,
+    /// With --add: the host does not vote until you promote it
+    #[arg(long, requires = "add", help_heading = MEMBERS)]
+    pub(super) observer: bool,
+    /// Make an observer a voter
+    #[arg(long, value_name = "HOST", group = "task", help_heading = MEMBERS)]
+    pub(super) promote: Option<Host>,
+
+    /// Write certificate signing requests for your own certificate authority instead of creating a new
+    /// authority
+    #[arg(long, help_heading = CERTIFICATES)]
+    csr: bool,
+    /// The certificate of your own authority; with --rotate-ca start, that of the new authority
+    #[arg(long, value_name = "FILE", help_heading = CERTIFICATES)]
+    pub(super) ca: Option<PathBuf>,
+    /// Verify signed certificates (PEM, DER or PKCS#7), and give each to the host that requested it
+    #[arg(long, value_name = "FILE", num_args = 1.., group = "task", help_heading = CERTIFICATES)]
+    pub(super) import: Vec<PathBuf>,
+    /// Create new keys and certificates, or signing requests, for these hosts [default: all]
+    #[arg(long, value_name = "HOST", num_args = 0.., group = "task", help_heading = CERTIFICATES)]
+    pub(super) renew: Option<Vec<Host>>,
+    /// With --renew: renew only the certificates that expire within this many days
+    #[arg(long, value_name = "DAYS", requires = "renew", help_heading = CERTIFICATES)]
+    pub(super) within: Option<u16>,
+    /// Replace the certificate authority; install the files on all members after each step
+    #[arg(long, value_name = "STEP", value_enum, group = "task", help_heading = CERTIFICATES)]
+    pub(super) rotate_ca: Option<RotationStep>,
+    /// The type of new keys for the hosts [default: ec-p256]
+    #[arg(long, value_name = "TYPE", value_enum, help_heading = CERTIFICATES)]
+    key_type: Option<KeyType>,
+    /// The number of days for which the hosts' new certificates are valid [default: 825]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=3650), help_heading = CERTIFICATES)]
+    days: Option<u16>,
+    /// Accept a certificate that fails verification, with a warning
+    #[arg(long, help_heading = CERTIFICATES)]
+    pub(super) force: bool,
+
+    /// For install.sh: write the stores of this host, whose files are in the working directory
+    #[arg(long, value_name = "HOST", group = "task", requires = "installed", hide = true)]
+    pub(super) stores: Option<Host>,
+    /// For install.sh: the directory with the stores that are in use
+    #[arg(long, value_name = "DIR", requires = "stores", hide = true)]
+    pub(super) installed: Option<PathBuf>,
+}
+
+const MEMBERS: &str = "Member options";
+const CERTIFICATES: &str = "Certificate options";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum RotationStep {
+    /// Trust a new authority in addition to the old one
+    Start,
+    /// Give the hosts certificates from the new authority
+    Switch,
+    /// Stop trusting the old authority
+    Finish,
+}
+
+impl SetupArgs {
+    /// Combines the options of this run with those that earlier runs have saved.
+    pub(super) fn plan(&self, saved: Option<SetupPlan>) -> Result<SetupPlan, SetupError> {
+        let mut plan = match (saved, &self.realm) {
+            (Some(saved), _) => saved,
+            (None, Some(realm)) => SetupPlan {
+                realm: realm.clone(),
+                preset: self.preset.unwrap_or(Preset::Standard),
+                issuer: if self.csr { Issuer::Site } else { Issuer::Generated },
+                reconfig: self.reconfig,
+                admin: self.admin.clone(),
+                remote_metrics: false,
+                console: false,
+                key_type: None,
+                days: None,
+                observers: Vec::new(),
+                rotation: None,
+            },
+            (None, None) => return Err(SetupError::NoEnsemble(self.out.clone())),
+        };
+        if let Some(option) = self.contradiction(&plan) {
+            return Err(SetupError::FixedOption(option));
+        }
+        plan.remote_metrics = self.remote_metrics.unwrap_or(plan.remote_metrics);
+        plan.console = self.console.unwrap_or(plan.console);
+        plan.key_type = self.key_type.or(plan.key_type);
+        plan.days = self.days.or(plan.days);
+        Ok(plan)
+    }
+
+    /// Returns an option that only the first run can choose, and to which this run gives another value.
+    fn contradiction(&self, plan: &SetupPlan) -> Option<&'static str> {
+        [
+            ("--realm", self.realm.as_ref().is_some_and(|realm| *realm != plan.realm)),
+            ("--preset", self.preset.is_some_and(|preset| preset != plan.preset)),
+            ("--admin", self.admin.is_some() && self.admin != plan.admin),
+            ("--csr", self.csr && plan.issuer != Issuer::Site),
+            ("--reconfig", self.reconfig && !plan.reconfig),
+        ]
+        .into_iter()
+        .find_map(|(option, differs)| differs.then_some(option))
+    }
+}

@@ -1,0 +1,143 @@
+//! Reads keys and certificates, and verifies a member's certificate chain before it is installed.
+
+use std::path::Path;
+
+use openssl::error::ErrorStack;
+use openssl::pkey::{PKey, Private};
+use openssl::stack::Stack;
+use openssl::x509::store::X509StoreBuilder;
+use openssl::x509::verify::{X509VerifyFlags, X509VerifyParam};
+use openssl::x509::{X509, X509PurposeId, X509StoreContext, X509VerifyResult};
+
+use super::directory::{CERTIFICATE, Directory, KEY, NEXT_KEY, read_file};
+use super::error::SetupError;
+use super::names::Host;
+use crate::tls::store::read_certificates;
+
+/// A member's certificate, followed by the intermediate certificates.
+pub(super) struct Chain(Vec<X509>);
+
+impl Chain {
+    /// Picks the latest certificate for `key`, and its issuers, from certificates in any order.
+    pub(super) fn for_key(key: &PKey<Private>, pool: &[X509]) -> Option<Chain> {
+        let own = pool
+            .iter()
+            .filter(|certificate| certificate.public_key().is_ok_and(|public| public.public_eq(key)))
+            .reduce(|best, other| if other.not_after() > best.not_after() { other } else { best })?;
+        let has_issued = |issuer: &X509, subject: &X509| issuer.issued(subject) == X509VerifyResult::OK;
+        let is_root = |certificate: &X509| {
+            certificate.public_key().and_then(|public| certificate.verify(&public)).unwrap_or(false)
+        };
+        let mut chain = vec![own.clone()];
+        while let Some(issuer) = pool.iter().find(|issuer| {
+            !chain.contains(issuer)
+                && chain.iter().any(|subject| has_issued(issuer, subject))
+                && !is_root(issuer)
+        }) {
+            chain.push(issuer.clone());
+        }
+        Some(Chain(chain))
+    }
+
+    pub(super) fn certificates(&self) -> &[X509] {
+        &self.0
+    }
+
+    /// Whether the chain leads to one of `authorities`, regardless of its dates and uses.
+    pub(super) fn is_from(&self, authorities: &[X509]) -> Result<bool, ErrorStack> {
+        let mut parameters = X509VerifyParam::new()?;
+        parameters.set_flags(X509VerifyFlags::NO_CHECK_TIME)?;
+        Ok(self.verify(authorities, parameters)?.is_none())
+    }
+
+    /// Returns the reason why peers that trust `authorities` would not accept the chain from `host` now.
+    pub(super) fn rejection(
+        &self,
+        host: &Host,
+        authorities: &[X509],
+    ) -> Result<Option<SetupError>, ErrorStack> {
+        for purpose in [X509PurposeId::SSL_SERVER, X509PurposeId::SSL_CLIENT] {
+            let mut parameters = X509VerifyParam::new()?;
+            parameters.set_purpose(purpose)?;
+            match host.as_str().parse() {
+                Ok(address) => parameters.set_ip(address)?,
+                Err(_) => parameters.set_host(host.as_str())?,
+            }
+            if let Some(why) = self.verify(authorities, parameters)? {
+                let host = host.clone();
+                return Ok(Some(if self.is_from(authorities)? {
+                    SetupError::Unsuitable { host, why }
+                } else {
+                    SetupError::Untrusted { host, why }
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn verify(
+        &self,
+        authorities: &[X509],
+        mut parameters: X509VerifyParam,
+    ) -> Result<Option<X509VerifyResult>, ErrorStack> {
+        // As in Java, every certificate in a trust store is an anchor, even if it is not a root.
+        parameters.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
+        let mut store = X509StoreBuilder::new()?;
+        store.set_param(&parameters)?;
+        for authority in authorities {
+            store.add_cert(authority.clone())?;
+        }
+        let mut intermediates = Stack::new()?;
+        for certificate in &self.0[1..] {
+            intermediates.push(certificate.clone())?;
+        }
+        X509StoreContext::new()?.init(&store.build(), &self.0[0], &intermediates, |context| {
+            Ok((!context.verify_cert()?).then(|| context.error()))
+        })
+    }
+}
+
+pub(super) fn parse_key(path: &Path, bytes: &[u8]) -> Result<PKey<Private>, SetupError> {
+    // Without a passphrase, OpenSSL would prompt for one.
+    PKey::private_key_from_pem_passphrase(bytes, b"")
+        .map_err(|_| SetupError::unusable(path, "this is not an unencrypted key in PEM format"))
+}
+
+fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<X509>, SetupError> {
+    let encoded = read_certificates(bytes).map_err(|bad| bad.with_file(path))?;
+    let certificates: Option<Vec<X509>> = encoded.iter().map(|der| X509::from_der(der).ok()).collect();
+    certificates.filter(|all| !all.is_empty()).ok_or_else(|| SetupError::NoCertificate(path.to_owned()))
+}
+
+/// Reads a file that must contain at least one certificate.
+pub(super) fn read(path: &Path) -> Result<Vec<X509>, SetupError> {
+    parse(path, &read_file(path)?)
+}
+
+/// Returns the certificates in a file of the output directory, or none if there is no such file.
+pub(super) fn stored(directory: &Directory, path: impl AsRef<Path>) -> Result<Vec<X509>, SetupError> {
+    directory.read(&path)?.map_or(Ok(Vec::new()), |bytes| parse(&directory.path(path), &bytes))
+}
+
+pub(super) fn stored_key(directory: &Directory, path: &Path) -> Result<Option<PKey<Private>>, SetupError> {
+    directory.read(path)?.map(|bytes| parse_key(&directory.path(path), &bytes)).transpose()
+}
+
+/// Encodes each distinct certificate once.
+pub(super) fn to_pem(certificates: &[X509]) -> Result<Vec<u8>, ErrorStack> {
+    let mut pem = Vec::new();
+    for (index, certificate) in certificates.iter().enumerate() {
+        if !certificates[..index].contains(certificate) {
+            pem.extend(certificate.to_pem()?);
+        }
+    }
+    Ok(pem)
+}
+
+/// Returns the chain in a host's directory, unless it is missing, damaged, or for none of the host's keys.
+pub(super) fn of_host(directory: &Directory, folder: &Path) -> Option<Chain> {
+    let pool = stored(directory, folder.join(CERTIFICATE)).ok()?;
+    [KEY, NEXT_KEY]
+        .iter()
+        .find_map(|name| Chain::for_key(&stored_key(directory, &folder.join(name)).ok()??, &pool))
+}

@@ -1,0 +1,159 @@
+//! What `oxkeeper setup` prints: warnings, the changed files, and the operator's next steps.
+
+use std::path::PathBuf;
+
+use super::args::SetupArgs;
+use super::directory::{CERTIFICATE, CLIENTS, NEXT_KEY, REQUEST, TRUST_STORE};
+use super::error::SetupError;
+use super::hosts;
+use super::plan::{HOSTS, Member, Preset, Rotation, SetupPlan};
+
+pub(super) struct Warnings {
+    lines: Vec<String>,
+    force: bool,
+}
+
+impl Warnings {
+    pub(super) fn new(force: bool) -> Self {
+        Warnings { lines: Vec::new(), force }
+    }
+
+    pub(super) fn lines(&self) -> &[String] {
+        &self.lines
+    }
+
+    pub(super) fn push(&mut self, line: String) {
+        self.lines.push(line);
+    }
+
+    /// Fails with `error`, or only warns if the operator has passed `--force`.
+    pub(super) fn refuse(&mut self, error: SetupError) -> Result<(), SetupError> {
+        if !self.force {
+            return Err(SetupError::Refused(Box::new(error)));
+        }
+        self.push(error.to_string());
+        Ok(())
+    }
+
+    /// Warns about names in the principals of new members that are legal, but usually a mistake.
+    pub(super) fn check_names(&mut self, plan: &SetupPlan, added: &[Member]) {
+        let realm = plan.realm.to_string();
+        let upper = realm.to_ascii_uppercase();
+        if !added.is_empty() && realm != upper {
+            self.push(format!(
+                "the realm {realm} has lower-case letters, and realms are case-sensitive; if klist shows \
+                 {upper}, start again with that spelling in a new directory"
+            ));
+        }
+        for Member { host, .. } in added.iter().filter(|member| !member.host.as_str().contains('.')) {
+            self.push(format!(
+                "{host} is not a fully qualified name, so its certificate and principal will not match for \
+                 clients that use the full name; use the name that `hostname -f` prints on that host"
+            ));
+        }
+    }
+}
+
+/// The state of the output directory after a run.
+pub(super) struct Outcome<'a> {
+    pub args: &'a SetupArgs,
+    pub plan: &'a SetupPlan,
+    pub members: &'a [Member],
+    pub changed: &'a [PathBuf],
+}
+
+impl Outcome<'_> {
+    pub(super) fn of_first_run(&self) -> String {
+        let count = self.members.len();
+        let out = self.args.out.display();
+        let mut report = format!("Wrote the files for {count} hosts to {out}.\n");
+        if count < 3 {
+            report += "Note: an ensemble needs three members to survive the loss of one.\n";
+        } else if count.is_multiple_of(2) {
+            report += "Note: an ensemble with an even number of members tolerates no more failures than one \
+                 with one member fewer.\n";
+        }
+        let mut steps = self.missing_credentials();
+        steps.push(self.install_step(""));
+        steps.push("On each host: systemctl enable --now oxkeeper".to_owned());
+        steps.push(format!("Configure the clients with the files in {out}/{CLIENTS}"));
+        report + &list(&steps)
+    }
+
+    pub(super) fn of_later_run(&self) -> String {
+        let out = self.args.out.display();
+        let mut report = String::new();
+        for path in self.changed {
+            report += &format!("changed: {}\n", self.args.out.join(path).display());
+        }
+        if self.changed.is_empty() {
+            report += "Nothing changed.\n";
+        }
+        let mut steps = self.missing_credentials();
+        let added = self.members.iter().find(|member| self.changed.contains(&member.folder().join("myid")));
+        if let Some(Member { id, host }) = added {
+            report += &format!("Wrote the files for {host}, which is member {id}.\n");
+            steps
+                .push(format!("Add it to the ensemble as described in members.md, with ID={id} HOST={host}"));
+            let connect_string = self.plan.connect_string(self.members);
+            steps.push(format!("Give the clients the new connect string: {connect_string}"));
+        } else if self.has_changed_host_file(&["zoo.cfg", "jaas.conf"]) {
+            steps.push(self.install_step(""));
+        } else if self.has_changed_host_file(&[CERTIFICATE, TRUST_STORE]) {
+            steps.push(self.install_step(" (with --certificates if the member is already installed)"));
+        }
+        if self.changed.iter().any(|path| path.starts_with(CLIENTS)) {
+            steps.push(format!("Copy the changed files in {out}/{CLIENTS} to the clients"));
+        }
+        steps.extend(self.plan.rotation.map(|rotation| {
+            let (condition, step) = match rotation {
+                Rotation::Started(_) => ("all members and clients have the new ca.pem", "switch"),
+                Rotation::Switched => ("all members have their new certificates", "finish"),
+            };
+            format!("When {condition}: oxkeeper setup --out {out} --rotate-ca {step}")
+        }));
+        report + &list(&steps)
+    }
+
+    fn has_changed_host_file(&self, names: &[&str]) -> bool {
+        self.changed
+            .iter()
+            .any(|path| path.starts_with(HOSTS) && names.iter().any(|name| path.ends_with(name)))
+    }
+
+    fn install_step(&self, remark: &str) -> String {
+        let out = self.args.out.display();
+        format!("Copy {out}/{HOSTS}/HOST to its host, and run its install.sh there as root{remark}")
+    }
+
+    /// Returns the steps that provide the certificates and keytabs that the hosts still lack.
+    fn missing_credentials(&self) -> Vec<String> {
+        let out = self.args.out.display();
+        let folders = || self.members.iter().map(|member| self.args.out.join(member.folder()));
+        let is_missing = |name: &str| folders().any(|folder| !folder.join(name).exists());
+        let mut steps: Vec<String> = folders()
+            .filter(|folder| folder.join(NEXT_KEY).exists() || !folder.join(CERTIFICATE).exists())
+            .map(|folder| {
+                format!("Have {}/{REQUEST} signed for server and client authentication", folder.display())
+            })
+            .collect();
+        if !steps.is_empty() {
+            let authority = if is_missing(TRUST_STORE) { " --ca FILE" } else { "" };
+            steps.push(format!(
+                "Import the certificates: oxkeeper setup --out {out}{authority} --import FILE..."
+            ));
+        }
+        for (_, keytab) in hosts::services(self.plan).iter().filter(|(_, keytab)| is_missing(keytab)) {
+            steps.push(match self.plan.preset {
+                Preset::Standard => format!("Create the keytabs: sh {out}/kadmin.sh"),
+                Preset::Mrs => format!("Copy the cluster's keytab to {out}/{HOSTS}/HOST/{keytab}"),
+            });
+        }
+        steps.dedup();
+        steps
+    }
+}
+
+fn list(steps: &[String]) -> String {
+    if steps.is_empty() { String::new() } else { format!("Next:\n  - {}\n", steps.join("\n  - ")) }
+}
