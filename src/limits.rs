@@ -434,6 +434,13 @@ pub(crate) const TLS_DER_DEPTH: usize = 24;
 /// ones are ignored. Java refuses a longer chain.
 pub(crate) const TLS_CHAIN_CERTIFICATES: usize = 10;
 
+/// Maximum number of chains whose verification by OpenSSL is cached. A full cache is cleared, after which each
+/// chain is verified once more. An entry typically takes 6 KiB.
+pub(crate) const TLS_CACHED_CHAINS: usize = 2048;
+
+/// Maximum size of a cached chain, in bytes. A larger chain is verified in every handshake.
+pub(crate) const TLS_CACHED_CHAIN_BYTES: usize = 8 << 10;
+
 /// Maximum size of a password file, in bytes. A larger file is rejected.
 pub(crate) const TLS_PASSWORD_BYTES: usize = 4096;
 

@@ -206,7 +206,14 @@ fn check_protocols(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, finding
         );
     } else if versions == ["TLSv1.3"] && tls.prefix == keys::CLIENT_TLS.prefix {
         let what = "only TLS 1.3 is enabled, but clients older than ZooKeeper 3.9 use TLS 1.2 by default";
-        findings.note(&location, name, what, "remove this key to allow both versions");
+        // ZooKeeper 3.9.6 does not apply `ssl.protocol` to its client port, so such clients may exist.
+        if side.enabled_protocols.is_empty() {
+            let remedy =
+                "remove this key to allow both versions, or confirm it with ssl.enabledProtocols=TLSv1.3";
+            findings.warn(&location, name, what, remedy);
+        } else {
+            findings.note(&location, name, what, "remove this key to allow both versions");
+        }
     }
 }
 

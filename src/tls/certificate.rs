@@ -1,13 +1,11 @@
 //! Parses the fields of an X.509 certificate that the server needs: subject, validity period, serial number,
 //! host names, public key and extensions.
 //!
-//! This module makes no trust decisions. Chains and signatures are verified by rustls-webpki.
+//! This module makes no trust decisions. Chains and signatures are verified by the `trust` module.
 //!
 //! # Invariants
 //!
 //! * A certificate has exactly one identity: its complete subject, never a single attribute of it.
-//! * The common name is used as a host name only if no subject alternative name is a DNS name or an IP
-//!   address.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -15,36 +13,34 @@ use std::net::IpAddr;
 use super::name::{InvalidSubject, rfc2253};
 use crate::types::calendar;
 use crate::types::der::{
-    BOOLEAN, Der, Element, GENERALIZED_TIME, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE, SET, UTC_TIME,
+    BIT_STRING, BOOLEAN, Der, Element, GENERALIZED_TIME, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE,
+    SET, UTC_TIME,
 };
 
 /// The OID of the `subjectAltName` extension (2.5.29.17). Like all OIDs here, it is DER-encoded without tag
 /// and length.
-const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 17];
+pub(super) const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 17];
 /// The OID of the `basicConstraints` extension (2.5.29.19), which marks a certificate authority (CA).
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
 /// The OID of the `nameConstraints` extension (2.5.29.30), which restricts the names that a CA may certify.
-const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
+pub(super) const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
+/// The OID of the `keyUsage` extension (2.5.29.15).
+const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
 /// The OID of the `commonName` attribute (2.5.4.3).
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 /// The tag of a `dNSName` in the list of subject alternative names.
-const DNS_NAME: u8 = 0x82;
+pub(super) const DNS_NAME: u8 = 0x82;
 /// The tag of an `iPAddress` in the list of subject alternative names.
-const IP_ADDRESS: u8 = 0x87;
+pub(super) const IP_ADDRESS: u8 = 0x87;
 /// The tags of the string types that are decoded as UTF-8: `UTF8String`, `PrintableString`, `T61String` and
 /// `IA5String`.
 const STRING_TAGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 
-/// An X.509 extension.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Extension<'a> {
-    /// The extension's OID, without tag and length.
-    pub id: &'a [u8],
-    /// The value of the `critical` flag, if the flag is present. It is a slice of the certificate, so that
-    /// `policies::readable` can compute its offset and clear the flag.
-    pub critical: Option<&'a [u8]>,
-    /// The DER-encoded value of the extension.
-    pub value: &'a [u8],
+/// A use of a key, as its bit in the first byte of the `keyUsage` extension.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum KeyUsage {
+    DigitalSignature = 0x80,
+    CrlSign = 0x02,
 }
 
 /// The parsed fields of a certificate, borrowed from its DER encoding.
@@ -66,8 +62,6 @@ pub struct Certificate<'a> {
     pub signature_algorithm: &'a [u8],
     /// The complete DER encoding of the `SubjectPublicKeyInfo`.
     pub public_key: &'a [u8],
-    /// The complete DER encoding of the `TBSCertificate`, which is the part that the issuer signed.
-    pub tbs_certificate: &'a [u8],
     extensions: Der<'a>,
 }
 
@@ -83,8 +77,7 @@ impl<'a> Certificate<'a> {
         if !outer.is_empty() {
             return Err(Malformed);
         }
-        let covered = certificate.expect(SEQUENCE)?;
-        let mut signed = covered.children();
+        let mut signed = certificate.expect(SEQUENCE)?.children();
         let version = match signed.optional(0xa0) {
             // The encoded value is the version minus 1. A v1 certificate omits the field.
             Some(number) => {
@@ -108,6 +101,14 @@ impl<'a> Certificate<'a> {
             Some(list) => list.children().expect(SEQUENCE)?.children(),
             None => Der(&[]),
         };
+        // An extension that this parser cannot read must not pass for an absent one: OpenSSL also accepts BER.
+        let mut unread = extensions;
+        while !unread.is_empty() {
+            parse_extension(unread.expect(SEQUENCE)?)?;
+        }
+        if !signed.is_empty() {
+            return Err(Malformed);
+        }
         Ok(Certificate {
             version,
             subject,
@@ -117,39 +118,41 @@ impl<'a> Certificate<'a> {
             not_after,
             signature_algorithm: signed_with,
             public_key,
-            tbs_certificate: covered.whole,
             extensions,
         })
     }
 
-    /// Iterates over the extensions, stopping at the first malformed one.
-    pub(crate) fn extensions(&self) -> impl Iterator<Item = Extension<'a>> + use<'a> {
-        let mut list = self.extensions;
-        std::iter::from_fn(move || {
-            let mut extension = list.expect(SEQUENCE).ok()?.children();
-            let id = extension.expect(OID).ok()?.value;
-            let critical = extension.optional(BOOLEAN).map(|flag| flag.value);
-            Some(Extension { id, critical, value: extension.expect(OCTET_STRING).ok()?.value })
+    /// Returns the DER-encoded value of the extension with the OID `id`.
+    pub(super) fn extension(&self, id: &[u8]) -> Option<&'a [u8]> {
+        self.extensions
+            .elements()
+            .flat_map(parse_extension)
+            .find(|(own, _)| *own == id)
+            .map(|(_, value)| value)
+    }
+
+    /// Iterates over the items of an extension whose value is a `SEQUENCE`.
+    pub(super) fn extension_items(&self, id: &[u8]) -> impl Iterator<Item = Element<'a>> + use<'a> {
+        let list = self.extension(id).and_then(|value| Der(value).optional(SEQUENCE));
+        list.map_or(Der(&[]), |list| list.children()).elements()
+    }
+
+    /// Returns whether the `keyUsage` extension is absent or includes `usage`.
+    pub(super) fn allows(&self, usage: KeyUsage) -> bool {
+        self.extension(KEY_USAGE).is_none_or(|value| {
+            let bits = Der(value).optional(BIT_STRING).and_then(|bits| bits.value.get(1));
+            bits.is_some_and(|bits| bits & usage as u8 != 0)
         })
     }
 
     /// Returns whether the `basicConstraints` extension marks this as a CA certificate.
     pub(crate) fn is_ca(&self) -> bool {
-        let constraints = self.extensions().find(|extension| extension.id == BASIC_CONSTRAINTS);
-        let read = |constraints: Extension<'_>| {
-            Der(constraints.value)
-                .expect(SEQUENCE)
-                .ok()?
-                .children()
-                .optional(BOOLEAN)
-                .map(|flag| flag.value != [0])
-        };
-        constraints.and_then(read).unwrap_or(false)
+        self.extension_items(BASIC_CONSTRAINTS).any(|field| field.tag == BOOLEAN && field.value != [0])
     }
 
     /// Returns whether the certificate restricts the names for which its subject may issue certificates.
     pub(crate) fn has_name_constraints(&self) -> bool {
-        self.extensions().any(|extension| extension.id == NAME_CONSTRAINTS)
+        self.extension(NAME_CONSTRAINTS).is_some()
     }
 
     /// Returns the DNS names and IP addresses among the subject alternative names. If there are none, returns
@@ -161,8 +164,8 @@ impl<'a> Certificate<'a> {
     /// case.
     pub(crate) fn hosts(&self) -> Result<Vec<String>, Malformed> {
         let mut hosts = Vec::new();
-        if let Some(names) = self.extensions().find(|extension| extension.id == ALTERNATIVE_NAMES) {
-            let mut names = Der(names.value).expect(SEQUENCE)?.children();
+        if let Some(names) = self.extension(ALTERNATIVE_NAMES) {
+            let mut names = Der(names).expect(SEQUENCE)?.children();
             while !names.is_empty() {
                 let name = names.element()?;
                 match name.tag {
@@ -233,6 +236,14 @@ impl<'a> Certificate<'a> {
     }
 }
 
+/// Returns the OID and the value of an extension.
+fn parse_extension(extension: Element<'_>) -> Result<(&[u8], &[u8]), Malformed> {
+    let mut fields = extension.children();
+    let id = fields.expect(OID)?.value;
+    fields.optional(BOOLEAN);
+    Ok((id, fields.expect(OCTET_STRING)?.value))
+}
+
 /// Parses an `iPAddress` alternative name, which has 4 bytes for IPv4 and 16 for IPv6.
 fn parse_ip_address(bytes: &[u8]) -> Result<IpAddr, Malformed> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
@@ -241,7 +252,7 @@ fn parse_ip_address(bytes: &[u8]) -> Result<IpAddr, Malformed> {
 
 /// Parses a `UTCTime` or `GeneralizedTime` into seconds since the Unix epoch. Only the formats that RFC 5280
 /// allows are accepted.
-fn parse_time(element: Element<'_>) -> Result<i64, Malformed> {
+pub(super) fn parse_time(element: Element<'_>) -> Result<i64, Malformed> {
     let digits = element.value.strip_suffix(b"Z").ok_or(Malformed)?;
     let (year, rest) = match element.tag {
         UTC_TIME => {

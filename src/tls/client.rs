@@ -12,7 +12,6 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
-use rustls::sign::SingleCertAndKey;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -125,10 +124,7 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Clie
         ServerVerifier::new(Trust::new(material)?, side.hostname_verification, role.members(side, material)?);
     // rustls marks every custom verifier as `dangerous`. This one performs full chain verification.
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    let mut config = match material.certified_key.clone() {
-        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
-        None => builder.with_no_client_auth(),
-    };
+    let mut config = builder.with_client_cert_resolver(material.keys.clone());
     // FIPS requires the extended master secret extension for TLS 1.2.
     config.require_ems = FIPS;
     // These connections are rare, so resumption would save little. A full handshake also ensures that a

@@ -1,22 +1,20 @@
 //! Host name verification: checks whether a certificate is valid for a DNS name or an IP address.
 //!
-//! rustls-webpki matches only subject alternative names. This module adds a fallback to the common name,
-//! because the certificates in ZooKeeper's administrator's guide, and those at many sites, have no
-//! alternative names.
+//! The rules are Java's. They include a fallback to the common name, because the certificates in ZooKeeper's
+//! administrator's guide, and those at many sites, have no alternative names.
 //!
 //! # Invariants
 //!
 //! * Expected names come from the configuration, and the peer's address comes from the socket. There are no
 //!   forward or reverse DNS lookups, so DNS cannot influence the result.
-//! * As in Java, the common name is used only if no alternative name is a DNS name or an IP address.
+//! * The common name is ignored if an alternative name is a DNS name, or is of the same kind as the host.
 
 use std::net::IpAddr;
 
 use rustls::pki_types::{CertificateDer, ServerName};
 
-use super::certificate::Certificate;
+use super::certificate::{ALTERNATIVE_NAMES, Certificate, DNS_NAME, IP_ADDRESS, NAME_CONSTRAINTS};
 use super::error::TlsError;
-use super::policies::readable;
 use super::trust::Trust;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
@@ -104,41 +102,66 @@ pub(crate) fn server_name(host: &str) -> Option<ServerName<'static>> {
     ServerName::try_from(bare.to_owned()).ok()
 }
 
-/// Returns whether the certificate is valid for `host`. The fallback to the common name is used only if
-/// `common_name` is true.
-pub(crate) fn is_valid_for_host(
-    certificate: &CertificateDer<'_>,
-    host: &ServerName<'_>,
-    common_name: bool,
-) -> bool {
-    let read = readable(certificate);
-    let Ok(parsed) = webpki::EndEntityCert::try_from(&read) else { return false };
-    if parsed.verify_is_valid_for_subject_name(host).is_ok() {
-        return true;
+/// Returns whether the certificate names `host`.
+pub(crate) fn is_valid_for_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
+    let Some(certificate) = Certificate::read(certificate).ok().filter(|read| read.hosts().is_ok()) else {
+        return false;
+    };
+    let (tag, host) = general_name(host);
+    let matches = |name: &[u8]| if tag == DNS_NAME { dns_name_matches(name, &host) } else { name == host };
+    let names = || certificate.extension_items(ALTERNATIVE_NAMES);
+    if names().any(|name| name.tag == DNS_NAME || name.tag == tag) {
+        return names().any(|name| name.tag == tag && matches(name.value));
     }
-    let Ok(certificate) = Certificate::read(certificate) else { return false };
-    let Some(name) = certificate.common_name().filter(|_| common_name) else { return false };
-    // `hosts` returns the common name only if there are no DNS or IP alternative names. This comparison
-    // therefore gives the alternative names precedence.
-    certificate.hosts().is_ok_and(|hosts| hosts == [name]) && common_name_matches(name, host)
+    certificate.common_name().is_some_and(|name| match name.parse::<IpAddr>() {
+        Ok(address) => tag == IP_ADDRESS && matches(&general_name(&address.into()).1),
+        Err(_) => tag == DNS_NAME && matches(name.as_bytes()),
+    })
 }
 
-/// Returns whether the common name `name` matches `host`. A leading `*.` matches exactly one label, and must
-/// be followed by at least two more.
-fn common_name_matches(name: &str, host: &ServerName<'_>) -> bool {
-    let host = host.to_str();
-    let host = host.strip_suffix('.').unwrap_or(&host);
-    match name.strip_prefix("*.") {
-        // A wildcard never matches an IP address.
-        Some(domain) if domain.contains('.') && host.parse::<IpAddr>().is_err() => {
-            host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain))
-        }
-        Some(_) => false,
-        None => match (name.parse::<IpAddr>(), host.parse::<IpAddr>()) {
-            (Ok(name), Ok(host)) => name == host,
-            _ => name.eq_ignore_ascii_case(host),
-        },
+/// Returns the tag and the bytes that represent `host` in a certificate. DNS names are in lower case.
+fn general_name(host: &ServerName<'_>) -> (u8, Vec<u8>) {
+    let text = host.to_str();
+    match text.parse() {
+        Ok(IpAddr::V4(address)) => (IP_ADDRESS, address.octets().to_vec()),
+        Ok(IpAddr::V6(address)) => (IP_ADDRESS, address.octets().to_vec()),
+        Err(_) => (DNS_NAME, text.trim_end_matches('.').as_bytes().to_ascii_lowercase()),
     }
+}
+
+/// Returns whether `pattern` matches `host`. The first of several labels may contain a `*`, which matches any
+/// text without a dot.
+fn dns_name_matches(pattern: &[u8], host: &[u8]) -> bool {
+    let pattern = pattern.to_ascii_lowercase();
+    let Some(star) = pattern.iter().position(|byte| *byte == b'*') else { return pattern == host };
+    let prefix = &pattern[..star];
+    let suffix = &pattern[star + 1..];
+    let matched = host.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
+    !prefix.contains(&b'.') && suffix.contains(&b'.') && matched.is_some_and(|text| !text.contains(&b'.'))
+}
+
+/// Returns whether the name constraints of `authority` allow `host` (RFC 5280, section 4.2.1.10).
+pub(super) fn may_certify(authority: &Certificate<'_>, host: &ServerName<'_>) -> bool {
+    const PERMITTED: u8 = 0xa0;
+    let (tag, host) = general_name(host);
+    let is_within = if tag == DNS_NAME { is_in_domain } else { is_in_network };
+    authority.extension_items(NAME_CONSTRAINTS).all(|subtrees| {
+        let bases = subtrees.children().elements().filter_map(|subtree| subtree.children().optional(tag));
+        let matches: Vec<bool> = bases.map(|base| is_within(&host, base.value)).collect();
+        matches.is_empty() || matches.contains(&true) == (subtrees.tag == PERMITTED)
+    })
+}
+
+fn is_in_domain(host: &[u8], domain: &[u8]) -> bool {
+    let labels = host.strip_suffix(domain.to_ascii_lowercase().as_slice());
+    labels.is_some_and(|labels| matches!(labels, [] | [.., b'.']) || matches!(domain, [] | [b'.', ..]))
+}
+
+/// `network` is an address followed by a mask.
+fn is_in_network(address: &[u8], network: &[u8]) -> bool {
+    let (base, mask) = network.split_at(network.len() / 2);
+    base.len() == address.len()
+        && address.iter().zip(base).zip(mask).all(|((own, base), mask)| (own ^ base) & mask == 0)
 }
 
 #[cfg(test)]
@@ -201,7 +224,7 @@ mod tests {
     #[test]
     fn a_common_name_is_a_host_only_without_alternative_names() {
         let fits = |names: &[&str], common_name: &str, host: &str| {
-            is_valid_for_host(&certificate(names, common_name), &server_name(host).unwrap(), true)
+            is_valid_for_host(&certificate(names, common_name), &server_name(host).unwrap())
         };
         for (common_name, host, fit) in [
             ("zk1.example", "ZK1.example", true),
@@ -209,7 +232,11 @@ mod tests {
             ("10.0.0.7", "10.0.0.7", true),
             ("*.hdp.example", "zk1.hdp.example", true),
             ("*.hdp.example", "a.zk1.hdp.example", false),
-            ("*.example", "zk1.example", false),
+            ("*.example", "zk1.example", true),
+            ("zk*.example", "zk1.example", true),
+            ("zk*.example", "app.example", false),
+            ("zk1.*.example", "zk1.a.example", false),
+            ("*", "zk1", false),
             ("*.0.0.7", "10.0.0.7", false),
             ("zk1.example", "zk2.example", false),
             ("", "zk1.example", false),
@@ -220,7 +247,25 @@ mod tests {
             !fits(&["zk2.example"], "zk1.example", "zk1.example"),
             "alternative names take precedence over the common name"
         );
-        let shown = certificate(&[], "zk1.example");
-        assert!(!is_valid_for_host(&shown, &server_name("zk1.example").unwrap(), false));
+        assert!(fits(&["10.0.0.7"], "zk1.example", "zk1.example"));
+        assert!(!fits(&["10.0.0.7"], "10.0.0.8", "10.0.0.8"));
+    }
+
+    #[test]
+    fn name_constraints_apply_to_hosts() {
+        use rcgen::GeneralSubtree::{DnsName, IpAddress};
+        let mut params = rcgen::CertificateParams::default();
+        params.name_constraints = Some(rcgen::NameConstraints {
+            permitted_subtrees: vec![
+                DnsName("Corp.example".into()),
+                IpAddress("10.1.0.0/16".parse().unwrap()),
+            ],
+            excluded_subtrees: vec![DnsName(".lab.corp.example".into())],
+        });
+        let made = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let permits =
+            |host| may_certify(&Certificate::read(made.der()).unwrap(), &server_name(host).unwrap());
+        assert!(["corp.example", "ZK1.corp.example", "10.1.2.3"].into_iter().all(permits));
+        assert!(!["mycorp.example", "zk1.lab.corp.example", "10.2.0.1", "::1"].into_iter().any(permits));
     }
 }

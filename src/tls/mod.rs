@@ -12,12 +12,14 @@
 //! | [`members`] | warns if the members' certificates do not match the `server.N` lines |
 //! | [`unify`] | detects TLS on ports that also accept plaintext |
 //! | [`material`] | loads the key, trusted certificates and revocation lists of one side |
-//! | [`store`], [`crl`] | read PEM, PKCS#12 and JKS stores, and revocation lists |
+//! | [`store`], [`crl`] | read key stores, certificate files and revocation lists |
+//! | [`keys`] | chooses among the keys of a key store |
 //! | [`watch`] | detects changes to those files |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
 //! | [`trust`], [`hosts`] | verify certificate chains and host names |
 //! | [`peers`] | provides the certificate verifiers that rustls calls |
-//! | [`policies`] | handles certificates with critical policy extensions |
+//! | [`path`], [`policies`], [`revocation`] | verify the chains that rustls-webpki rejects |
+//! | [`signature`], [`pss`] | verify handshake signatures, and support RSASSA-PSS keys |
 //! | [`weak`] | identifies weak signatures and short keys |
 //! | [`certificate`], [`name`] | parse certificates, and format subjects as Java does |
 //! | [`fips`] | describes the restrictions of the FIPS build |
@@ -39,14 +41,19 @@ pub(crate) mod engine;
 pub(crate) mod error;
 pub(crate) mod fips;
 pub(crate) mod hosts;
+mod keys;
 pub(crate) mod material;
 pub(crate) mod members;
 pub mod name;
+mod path;
 pub(crate) mod peers;
-pub(crate) mod policies;
+mod policies;
+mod pss;
 pub mod quorum;
 pub(crate) mod refusal;
+mod revocation;
 pub mod server;
+mod signature;
 pub mod store;
 #[cfg(test)]
 mod tests;

@@ -10,13 +10,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, ProtocolVersion, SignatureScheme,
+};
 
 use super::certificate::Certificate;
-use super::policies::readable;
+use super::pss;
+use super::signature::verify_handshake;
 use super::trust::{Purpose, Trust};
 use crate::limits::TLS_ISSUER_HINTS;
 
@@ -29,8 +31,8 @@ macro_rules! signatures {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls12_signature(message, &readable(cert), dss, self.trust.algorithms())
-                .map_err(|error| self.trust.explain(error, cert, &[]))
+            verify_handshake(ProtocolVersion::TLSv1_2, message, cert, dss, self.trust.algorithms())
+                .map(|()| HandshakeSignatureValid::assertion())
         }
 
         fn verify_tls13_signature(
@@ -39,12 +41,14 @@ macro_rules! signatures {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls13_signature(message, &readable(cert), dss, self.trust.algorithms())
-                .map_err(|error| self.trust.explain(error, cert, &[]))
+            verify_handshake(ProtocolVersion::TLSv1_3, message, cert, dss, self.trust.algorithms())
+                .map(|()| HandshakeSignatureValid::assertion())
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.trust.algorithms().supported_schemes()
+            let mut schemes = self.trust.algorithms().supported_schemes();
+            schemes.extend(pss::SCHEMES.map(|scheme| scheme.own));
+            schemes
         }
     };
 }
@@ -100,8 +104,8 @@ impl ClientCertVerifier for ClientVerifier {
 /// member's host.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemberIdentities {
-    /// This server's own `SubjectPublicKeyInfo`. It is accepted because all members may share one key.
-    pub own_key: Option<Vec<u8>>,
+    /// The `SubjectPublicKeyInfo` of each key that this server presents. All members may share one key store.
+    pub own_keys: Vec<Vec<u8>>,
     /// The names in `ssl.quorum.allowedNames`.
     pub names: Vec<ServerName<'static>>,
 }
@@ -109,8 +113,7 @@ pub(crate) struct MemberIdentities {
 impl MemberIdentities {
     /// Returns whether the certificate contains this server's own public key.
     pub(crate) fn has_own_key(&self, shown: &CertificateDer<'_>) -> bool {
-        let own = self.own_key.as_deref();
-        own.is_some_and(|own| Certificate::read(shown).is_ok_and(|certificate| certificate.public_key == own))
+        Certificate::read(shown).is_ok_and(|shown| self.own_keys.iter().any(|own| own == shown.public_key))
     }
 }
 

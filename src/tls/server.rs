@@ -11,7 +11,7 @@
 //!   rejected immediately.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -99,11 +99,13 @@ impl TlsRole {
         if !matches!(self, TlsRole::Quorum { .. }) {
             return Ok(MemberIdentities::default());
         }
-        let own = material.certified_key.as_ref().and_then(|own| own.cert.first());
-        let own_key = own.and_then(|der| Some(Certificate::read(der).ok()?.public_key.to_vec()));
+        let own = [Purpose::SERVER, Purpose::CLIENT]
+            .into_iter()
+            .filter_map(|purpose| material.chain_for(purpose).first());
+        let own_keys = own.filter_map(|der| Some(Certificate::read(der).ok()?.public_key.to_vec())).collect();
         let names =
             hosts::parse_server_names(&side.allowed_names, &format!("{}allowedNames", self.prefix()))?;
-        Ok(MemberIdentities { own_key, names })
+        Ok(MemberIdentities { own_keys, names })
     }
 }
 
@@ -135,6 +137,7 @@ struct LoadedTlsConfig {
     /// `None` if client certificates are not requested (`clientAuth=none`).
     trust: Option<Arc<Trust>>,
     members: MemberIdentities,
+    identity_warning: Once,
 }
 
 /// A TLS acceptor that is shared by all connections on a port. Its key and trust stores can be reloaded.
@@ -239,7 +242,7 @@ impl ServerTls {
     }
 
     /// Performs the server side of the handshake with a peer at address `from`. Returns the stream and, if
-    /// the peer presented a certificate, its identity.
+    /// the peer presented a certificate with a usable subject, its identity.
     ///
     /// # Errors
     ///
@@ -278,7 +281,8 @@ impl ServerTls {
         Ok((stream, identity))
     }
 
-    /// Returns the peer's identity after a successful handshake, or `None` if it presented no certificate.
+    /// Returns the peer's identity after a successful handshake, or `None` if it presented no certificate,
+    /// or one whose subject is no identity. Members need none, and clients can still authenticate with SASL.
     ///
     /// The expiry and host checks are made here because rustls does not call the verifier for a resumed
     /// session.
@@ -293,13 +297,28 @@ impl ServerTls {
         };
         let [own, ..] = chain else { return Ok(None) };
         check_not_expired(chain, trust)?;
-        let identity = identity_of(own)?;
+        let identity = identity_of(own);
         // A peer with this server's own key is an ensemble member, whichever host the certificate names.
         if !current.members.has_own_key(own) {
             let checked = self.hosts.load().check(chain, from, trust);
-            checked.map_err(|refusal| refusal.with_peer_name(identity.name.clone()))?;
+            checked.map_err(|refusal| match &identity {
+                Ok(identity) => refusal.with_peer_name(identity.name.clone()),
+                Err(_) => refusal,
+            })?;
         }
-        Ok(Some(identity))
+        if let Err(refusal) = &identity
+            && !matches!(self.role, TlsRole::Quorum { .. })
+        {
+            current.identity_warning.call_once(|| {
+                tracing::warn!(
+                    "a TLS client at {from} gets no x509 identity, because {} ({}); further such clients \
+                     are not logged",
+                    refusal.detail,
+                    refusal.reason
+                );
+            });
+        }
+        Ok(identity.ok())
     }
 }
 
@@ -329,12 +348,12 @@ pub fn identity_of(der: &CertificateDer<'_>) -> Result<X509Identity, AuthRefusal
 
 fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<LoadedTlsConfig, TlsError> {
     let prefix = role.prefix();
-    let own = material.certified_key.clone().ok_or_else(|| {
-        TlsError::config(
+    if material.certified_key.is_none() {
+        return Err(TlsError::config(
             format!("{prefix}keyStore.location is not set"),
             "set it to the file with the server's private key and certificate",
-        )
-    })?;
+        ));
+    }
     let builder = ServerConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
         .map_err(|e| {
@@ -356,8 +375,7 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Load
             (clients, Some(trust))
         }
     };
-    let resolver = Arc::new(rustls::sign::SingleCertAndKey::from(own));
-    let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(resolver);
+    let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(material.keys.clone());
     // FIPS requires the extended master secret extension for TLS 1.2.
     config.require_ems = FIPS;
     // If cipher suites are configured, their order takes precedence over the client's preference.
@@ -369,5 +387,10 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Load
         TlsRole::Quorum { .. } => Arc::new(NoServerSessionStorage {}),
     };
     config.send_tls13_tickets = if matches!(role, TlsRole::Quorum { .. }) { 0 } else { 1 };
-    Ok(LoadedTlsConfig { config: Arc::new(config), trust, members: role.members(side, material)? })
+    Ok(LoadedTlsConfig {
+        config: Arc::new(config),
+        trust,
+        members: role.members(side, material)?,
+        identity_warning: Once::new(),
+    })
 }

@@ -227,7 +227,7 @@ async fn refusals_have_their_reasons() {
     let past = issue("past.pem", &bench.ca, &|p| p.not_after = date_time_ymd(2024, 1, 1));
     assert_eq!(reason(handshake(&server, &past).await.0), Reason::TlsExpired);
     let nameless = issue("nameless.pem", &bench.ca, &|p| p.distinguished_name = Default::default());
-    assert_eq!(reason(handshake(&server, &nameless).await.0), Reason::TlsIdentity);
+    assert_eq!(handshake(&server, &nameless).await.0.unwrap(), None);
     let acceptor = ServerTls::new(&server, TlsRole::Client).unwrap().0;
     let (ours, mut theirs) = tokio::io::duplex(1024);
     theirs.write_all(&[0, 0, 0, 45, 0, 0, 0, 0]).await.unwrap();
@@ -300,16 +300,45 @@ fn the_refusal_of_a_weak_certificate_names_it() {
     assert_eq!(old.reason, Reason::TlsWeak);
     assert_eq!(old.detail, "the certificate CN=old is signed with SHA-1");
     assert!(material.notices.is_empty(), "{:?}", material.notices);
-    // The chain itself is valid. A short key only causes an error when the handshake signature is verified.
-    let short = issue_with_openssl(&bench, "short", &key(1024), MessageDigest::sha256());
-    let error = trust.explain(rustls::CertificateError::BadSignature.into(), &short, &[]);
-    assert_eq!(
-        refusal::from_tls_error(&error).detail,
-        "the certificate CN=short has an RSA key of 1024 bits"
-    );
     let stranger = authority("another authority").issue("old", &[], |_| ());
     let stranger = CertificateDer::from_pem_slice(stranger.as_bytes()).unwrap();
     assert_eq!(refused(&stranger).reason, Reason::TlsUnknownCa);
+}
+
+#[tokio::test]
+async fn a_certificate_is_useless_without_its_key() {
+    let bench = TlsFixture::new();
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
+    let other = bench.ca.issue("other", &[], |_| ());
+    let other = CertificateDer::from_pem_slice(other.as_bytes()).unwrap();
+    let short = PKey::from_rsa(Rsa::generate(1024).unwrap()).unwrap();
+    let short = issue_with_openssl(&bench, "short", &short, MessageDigest::sha256());
+    for version in ["TLSv1.2", "TLSv1.3"] {
+        for (shown, detail) in [(&other, "wrong signature"), (&short, "CN=short has an RSA key of 1024 bits")]
+        {
+            let client = TlsSide { enabled_protocols: vec![version.to_owned()], ..bench.client() };
+            let connector = resuming_connector(&client, Some(vec![shown.clone()]));
+            let (ours, theirs) = tokio::io::duplex(64 << 10);
+            let connect = connector.connect(hosts::server_name("localhost").unwrap(), theirs);
+            let refusal = tokio::join!(server.accept(ours, peer_address()), connect).0.unwrap_err();
+            assert!(refusal.detail.contains(detail), "{refusal:?}");
+        }
+    }
+}
+
+#[test]
+fn a_cached_path_still_expires() {
+    let bench = TlsFixture::new();
+    let trust = trust::Trust::new(&material::Material::load(&bench.client(), "ssl.").unwrap()).unwrap();
+    let pem = bench.ca.issue("client", &[], |params| {
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(2020, 1, 1);
+    });
+    let shown = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+    let verify = |now| trust.verify(&shown, &[], now, trust::Purpose::CLIENT);
+    verify(UnixTime::since_unix_epoch(std::time::Duration::from_secs(1_500_000_000))).unwrap();
+    let refusal = refusal::from_tls_error(&verify(UnixTime::now()).unwrap_err());
+    assert_eq!(refusal.detail, "a certificate in the chain expired at 2020-01-01T00:00:00Z");
 }
 
 #[tokio::test]

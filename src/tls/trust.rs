@@ -1,34 +1,42 @@
 //! Verifies a peer's certificate against the trust store and the revocation lists.
 //!
-//! Chains, validity periods, signatures and revocation are checked by rustls-webpki, with one addition. As in
-//! Java, a certificate that is itself in the trust store is accepted as long as it is within its validity
-//! period. Such a certificate is called *pinned* here. Java deployments often use self-signed CA certificates
-//! as peer certificates, which rustls-webpki would reject.
+//! A certificate is trusted in one of three ways:
+//!
+//! 1. It is itself in the trust store, and within its validity period. Such a certificate is called *pinned*.
+//! 2. rustls-webpki accepts its chain. This is fast, and covers ordinary certificates.
+//! 3. OpenSSL finds a path for it. rustls-webpki implements the profile of the public web, whereas Java accepts
+//!    all of RFC 5280, and corporate CAs use it: constraints on directory names, critical policies, any
+//!    RSA-PSS parameters, version 1 certificates, and CA certificates as peers.
 //!
 //! # Invariants
 //!
 //! * If revocation lists are configured, no certificate is treated as pinned.
 //! * If revocation lists are configured, a certificate is rejected unless an unexpired list covers it.
-//! * Unless a certificate is pinned, its common name is used as a host name only if no CA in the chain or the
-//!   trust store has name constraints. Those constraints are enforced only for alternative names.
+//! * A CA's name constraints apply to the host, even if a common name or a wildcard matches that host.
+//! * In the FIPS build, the FIPS module verifies every signature that a decision relies on.
 
 use std::iter::once;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
-use rustls::{CertificateError, Error, OtherError, RootCertStore};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{CertificateError, Error, RootCertStore};
 use webpki::{
-    CertRevocationList, EndEntityCert, ExpirationPolicy, ExtendedKeyUsageValidator, KeyPurposeId,
-    KeyPurposeIdIter, KeyUsage, OwnedCertRevocationList, RequiredEkuNotFoundContext,
-    RevocationOptionsBuilder,
+    EndEntityCert, ExpirationPolicy, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, KeyUsage,
+    RequiredEkuNotFoundContext, RevocationOptionsBuilder,
 };
 
 use super::certificate::Certificate;
 use super::error::TlsError;
+use super::fips::FIPS;
 use super::material::Material;
-use super::policies::{self, AsSigned, readable};
-use super::{hosts, weak};
+use super::path::{CertificationPath, PathBuilder};
+use super::refusal::{Rejection, in_words};
+use super::revocation::{self, RevocationList};
+use super::{hosts, policies, signature, weak};
+use crate::limits::TLS_CHAIN_CERTIFICATES;
+use crate::os::clock;
 
 /// An extended key usage, represented by its OID without tag and length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +49,15 @@ impl Purpose {
     pub(crate) const CLIENT: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
     /// `anyExtendedKeyUsage`: the certificate may be used for any purpose.
     const ANY: Purpose = Purpose(&[0x55, 0x1d, 0x25, 0]);
+
+    /// Returns whether the certificate has no extended key usages, or has one that includes this purpose.
+    pub(super) fn is_allowed_by(self, certificate: &Certificate<'_>) -> bool {
+        const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
+        certificate.extension(EXTENDED_KEY_USAGE).is_none()
+            || certificate
+                .extension_items(EXTENDED_KEY_USAGE)
+                .any(|id| [self.0, Purpose::ANY.0].contains(&id.value))
+    }
 }
 
 impl ExtendedKeyUsageValidator for Purpose {
@@ -66,10 +83,11 @@ pub(crate) struct Trust {
     roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
     trusted: Arc<Vec<Vec<u8>>>,
-    crls: Vec<CertRevocationList<'static>>,
+    crls: Vec<RevocationList>,
+    paths: PathBuilder,
     algorithms: WebPkiSupportedAlgorithms,
-    /// Whether any certificate in the trust store has name constraints.
-    has_name_constraints: bool,
+    /// The certificates in the trust store that have name constraints.
+    constrained: Vec<Vec<u8>>,
 }
 
 impl std::fmt::Debug for Trust {
@@ -94,14 +112,17 @@ impl Trust {
         if material.roots.is_empty() {
             return Err(cannot(&"there is no trusted certificate"));
         }
-        let lists = material.crls.iter().map(|list| OwnedCertRevocationList::from_der(list).map(Into::into));
-        let limited = |der: &Vec<u8>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
+        let lists = material.crls.iter().map(|list| RevocationList::new(list));
+        let unusable =
+            |why: webpki::Error| cannot(&format!("a revocation list cannot be used ({})", in_words(&why)));
+        let limited = |der: &&Vec<u8>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
         Ok(Arc::new(Trust {
             roots: Arc::clone(&material.roots),
             trusted: Arc::clone(&material.trusted),
-            crls: lists.collect::<Result<_, _>>().map_err(|why| cannot(&why))?,
+            crls: lists.collect::<Result<_, _>>().map_err(unusable)?,
+            paths: PathBuilder::new(Arc::clone(&material.trusted)),
             algorithms: material.engine.provider.signature_verification_algorithms,
-            has_name_constraints: material.trusted.iter().any(limited),
+            constrained: material.trusted.iter().filter(limited).cloned().collect(),
         }))
     }
 
@@ -128,42 +149,61 @@ impl Trust {
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), Error> {
+        let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         if self.is_pinned(shown) {
-            return check_validity_period(shown, now);
+            return Ok(check_validity_period(&parse(shown)?, seconds)?);
         }
-        let chain = || once(shown).chain(issuers);
-        let read: Vec<CertificateDer<'_>> = chain().map(readable).collect();
-        let as_shown = read.iter().eq(chain());
-        // Verify the original certificates if none had to be modified, or if the chain requires an explicit
-        // policy and its policies therefore cannot be ignored. Otherwise verify the modified copies, with
-        // algorithms that check each signature against the original bytes. See the `policies` module.
-        let verdict = if as_shown || chain().any(policies::requires_explicit_policy) {
-            self.verify_chain(shown, issuers, self.algorithms.all, now, purpose)
-        } else {
-            let signed: Vec<(&[u8], &[u8])> = read
-                .iter()
-                .zip(chain())
-                .map(|(read, shown)| (tbs_certificate(read), tbs_certificate(shown)))
-                .collect();
-            let all = self.algorithms.all.iter();
-            let all: Vec<AsSigned<'_>> =
-                all.map(|algorithm| AsSigned { algorithm: *algorithm, signed: &signed }).collect();
-            let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
-                all.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm).collect();
-            let (shown, issuers) = read.split_first().ok_or(CertificateError::BadEncoding)?;
-            self.verify_chain(shown, issuers, &algorithms, now, purpose)
-        };
-        verdict.map_err(|error| self.explain(to_rustls_error(error), shown, issuers))
+        match self.verify_with_webpki(shown, issuers, now, purpose) {
+            Ok(()) => Ok(()),
+            Err(webpki::Error::CertRevoked) => Err(CertificateError::Revoked.into()),
+            Err(_) => Ok(self.check_path(&self.path(shown, issuers, seconds)?, seconds, purpose)?),
+        }
     }
 
-    /// If a weak signature or key caused `error`, replaces it with an error that names the weak certificate.
-    pub(crate) fn explain(
+    /// Builds a path with OpenSSL.
+    fn path(
         &self,
-        error: Error,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
-    ) -> Error {
-        weak::explain(error, once(shown).chain(issuers).map(|der| der.as_ref()), &self.trusted)
+        now: i64,
+    ) -> Result<CertificationPath, CertificateError> {
+        let chain = once(shown).chain(issuers).take(TLS_CHAIN_CERTIFICATES);
+        let mut chain: Vec<Vec<u8>> = chain.map(|der| der.to_vec()).collect();
+        // OpenSSL takes the first issuer that fits, and a peer may send both an expired and a renewed one.
+        chain[1..].sort_by_key(|der| !parse(der).is_ok_and(|issuer| issuer.is_valid_at(now)));
+        self.paths.build(chain)
+    }
+
+    /// Makes the checks that [`PathBuilder`] leaves out. As in Java, they do not apply to the trust anchor.
+    fn check_path(&self, path: &[Vec<u8>], now: i64, purpose: Purpose) -> Result<(), CertificateError> {
+        assert!(path.len() >= 2, "a path leads from a certificate to a trust anchor");
+        let parsed = path.iter().map(|der| parse(der)).collect::<Result<Vec<_>, _>>()?;
+        for ((der, certificate), issuer) in path.iter().zip(&parsed).zip(&parsed[1..]) {
+            check_validity_period(certificate, now)?;
+            if !purpose.is_allowed_by(certificate) {
+                return Err(CertificateError::InvalidPurpose);
+            }
+            // OpenSSL rounds the strength of a key, and so accepts slightly shorter ones.
+            if let Some(weak) = weak::check_key(issuer) {
+                return Err(weak.into());
+            }
+            if FIPS && !signature::is_signed_by(der, issuer, &self.algorithms) {
+                return Err(Rejection::new(
+                    certificate,
+                    "the FIPS build does not support its signature algorithm",
+                )
+                .into());
+            }
+            if !self.crls.is_empty() {
+                revocation::check(&self.crls, certificate, issuer, now, &self.algorithms)?;
+            }
+        }
+        if !policies::are_satisfied(&parsed[..parsed.len() - 1]) {
+            return Err(
+                Rejection::new(&parsed[0], "it lacks the certificate policy that its CA requires").into()
+            );
+        }
+        Ok(())
     }
 
     /// Returns whether the certificate `shown`, which must already have been verified, is valid for `host`.
@@ -173,13 +213,22 @@ impl Trust {
         issuers: &[CertificateDer<'_>],
         host: &ServerName<'_>,
     ) -> bool {
-        let limited =
-            |der: &CertificateDer<'_>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
-        // Name constraints are not enforced for the common name, so the common name is ignored if any CA that
-        // might be in the chain has name constraints. A pinned certificate does not depend on a CA.
-        let common_name =
-            self.is_pinned(shown) || !(self.has_name_constraints || issuers.iter().any(limited));
-        hosts::is_valid_for_host(shown, host, common_name)
+        if !hosts::is_valid_for_host(shown, host) {
+            return false;
+        }
+        let permits = |der: &[u8]| parse(der).is_ok_and(|authority| hosts::may_certify(&authority, host));
+        let mut authorities =
+            issuers.iter().map(|der| &der[..]).chain(self.constrained.iter().map(Vec::as_slice));
+        if self.is_pinned(shown) || authorities.all(permits) {
+            return true;
+        }
+        // Some CA must not certify this host. That matters only if the certificate depends on that CA.
+        let now = clock::wall_ms().div_euclid(1000);
+        self.path(shown, issuers, now).is_ok_and(|path| {
+            let is_valid = |purpose| self.check_path(&path, now, purpose).is_ok();
+            path[1..].iter().all(|der| permits(der))
+                && (is_valid(Purpose::SERVER) || is_valid(Purpose::CLIENT))
+        })
     }
 
     /// Returns whether the certificate is itself in the trust store. Always false if there are revocation
@@ -189,72 +238,37 @@ impl Trust {
     }
 
     /// Builds and verifies a chain from `shown` to a trust anchor, including the revocation check.
-    fn verify_chain(
+    fn verify_with_webpki(
         &self,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
-        algorithms: &[&dyn SignatureVerificationAlgorithm],
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), webpki::Error> {
-        let lists: Vec<&CertRevocationList<'_>> = self.crls.iter().collect();
+        let lists: Vec<_> = self.crls.iter().map(RevocationList::parsed).collect();
         // The builder fails if there are no lists, which leaves revocation checking disabled.
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
             .map(|options| options.with_expiration_policy(ExpirationPolicy::Enforce).build());
         let certificate = EndEntityCert::try_from(shown)?;
         certificate
-            .verify_for_usage(algorithms, &self.roots.roots, issuers, now, purpose, revocation, None)
+            .verify_for_usage(self.algorithms.all, &self.roots.roots, issuers, now, purpose, revocation, None)
             .map(drop)
     }
 }
 
-/// Returns the signed part of a certificate, or an empty slice if it cannot be parsed.
-fn tbs_certificate<'a>(der: &'a CertificateDer<'_>) -> &'a [u8] {
-    Certificate::read(der).map_or(&[], |certificate| certificate.tbs_certificate)
+fn parse(der: &[u8]) -> Result<Certificate<'_>, CertificateError> {
+    Certificate::read(der).map_err(|_| CertificateError::BadEncoding)
 }
 
-/// Checks that a pinned certificate is within its validity period.
-fn check_validity_period(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
-    let certificate = Certificate::read(shown).map_err(|_| CertificateError::BadEncoding)?;
-    let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    match () {
-        () if seconds < certificate.not_before => Err(CertificateError::NotValidYet.into()),
-        () if seconds > certificate.not_after => Err(CertificateError::Expired.into()),
-        () => Ok(()),
+fn check_validity_period(certificate: &Certificate<'_>, now: i64) -> Result<(), CertificateError> {
+    let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.max(0).unsigned_abs()));
+    let time = unix(now);
+    if now < certificate.not_before {
+        return Err(CertificateError::NotValidYetContext { time, not_before: unix(certificate.not_before) });
     }
-}
-
-/// Converts a rustls-webpki error into the equivalent rustls error, which determines the TLS alert that is
-/// sent to the peer.
-fn to_rustls_error(error: webpki::Error) -> Error {
-    use webpki::Error as W;
-    let error = match error {
-        W::BadDer | W::BadDerTime | W::TrailingData(_) => CertificateError::BadEncoding,
-        W::CertNotValidYet { time, not_before } => CertificateError::NotValidYetContext { time, not_before },
-        W::CertExpired { time, not_after } => CertificateError::ExpiredContext { time, not_after },
-        W::InvalidCertValidity => CertificateError::Expired,
-        W::UnknownIssuer => CertificateError::UnknownIssuer,
-        W::CertRevoked => CertificateError::Revoked,
-        W::UnknownRevocationStatus => CertificateError::UnknownRevocationStatus,
-        W::CrlExpired { time, next_update } => {
-            CertificateError::ExpiredRevocationListContext { time, next_update }
-        }
-        W::InvalidSignatureForPublicKey => CertificateError::BadSignature,
-        W::UnsupportedSignatureAlgorithmContext(context) => {
-            CertificateError::UnsupportedSignatureAlgorithmContext {
-                signature_algorithm_id: context.signature_algorithm_id,
-                supported_algorithms: context.supported_algorithms,
-            }
-        }
-        W::UnsupportedSignatureAlgorithmForPublicKeyContext(context) => {
-            CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext {
-                signature_algorithm_id: context.signature_algorithm_id,
-                public_key_algorithm_id: context.public_key_algorithm_id,
-            }
-        }
-        W::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
-        other => CertificateError::Other(OtherError(Arc::new(other))),
-    };
-    error.into()
+    if now > certificate.not_after {
+        return Err(CertificateError::ExpiredContext { time, not_after: unix(certificate.not_after) });
+    }
+    Ok(())
 }

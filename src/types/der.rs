@@ -1,7 +1,7 @@
 //! A minimal reader for ASN.1 DER that returns one tag-length-value element at a time.
 //!
 //! It is used to inspect certificates, key stores and Kerberos messages, and verifies nothing. Signatures and
-//! certificate chains are verified by rustls-webpki, and tickets by libkrb5.
+//! certificate chains are verified by rustls-webpki or OpenSSL, and tickets by libkrb5.
 //!
 //! The reader never panics or allocates; invalid input gives [`Malformed`]. It supports only single-byte tags
 //! and definite lengths. Lengths must use the shortest encoding, as they do in certificates and key stores.
@@ -13,6 +13,8 @@ use std::fmt;
 pub(crate) const BOOLEAN: u8 = 0x01;
 /// `INTEGER`.
 pub(crate) const INTEGER: u8 = 0x02;
+/// `BIT STRING`.
+pub(crate) const BIT_STRING: u8 = 0x03;
 /// `OCTET STRING`.
 pub(crate) const OCTET_STRING: u8 = 0x04;
 /// `OBJECT IDENTIFIER`.

@@ -211,7 +211,8 @@ impl ConnectionConfig {
         match transport {
             Transport::Plain => Ok(Arc::new(Tcp)),
             Transport::Tls => {
-                let side = self.tls.client_settings(&self.login, self.settings.as_ref())?;
+                let side =
+                    self.tls.client_settings(&self.login, self.settings.as_ref(), &self.named_servers()?)?;
                 Ok(Arc::new(TlsConnector::new(&side)?.0))
             }
         }

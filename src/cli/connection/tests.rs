@@ -60,7 +60,7 @@ fn the_servers_key_is_presented_only_where_a_certificate_is_required() {
     settings.tls.quorum.trust_store.location = Some("/ca.pem".into());
     let stores = |options: &[&str], settings: &Settings| {
         let connection = connection(options, settings);
-        let side = connection.tls.client_settings(&connection.login, Some(settings)).unwrap();
+        let side = connection.tls.client_settings(&connection.login, Some(settings), &[]).unwrap();
         (side.trust_store.location, side.key_store.location)
     };
     assert_eq!(stores(&[], &settings), (Some("/ca.pem".into()), Some("/server.pem".into())));
@@ -68,6 +68,27 @@ fn the_servers_key_is_presented_only_where_a_certificate_is_required() {
     assert_eq!(stores(&[], &settings), (Some("/ca.pem".into()), None));
     let own = ["--tls-ca", "/a.pem", "--tls-cert", "/b.pem"];
     assert_eq!(stores(&own, &settings), (Some("/a.pem".into()), Some("/b.pem".into())));
+}
+
+#[test]
+fn disabled_host_verification_applies_only_to_the_configured_servers_and_ca() {
+    let mut settings = settings(THREE, None, Some(2281));
+    settings.tls.client.trust_store.location = Some("/ca.pem".into());
+    settings.tls.client.hostname_verification = false;
+    let verifies = |options: &[&str]| {
+        let connection = connection(options, &settings);
+        let servers = connection.named_servers().unwrap();
+        connection
+            .tls
+            .client_settings(&connection.login, Some(&settings), &servers)
+            .unwrap()
+            .hostname_verification
+    };
+    assert!(!verifies(&[]));
+    assert!(!verifies(&["--server", "zk3:2281,127.0.0.1:2281"]));
+    assert!(verifies(&["--server", "zk3:2281,other:2281"]));
+    assert!(verifies(&["--tls-ca", "/ca.pem"]));
+    assert!(!verifies(&["--tls-ca", "/ca.pem", "-Dzookeeper.ssl.hostnameVerification=false"]));
 }
 
 #[test]

@@ -1,11 +1,13 @@
 //! The TLS options of client commands, and the choice of key store and trust store.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
 
-use super::HEADING;
-use crate::client::{ClientError, LoginOptions};
+use super::addresses::all_addresses;
+use super::{HEADING, Transport};
+use crate::client::{ClientError, HostPort, LoginOptions};
 use crate::config::Settings;
 use crate::config::settings::{ClientAuth, TlsSide, TlsStoreSettings};
 
@@ -18,7 +20,7 @@ pub(crate) struct TlsArgs {
     /// Do not use TLS, regardless of --config
     #[arg(long, conflicts_with_all = ["tls", "tls_ca", "tls_cert"], help_heading = HEADING)]
     no_tls: bool,
-    /// Trust the CA certificates in this file (PEM, PKCS12 or JKS); implies --tls
+    /// Trust the CA certificates in this file (PEM, DER, PKCS7, PKCS12 or JKS); implies --tls
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     tls_ca: Option<PathBuf>,
     /// Present the client certificate and key in this file; implies --tls
@@ -57,15 +59,24 @@ impl TlsArgs {
     /// Returns the client's TLS settings.
     ///
     /// If any `zookeeper.ssl.*` property is set, the TLS settings in `zoo.cfg` are ignored entirely. In
-    /// either case, `--tls-ca` and `--tls-cert` override the corresponding store.
+    /// either case, `--tls-ca` and `--tls-cert` override the corresponding store. `servers` are those in
+    /// `--server`.
     pub(super) fn client_settings(
         &self,
         login: &LoginOptions,
         settings: Option<&Settings>,
+        servers: &[HostPort],
     ) -> Result<TlsSide, ClientError> {
         let has_properties = login.properties.keys().any(|name| name.starts_with("zookeeper.ssl."));
         let mut side = match settings.filter(|_| !has_properties) {
-            Some(settings) => from_server_settings(settings),
+            Some(settings) => {
+                let mut side = from_server_settings(settings);
+                // A site whose certificates name no hosts must still reach its own members. Its setting says
+                // nothing about other servers, or about the certificates of another CA.
+                side.hostname_verification |= self.tls_ca.is_some()
+                    || !servers.iter().all(|server| is_configured(&server.host, settings));
+                side
+            }
             None => TlsSide::from_properties(&|name| login.property(name).map(str::to_owned))
                 .map_err(ClientError::Config)?,
         };
@@ -85,6 +96,16 @@ impl TlsArgs {
         }
         Ok(side)
     }
+}
+
+/// Returns whether `host` is the loopback interface or a host in `settings`.
+fn is_configured(host: &str, settings: &Settings) -> bool {
+    let members = settings.quorum.ensemble.members.values().flat_map(|member| &member.addresses);
+    let client_addresses = all_addresses(settings, Transport::Tls);
+    let known =
+        members.map(|address| &address.host).chain(client_addresses.iter().map(|address| &address.host));
+    known.map(String::as_str).chain(["localhost"]).any(|known| known.eq_ignore_ascii_case(host))
+        || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// Derives a client's TLS settings from those of a server.

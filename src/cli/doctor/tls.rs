@@ -209,7 +209,7 @@ fn check_port(server: &str, aliases: &[&str], report: &mut DoctorReport) {
             if !asked
                 .iter()
                 .filter_map(|host| server_name(host))
-                .any(|host| is_valid_for_host(&certificate, &host, true))
+                .any(|host| is_valid_for_host(&certificate, &host))
             {
                 let what = format!("{server} presents a certificate for {hosts}");
                 let name =

@@ -43,7 +43,9 @@ fn may_have_issued(issuer: &X509, certificate: &X509) -> bool {
 /// Returns whether the certificate is self-signed. Equal names are not enough: when a CA changes its key, it
 /// issues a link certificate to its own name, which peers that know only the old key need.
 fn is_root(certificate: &X509) -> bool {
-    may_have_issued(certificate, certificate) && is_signed_by(certificate, certificate)
+    // Key identifiers come first, because a host's policy may forbid verifying an old root's SHA-1 signature.
+    let has_key_ids = certificate.subject_key_id().and(certificate.authority_key_id()).is_some();
+    may_have_issued(certificate, certificate) && (has_key_ids || is_signed_by(certificate, certificate))
 }
 
 fn is_signed_by(certificate: &X509, issuer: &X509) -> bool {

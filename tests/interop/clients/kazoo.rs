@@ -154,7 +154,7 @@ fn tail(output: &str) -> String {
 /// Tests that are never run, each with the reason.
 const NOT_RUN: [(&str, &str); 1] = [(
     "kazoo: TestSSLClient",
-    "its client certificates are X.509 version 1, which Oxkeeper's TLS does not accept",
+    "the servers of this suite have no TLS port; tests/security/tls covers kazoo over TLS",
 )];
 
 /// Runs the parts on both servers and returns Java's outcomes. Tests that pass only on Java are retried once,

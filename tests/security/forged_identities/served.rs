@@ -235,7 +235,7 @@ fn certificates_of_others(table: &mut Table, site: &Site) {
             Ok(mut wire) => privileges(&mut wire, &[]),
             Err(_) => REFUSED.to_owned(),
         };
-        table.note("x509, served", case, REFUSED, came);
+        table.note("x509, served", case, OWN, came);
     }
     for (odd, _) in certificates::own_id_only() {
         let case = odd.0;

@@ -10,3 +10,4 @@ mod identities;
 mod quorum;
 mod refused;
 mod rotate;
+mod shapes;

@@ -20,7 +20,7 @@ use crate::support::{Kind, java, ports};
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Returns the settings of a server with the key store `key`, in an ensemble whose only member is on `host`.
-fn settings(pki: &Pki, key: &str, host: &str, change: impl FnOnce(&mut Settings)) -> Settings {
+pub fn settings(pki: &Pki, key: &str, host: &str, change: impl FnOnce(&mut Settings)) -> Settings {
     let mut settings = Settings::default();
     let address = MemberAddress { host: host.to_owned(), quorum_port: 1, election_port: 2 };
     let member = ConfiguredMember { addresses: vec![address], role: MemberKind::Participant, client: None };
@@ -55,7 +55,7 @@ fn peer_with(pki: &Pki, stores: [&str; 2], args: &[&str]) -> Result<Command, Str
     Ok(command)
 }
 
-async fn listener() -> (TcpListener, String) {
+pub async fn listener() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();
     (listener, port.to_string())

@@ -44,16 +44,17 @@ fn wrong_authorities_dates_and_names_are_refused() {
     make("nameless.pem", &pki.ca, &|p| p.distinguished_name = Default::default());
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let server = start(&spec);
-    for (key, reason) in [
-        ("stranger.pem", "TLS_UNKNOWN_CA"),
-        ("past.pem", "TLS_EXPIRED"),
-        ("future.pem", "TLS_EXPIRED"),
-        ("nameless.pem", "TLS_IDENTITY"),
-    ] {
+    for (key, reason) in
+        [("stranger.pem", "TLS_UNKNOWN_CA"), ("past.pem", "TLS_EXPIRED"), ("future.pem", "TLS_EXPIRED")]
+    {
         expect_refusal(&pki, key, port);
         wait_for_logged_refusal(&server, reason);
         println!("{key}: {reason}");
     }
+    let nameless = pki.connect("nameless.pem", port).expect("only the identity is refused");
+    let identities = nameless.wait(nameless.client().who_am_i()).expect("identities");
+    assert!(identities.iter().all(|(scheme, _)| scheme != "x509"), "{identities:?}");
+    eventually("the warning", || server.log().contains("TLS_IDENTITY"));
     pki.connect("client.pem", port).expect("a good certificate is served still");
 }
 
