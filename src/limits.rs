@@ -155,9 +155,20 @@ pub(crate) const AUTH_TO_LOCAL_BYTES: usize = 64 << 10;
 /// to try all of them. With more, the server refuses to start.
 pub(crate) const AUTH_TO_LOCAL_RULES: usize = 512;
 
-/// Maximum compiled size of the regular expression in one rule, in bytes. With a larger one, the server
-/// refuses to start. Typical expressions take a few KiB.
-pub const NAME_PATTERN_BYTES: usize = 64 << 10;
+/// Maximum compiled size of a Unicode class such as `\p{L}` in a rule, in bytes. Every class fits.
+pub const NAME_PATTERN_BYTES: usize = 128 << 10;
+
+/// Maximum nesting of groups and classes in the pattern of a rule, which bounds recursion. With deeper
+/// nesting, the server refuses to start. Real patterns have two or three levels.
+pub(crate) const NAME_PATTERN_DEPTH: usize = 64;
+
+/// Maximum number of steps for matching one principal against all rules, after which it is refused with
+/// `NAME_NO_RULE`. A usual rule takes a few hundred steps.
+pub(crate) const NAME_MATCH_STEPS: usize = 10_000_000;
+
+/// Maximum number of entries on the backtracking stack of a pattern, after which the principal is refused with
+/// `NAME_NO_RULE`. A usual pattern needs three per character.
+pub(crate) const NAME_MATCH_STACK: usize = 32 * PRINCIPAL_MAX;
 
 // Administration.
 

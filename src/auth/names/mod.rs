@@ -1,8 +1,9 @@
 //! Maps an authenticated Kerberos principal or DIGEST-MD5 user to the ID that is used in ACLs.
 //!
-//! The `security.auth_to_local` rules apply only to principals of the *mapped realms*. If
-//! `kerberos.allowedRealms` is set, the mapped realms are the ones that it lists. Otherwise they are the
-//! default realm and every realm that a rule's pattern names literally.
+//! An ID without a realm is that of a local user, so only realms that the operator has chosen get such IDs.
+//! If `kerberos.allowedRealms` is set, these *mapped realms* are the ones that it lists. Otherwise they are
+//! the default realm, the server's own realm, and every realm that a rule's pattern names literally. A rule
+//! can also select further realms, as `.*@.*\.EXAMPLE\.COM` does, but not by ignoring the realm altogether.
 //!
 //! # Invariants
 //!
@@ -11,9 +12,8 @@
 //! * A mapped principal gets the same ID that ZooKeeper's `SaslServerCallbackHandler` would give it, because
 //!   IDs are stored in ACLs. The ID is the short name, followed by `/host` and `@REALM` unless the settings
 //!   remove them.
-//! * A principal that no rule maps keeps its full name as its ID, as in ZooKeeper. This includes all users of
-//!   trusted realms that are not mapped. Neither host nor realm is removed, so such a user cannot be confused
-//!   with a local user of the same short name.
+//! * A principal that no rule maps keeps its full name as its ID, as in ZooKeeper. Neither host nor realm is
+//!   removed, so such a user cannot be confused with a local user of the same short name.
 //! * No principal is ever mapped to the ID `super`. ZooKeeper lets that ID match every `sasl` entry, so it is
 //!   reserved for the DIGEST-MD5 user of that name.
 //! * [`NamePolicy::id_of`] and [`NamePolicy::explain`] share one implementation, so they always agree.
@@ -23,6 +23,7 @@ mod principal;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod warnings;
 
 pub use principal::Principal;
 pub(super) use principal::{short_and_realm, valid_acl_id};
@@ -32,7 +33,8 @@ use super::reason::Reason;
 use super::sasl::{AuthRefusal, Mechanism};
 use crate::config::settings::AuthSettings;
 use crate::limits::PRINCIPAL_MAX;
-use rules::MappingRules;
+use pattern::StepBudget;
+use rules::{MappingRule, MappingRules};
 use std::fmt;
 
 /// The name of the DIGEST-MD5 user whose ID matches every `sasl` entry, as in ZooKeeper's
@@ -44,7 +46,9 @@ pub const SUPER: &str = "super";
 pub struct NamePolicy {
     rules: MappingRules,
     default_realm: Option<String>,
-    /// The realms to which the rules apply.
+    /// The realm of the server's principal.
+    own_realm: Option<String>,
+    /// The realms to which every rule applies.
     realms: Vec<String>,
     /// Whether `kerberos.allowedRealms` is set. If it is, principals of all other realms are refused.
     has_realm_allowlist: bool,
@@ -68,10 +72,6 @@ pub struct Explanation {
 impl NamePolicy {
     /// Builds the policy from the settings. `default_realm` is the default realm from krb5.conf.
     ///
-    /// If `kerberos.allowedRealms` is set, the rules apply to the realms that it lists, and all other realms
-    /// are refused. Otherwise the rules apply to the default realm and to each realm that a pattern names
-    /// literally, as in `.*@OTHER\.REALM`.
-    ///
     /// # Errors
     ///
     /// Returns an error for the first invalid rule in `security.auth_to_local`.
@@ -80,20 +80,33 @@ impl NamePolicy {
         let listed = !settings.kerberos_allowed_realms.is_empty();
         let mut realms = settings.kerberos_allowed_realms.clone();
         if !listed {
-            for realm in default_realm.into_iter().chain(rules.realms()) {
-                if !realms.iter().any(|known| known == realm) {
-                    realms.push(realm.to_owned());
+for realm in default_realm.map(str::to_owned).into_iter().chain(rules.realms()) {
+if !realms.contains(&realm) {
+realms.push(realm);
                 }
             }
         }
         Ok(NamePolicy {
             rules,
             default_realm: default_realm.map(str::to_owned),
-            realms,
+own_realm: None,
+ realms,
             has_realm_allowlist: listed,
             remove_host: settings.kerberos_remove_host_from_principal,
             remove_realm: settings.kerberos_remove_realm_from_principal,
         })
+    }
+
+    /// Sets the realm of the server's principal, which need not be the default realm of its host.
+    #[must_use]
+    pub(crate) fn with_own_realm(mut self, realm: Option<String>) -> NamePolicy {
+        let missing = realm.clone().filter(|realm| !self.has_realm_allowlist && !self.realms.contains(realm));
+        self.realms.extend(missing);
+        NamePolicy { own_realm: realm, ..self }
+    }
+
+    pub(crate) fn own_realm(&self) -> Option<&str> {
+        self.own_realm.as_deref()
     }
 
     /// Returns the ID of a client that authenticated as `name` with `mechanism`.
@@ -148,7 +161,7 @@ impl NamePolicy {
         &self.realms
     }
 
-    /// Returns whether users of other realms may authenticate. Their ID is then their full principal.
+    /// Returns whether users of other realms may authenticate.
     pub(crate) fn allows_other_realms(&self) -> bool {
         !self.has_realm_allowlist
     }
@@ -175,17 +188,13 @@ impl NamePolicy {
     ) -> Result<String, AuthRefusal> {
         let name =
             Principal::parse(text).map_err(|bad| AuthRefusal::new(Reason::NameShape, bad.to_string()))?;
-        if !self.realms.contains(&name.realm) {
-            if self.has_realm_allowlist {
-                let listed = format!("kerberos.allowedRealms is {}", self.realms.join(","));
-                return Err(AuthRefusal::new(Reason::NameRealm, listed));
-            }
-            // The rules are skipped for this realm, so that a broad pattern cannot give one of its users the
-            // ID of a local user.
-            return Ok(text.to_owned());
+        if self.has_realm_allowlist && !self.realms.contains(&name.realm) {
+            let listed = format!("kerberos.allowedRealms is {}", self.realms.join(","));
+            return Err(AuthRefusal::new(Reason::NameRealm, listed));
         }
+        let mut budget = StepBudget::default();
         for rule in self.rules.iter() {
-            let became = rule.apply(&name, self.default_realm.as_deref());
+            let became = self.apply(rule, &name, &mut budget);
             note(&rule.text, &became);
             match became {
                 RuleOutcome::ShortName(short) => return self.build_id(short, &name),
@@ -195,11 +204,38 @@ impl NamePolicy {
                     let detail = format!("rule {} produces {text:?}, which is not a valid name", rule.text);
                     return Err(AuthRefusal::new(Reason::NameNoRule, detail));
                 }
+                RuleOutcome::RealmNotSelected(_) | RuleOutcome::InvalidFormat(_) => break,
+                RuleOutcome::Failed(why) => {
+                    return Err(AuthRefusal::new(Reason::NameNoRule, format!("rule {} fails: {why}", rule.text)));
+                }
                 RuleOutcome::ComponentCountMismatch | RuleOutcome::OtherRealm | RuleOutcome::NoMatch(_) => {}
             }
         }
         // No rule produced a short name, so the ID is the full principal.
         Ok(text.to_owned())
+    }
+
+    /// Returns whether users of `realm` get a short name only from a rule that selects their realm.
+    fn needs_selection(&self, realm: &str) -> bool {
+        self.remove_realm && !self.has_realm_allowlist && !self.realms.iter().any(|mapped| mapped == realm)
+    }
+
+    /// Applies a rule, but withholds its result if the realm needs to be selected and the rule does not do so.
+    ///
+    /// A rule can test the realm in its pattern or in its substitution, and in many notations. Its behavior is
+    /// therefore examined instead of its text: it selects the realm if the same user of an unrelated realm
+    /// would not get the same short name.
+    fn apply(&self, rule: &MappingRule, name: &Principal, budget: &mut StepBudget) -> RuleOutcome {
+        let short = match rule.apply(name, self.default_realm(), budget) {
+            RuleOutcome::ShortName(short) if self.needs_selection(&name.realm) => short,
+            outcome => return outcome,
+        };
+        let unrelated = Principal { realm: unrelated_realm(&name.realm), ..name.clone() };
+        match rule.apply(&unrelated, self.default_realm(), budget) {
+            RuleOutcome::ShortName(other) if other == short => RuleOutcome::RealmNotSelected(short),
+            failure @ RuleOutcome::Failed(_) => failure,
+            _ => RuleOutcome::ShortName(short),
+        }
     }
 
     /// Builds the ID by appending the host and the realm to the short name, unless the settings remove them.
@@ -222,6 +258,21 @@ impl NamePolicy {
     }
 }
 
+/// Changes every letter and digit of `realm`. Its shape stays the same, so that a pattern such as `[A-Z.]+`,
+/// which describes realms in general, matches both.
+fn unrelated_realm(realm: &str) -> String {
+    let change = |c| match c {
+        'A' => 'B',
+        'B'..='Z' => 'A',
+        'a' => 'b',
+        'b'..='z' => 'a',
+        '1' => '2',
+        '0' | '2'..='9' => '1',
+        other => other,
+    };
+    realm.chars().map(change).collect()
+}
+
 impl fmt::Display for RuleOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -230,6 +281,8 @@ impl fmt::Display for RuleOutcome {
             }
             RuleOutcome::OtherRealm => f.write_str("the realm is not the default realm"),
             RuleOutcome::NoMatch(base) => write!(f, "does not match {base:?}"),
+            RuleOutcome::RealmNotSelected(short) => write!(f, "would map to {short:?}, but neither a rule nor kerberos.allowedRealms names the realm"),
+            RuleOutcome::InvalidFormat(why) | RuleOutcome::Failed(why) => write!(f, "fails: {why}"),
             RuleOutcome::ShortName(short) => write!(f, "maps to {short:?}"),
             RuleOutcome::InvalidShortName(text) => {
                 write!(f, "produces {text:?}, which is not a valid short name")

@@ -69,8 +69,8 @@ fn a_short_name_never_crosses_realms() {
         let settings = AuthSettings { kerberos_remove_realm_from_principal: true, ..auth(rules) };
         NamePolicy::new(&settings, Some("R.COM")).unwrap()
     };
-    // A rule that does not name a realm literally applies only to the default realm.
-    for wide in ["RULE:[1:$1]", "RULE:[1:$1@$0](.*@.*)s/@.*//", "RULE:[1:$1](bob)s/.*/hdfs/ DEFAULT"] {
+    // These rules ignore the realm.
+    for wide in ["RULE:[1:$1]", "RULE:[1:$1@$0](.*@[A-Z.]+)s/@.*//", "RULE:[1:$1@$0](.*@FAR|bob.*)s/@.*//", "RULE:[1:$1@$0](.*@.*)s/@.*//", "RULE:[1:$1](bob)s/.*/hdfs/ DEFAULT"] {
         assert_eq!(bare(wide).id_of("bob@OTHER.REALM").unwrap(), "bob@OTHER.REALM", "{wide}");
     }
     let named = bare(r"RULE:[1:$1@$0](.*@OTHER\.REALM)s/@.*// DEFAULT");
@@ -130,4 +130,32 @@ fn no_principal_becomes_super() {
     assert!(policy.id_of_user("super@R.COM").is_err());
     assert_eq!(policy.id_of("super@OTHER").unwrap(), "super@OTHER");
     assert_eq!(policy.id_of("superb@R.COM").unwrap(), "superb");
+}
+
+#[test]
+fn a_rule_can_select_realms_in_any_notation() {
+    for rules in [
+        r"RULE:[1:$1@$0](.*@.*\.CORP)s/@.*//",
+        r"RULE:[1:$1@$0]s/(?i)@(eu|us)\.corp$//",
+        r"RULE:[1:$0;$1](EU\.CORP;.*)s/.*;//",
+    ] {
+        let settings = AuthSettings { kerberos_remove_realm_from_principal: true, ..auth(rules) };
+        let names = NamePolicy::new(&settings, Some("R.COM")).unwrap();
+        assert_eq!(names.id_of("bob@EU.CORP").unwrap(), "bob", "{rules}");
+        assert_eq!(names.id_of("bob@EU.OTHER").unwrap(), "bob@EU.OTHER", "{rules}");
+    }
+}
+
+#[test]
+fn the_largest_set_of_usual_rules_stays_within_the_budget() {
+    let rules = "RULE:[2:$1/$2@$0](.*/.*-.*@.*OTHER)s/.*/x/".repeat(crate::limits::AUTH_TO_LOCAL_RULES - 1);
+    let name = "hbase/ip-10-100-200-250.eu-central-1.compute.internal.hadoop.example.com@R.COM";
+    assert_eq!(policy(&(rules + "DEFAULT")).id_of(name).unwrap(), name);
+}
+
+#[test]
+fn a_rule_that_exceeds_the_budget_affects_only_that_principal() {
+    let names = policy("RULE:[1:$1]s/(a+)+b/x/ DEFAULT");
+    assert_eq!(reason(names.id_of(&format!("{}@R.COM", "a".repeat(60)))), Reason::NameNoRule);
+    assert_eq!(names.id_of("aab@R.COM").unwrap(), "x@R.COM");
 }

@@ -72,11 +72,8 @@ pub mod principals {
         let explained = policy().explain(&text);
         assert_eq!(explained.outcome, policy().id_of(&text));
         if let Ok(id) = explained.outcome {
-            let own = name.expect("what has an id is a principal").realm == "R";
-            assert!(
-                if own { id.ends_with("@R") } else { id == text },
-                "{id}: a short name never crosses realms"
-            );
+let realm = name.expect("what has an id is a principal").realm;
+assert!(id.ends_with(&format!("@{realm}")), "{id}: a short name never crosses realms");
         }
         let _ = policy().id_of_user(&text);
     }

@@ -16,14 +16,17 @@
 //!
 //! # Invariants
 //!
-//! * A rule that would fail whenever it is applied is rejected when it is parsed.
+//! * As in ZooKeeper, an invalid `$` reference affects only the principals to which its rule is applied.
 //! * No input causes a panic. The total size of the rules is limited to [`AUTH_TO_LOCAL_BYTES`], their number
 //!   to [`AUTH_TO_LOCAL_RULES`], and the length of each result to [`PRINCIPAL_MAX`].
 
-use super::pattern::{Replacement, compile};
+mod analysis;
+
+pub(super) use analysis::RuleDefect;
+
+use super::pattern::{MatchLimit, Pattern, Replacement, ReplacementError, StepBudget};
 use super::principal::Principal;
 use crate::limits::{AUTH_TO_LOCAL_BYTES, AUTH_TO_LOCAL_RULES, PRINCIPAL_MAX, QUOTED_INPUT};
-use regex::Regex;
 use std::fmt;
 
 /// An error in `security.auth_to_local`.
@@ -70,15 +73,26 @@ enum RuleKind {
 struct Transformation {
     /// The number of components that a principal must have.
     components: u32,
-    format: Vec<FormatPart>,
+    format: Result<Vec<FormatPart>, BadReference>,
     /// The pattern that the formatted name must match in full.
-    pattern: Option<Regex>,
-    /// The realm at the end of the pattern, if the pattern names one literally.
-    realm: Option<String>,
-    /// The pattern to replace, its replacement, and whether to replace every match (the `g` flag).
-    substitution: Option<(Regex, Replacement, bool)>,
+    pattern: Option<Pattern>,
+    substitution: Option<Substitution>,
     case: Option<LetterCase>,
 }
+
+/// The `s/from/to/` part of a rule.
+#[derive(Clone, Debug)]
+struct Substitution {
+    from: Pattern,
+    to: Result<Replacement, ReplacementError>,
+    /// Whether every match is replaced (the `g` flag).
+    all: bool,
+}
+
+/// The digits of a `$n` in a format that refers to no part of the principal.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("${0} in its format is neither the realm nor a component")]
+struct BadReference(String);
 
 #[derive(Clone, Debug)]
 enum FormatPart {
@@ -107,6 +121,12 @@ pub enum RuleOutcome {
     /// The rule applies, but its result is not a valid short name. As in ZooKeeper, no further rules are
     /// tried.
     InvalidShortName(String),
+    /// The rule produces this short name regardless of the realm, so a user of another realm does not get it.
+    RealmNotSelected(String),
+    /// The rule's format is invalid. As in ZooKeeper, the principal keeps its full name.
+    InvalidFormat(String),
+    /// The rule cannot be evaluated for the given reason, and the principal is refused.
+    Failed(String),
 }
 
 impl MappingRules {
@@ -143,12 +163,9 @@ impl MappingRules {
     }
 
     /// Returns the realms that the rules' patterns name literally.
-    pub(super) fn realms(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|rule| match &rule.kind {
-            RuleKind::Default => None,
-            RuleKind::Map(map) => map.realm.as_deref(),
-        })
-    }
+    pub(super) fn realms(&self) -> impl Iterator<Item = String> {
+ self.0.iter().flat_map(MappingRule::named_realms)
+}
 }
 
 /// Splits `text` at the first `end`, and returns the parts before and after it.
@@ -188,19 +205,21 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
     let written = text.strip_suffix(rest).unwrap_or(text).to_owned();
     let map = Transformation {
         components,
-        format: parse_format(format, components)?,
-        pattern: accepts.map(|pattern| compile(pattern, true)).transpose()?,
-        realm: accepts.and_then(realm_of),
+format: parse_format(format, components),
+pattern: accepts.map(compile).transpose()?,
         substitution: change.map(|(from, to, all)| compile_substitution(from, to, all)).transpose()?,
         case,
     };
     Ok((MappingRule { text: written, kind: RuleKind::Map(Box::new(map)) }, rest))
 }
 
-fn compile_substitution(from: &str, to: &str, all: bool) -> Result<(Regex, Replacement, bool), String> {
-    let from = compile(from, false)?;
-    let to = Replacement::parse(to, from.captures_len().saturating_sub(1))?;
-    Ok((from, to, all))
+fn compile(pattern: &str) -> Result<Pattern, String> {
+    Pattern::compile(pattern).map_err(|error| error.to_string())
+}
+
+fn compile_substitution(from: &str, to: &str, all: bool) -> Result<Substitution, String> {
+    let from = compile(from)?;
+    Ok(Substitution { to: Replacement::parse(to, &from), from, all })
 }
 
 /// Parses an optional `/L` or `/U` suffix, and returns it with the remaining text. The slash may be omitted,
@@ -215,44 +234,29 @@ fn parse_case_suffix(rest: &str) -> (Option<LetterCase>, &str) {
 }
 
 /// Parses a rule's format, which consists of literal text and `$n` references.
-///
-/// A reference must not exceed `components`. This is checked only if `components` is 1 or 2, because a rule
-/// with any other number never applies.
-fn parse_format(format: &str, components: u32) -> Result<Vec<FormatPart>, String> {
+fn parse_format(format: &str, components: u32) -> Result<Vec<FormatPart>, BadReference> {
     let mut pieces = Vec::new();
     let mut rest = format;
     while let Some((before, behind)) = rest.split_once('$') {
         pieces.push(FormatPart::Text(before.to_owned()));
         let end = behind.find(|c: char| !c.is_ascii_digit()).unwrap_or(behind.len());
         let (digits, after) = behind.split_at(end);
-        let part = digits.parse::<u32>().ok().filter(|n| *n <= components || !(1..=2).contains(&components));
-        let part = part.ok_or_else(|| {
-            format!("${digits} is not a valid reference for a principal with {components} component(s)")
-        })?;
+let part = digits.parse::<u32>().ok().filter(|n| *n <= components);
+let part = part.ok_or_else(|| BadReference(digits.to_owned()))?;
         pieces.push(FormatPart::Part(part as usize));
         rest = after;
     }
-    pieces.push(FormatPart::Text(rest.to_owned()));
+if !rest.is_empty() { pieces.push(FormatPart::Text(rest.to_owned())); }
     Ok(pieces)
-}
-
-/// Returns the realm at the end of a pattern, if the pattern names one literally. For example,
-/// `.*@OTHER\.REALM` names `OTHER.REALM`.
-fn realm_of(pattern: &str) -> Option<String> {
-    let pattern = pattern.strip_suffix('$').unwrap_or(pattern);
-    let (_, realm) = pattern.rsplit_once('@')?;
-    let realm = realm.replace(r"\.", ".").replace(r"\-", "-");
-    let plain = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
-    (!realm.is_empty() && realm.chars().all(plain)).then_some(realm)
 }
 
 impl MappingRule {
     /// Applies the rule to a principal.
-    pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>) -> RuleOutcome {
+    pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>, budget: &mut StepBudget) -> RuleOutcome {
         let result = match &self.kind {
             RuleKind::Default if default_realm == Some(name.realm.as_str()) => name.primary.clone(),
             RuleKind::Default => return RuleOutcome::OtherRealm,
-            RuleKind::Map(map) => match map.apply(&name.parts()) {
+            RuleKind::Map(map) => match map.apply(&name.parts(), budget) {
                 Ok(result) => result,
                 Err(tried) => return tried,
             },
@@ -266,27 +270,33 @@ impl MappingRule {
 }
 
 impl Transformation {
-    fn apply(&self, parts: &[&str]) -> Result<String, RuleOutcome> {
+    fn apply(&self, parts: &[&str], budget: &mut StepBudget) -> Result<String, RuleOutcome> {
         // `parts` contains the realm in addition to the components.
         if parts.len() != self.components as usize + 1 {
             return Err(RuleOutcome::ComponentCountMismatch);
         }
+        // ZooKeeper fails the authentication only for the number that directly follows the last component.
+        let format = self.format.as_ref().map_err(|bad| match bad.0.parse::<usize>() {
+            Ok(number) if number == parts.len() => failed(bad),
+            _ => RuleOutcome::InvalidFormat(bad.to_string()),
+        })?;
         let mut base = String::new();
-        for piece in &self.format {
+        for piece in format {
             match piece {
                 FormatPart::Text(text) => base.push_str(text),
                 FormatPart::Part(n) => base.push_str(parts.get(*n).copied().unwrap_or_default()),
             }
             if base.len() > PRINCIPAL_MAX {
-                return Err(too_long());
+                return Err(failed(MatchLimit::Length));
             }
         }
-        if self.pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&base)) {
+        if let Some(pattern) = &self.pattern && !pattern.matches(&base, budget).map_err(failed)? {
             return Err(RuleOutcome::NoMatch(base));
         }
         let short = match &self.substitution {
-            Some((from, to, all)) => to.replace(&base, from, *all, PRINCIPAL_MAX).ok_or_else(too_long)?,
-            None => base,
+Some(Substitution { from, to: Ok(to), all }) => to.replace(&base, from, *all, budget).map_err(failed)?,
+Some(Substitution { from, to: Err(bad), .. }) if from.occurs_in(&base, budget).map_err(failed)? => return Err(failed(bad)),
+_ => base,
         };
         Ok(match self.case {
             Some(LetterCase::Lower) => short.to_lowercase(),
@@ -296,8 +306,8 @@ impl Transformation {
     }
 }
 
-fn too_long() -> RuleOutcome {
-    RuleOutcome::InvalidShortName(format!("(more than {PRINCIPAL_MAX} bytes)"))
+fn failed(reason: impl fmt::Display) -> RuleOutcome {
+ RuleOutcome::Failed(reason.to_string())
 }
 
 #[cfg(test)]
@@ -307,7 +317,7 @@ mod tests {
     fn first(rules: &str, name: &str) -> RuleOutcome {
         let rules = MappingRules::parse(rules).unwrap();
         let name = Principal::parse(name).unwrap();
-        rules.iter().next().unwrap().apply(&name, Some("R.COM"))
+        rules.iter().next().unwrap().apply(&name, Some("R.COM"), &mut StepBudget::default())
     }
 
     fn short(text: &str) -> RuleOutcome {
@@ -344,6 +354,8 @@ mod tests {
             r"RULE:[1:$1@$0](.*@OTHER\.REALM)s/@.*// RULE:[1:$1@$0](.*@.*)s/@.*// RULE:[2:$1] DEFAULT";
         let rules = MappingRules::parse(rules).unwrap();
         assert_eq!(rules.realms().collect::<Vec<_>>(), ["OTHER.REALM"]);
+        let rules = MappingRules::parse(r"RULE:[1:$1@$0](.*@\QA.B\E$|x@C[.]D|y@E.F\z|z@G+)").unwrap();
+        assert_eq!(rules.realms().collect::<Vec<_>>(), ["A.B", "C.D", "E.F"]);
     }
 
     #[test]
@@ -353,30 +365,25 @@ mod tests {
             "RULE:[1:$1",
             "RULE:[:$1]",
             "RULE:[x:$1]",
-            "RULE:[1:$2]",
-            "RULE:[1:$]",
-            "RULE:[2:$3]",
             "RULE:[99999999999:$1]",
             "RULE:[1:$1](a",
             "RULE:[1:$1]s/a/b",
             "RULE:[1:$1]s/a",
-            "RULE:[1:$1]s/a/$1/",
             "RULE:[1:$1]((a))",
             "DEFAULT x",
             "default",
             "RULE:[+1:$1]",
-            "RULE:[1:$1]s/(?i)a/b/",
         ] {
             assert!(MappingRules::parse(bad).is_err(), "{bad}");
         }
-        let bad = MappingRules::parse("DEFAULT RULE:[1:$9]").unwrap_err();
-        assert_eq!((bad.number, bad.rule.as_str()), (2, "RULE:[1:$9]"));
+        let bad = MappingRules::parse("DEFAULT RULE:[x:$1]").unwrap_err();
+        assert_eq!((bad.number, bad.rule.as_str()), (2, "RULE:[x:$1]"));
         assert!(MappingRules::parse(&"DEFAULT ".repeat(AUTH_TO_LOCAL_RULES + 1)).is_err());
     }
 
     #[test]
     fn results_are_bounded() {
         let rule = format!("RULE:[1:{}]", "$1".repeat(10_000));
-        assert!(matches!(first(&rule, "abcdef@R"), RuleOutcome::InvalidShortName(text) if text.len() < 100));
+        assert!(matches!(first(&rule, "abcdef@R"), RuleOutcome::Failed(text) if text.len() < 100));
     }
 }
