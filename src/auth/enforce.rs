@@ -4,9 +4,6 @@
 //! The server is in *secure mode* if `sessionRequireClientSASLAuth=true`, or if `enforce.auth.enabled=true`
 //! and `enforce.auth.schemes` includes `sasl`. In secure mode, clients must authenticate before they are
 //! served, and the number of unauthenticated sessions is limited.
-//!
-//! A configuration that would undermine secure mode prevents startup instead of causing a warning. The checks
-//! that depend on krb5.conf are in this module, and all others are in the `config` module.
 
 use super::names::NamePolicy;
 use crate::config::settings::AuthSettings;
@@ -50,19 +47,6 @@ pub(crate) fn configuration_error(auth: &AuthSettings, names: &NamePolicy) -> Op
                 .to_owned(),
         );
     }
-    // Short-name comparison treats an ID without a realm as belonging to the default realm. If
-    // `kerberos.removeRealmFromPrincipal` also removes the realm from the IDs of another realm's users, those
-    // users would be mistaken for users of the default realm.
-    let foreign = |realm: &&String| names.default_realm() != Some(realm.as_str());
-    if auth.compare_short_name
-        && auth.kerberos_remove_realm_from_principal
-        && let Some(realm) = names.mapped_realms().iter().find(foreign)
-    {
-        return Some(format!(
-            "acl.compare.shortName together with kerberos.removeRealmFromPrincipal would treat users of \
-             {realm} as users of the default realm: keep the realm in IDs, or map only the default realm"
-        ));
-    }
     None
 }
 
@@ -90,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_refused() {
+    fn only_a_missing_required_realm_is_refused() {
         let required = AuthSettings { require_kerberos_config: true, ..AuthSettings::default() };
         assert!(refused(&required, None) && !refused(&required, Some("R")));
         let short = AuthSettings {
@@ -100,6 +84,6 @@ mod tests {
         };
         assert!(!refused(&short, Some("R")) && !refused(&AuthSettings::default(), None));
         let realms = vec!["R".to_owned(), "S".to_owned()];
-        assert!(refused(&AuthSettings { kerberos_allowed_realms: realms, ..short }, Some("R")));
+        assert!(!refused(&AuthSettings { kerberos_allowed_realms: realms, ..short }, Some("R")));
     }
 }

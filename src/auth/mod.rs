@@ -27,6 +27,7 @@ pub(crate) use acl::{AclChecks, CheckOutcome, is_super, masked};
 pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;
+pub(crate) use x509::is_subject as is_x509_subject;
 
 use crate::config::Secret;
 use crate::limits::QUOTED_INPUT;
@@ -55,6 +56,8 @@ pub struct Providers {
     pub skip_acl: bool,
     /// The SASL super users, from `superUser` and `superUser.*`.
     pub super_users: Vec<String>,
+    /// The DIGEST-MD5 users.
+    pub password_users: Vec<String>,
     /// An ID that matches every SASL user when it appears in an ACL (`letAnySaslUserDoX`).
     pub any_sasl_user: Option<String>,
     /// Whether `sasl` IDs in the default realm are compared by their first component only
@@ -120,11 +123,14 @@ impl Providers {
 
     /// Returns whether the authenticated user is listed in `superUser`.
     ///
-    /// An entry with a realm matches only a Kerberos principal, and an entry without one matches only a
-    /// DIGEST-MD5 user. The comparison uses the original name, not the result of the `auth_to_local` rules.
+    /// An entry matches the user's ID, as in ZooKeeper, or the full principal. ZooKeeper never offers both
+    /// mechanisms, so an entry for a DIGEST-MD5 user is not extended to a principal with the same short name.
     fn is_super_user(&self, login: &SaslLogin) -> bool {
-        let kerberos = login.mechanism == Mechanism::Gssapi;
-        self.super_users.iter().any(|entry| *entry == login.principal && entry.contains('@') == kerberos)
+        let fits_mechanism =
+            |entry| login.mechanism == Mechanism::DigestMd5 || !self.password_users.contains(entry);
+        [&login.id, &login.principal]
+            .into_iter()
+            .any(|name| self.super_users.contains(name) && fits_mechanism(name))
     }
 
     fn digest_identities(&self, algorithm: DigestAlgorithm, auth: &[u8]) -> Vec<Id> {

@@ -61,19 +61,24 @@ fn login(mechanism: Mechanism, principal: &str, id: &str) -> SaslLogin {
 }
 
 #[test]
-fn super_users_are_full_principals_or_digest_users() {
-    let p = Providers { super_users: vec!["zk/h@R".into(), "admin".into()], ..providers() };
+fn super_users_are_ids_or_full_principals() {
+    let p = Providers {
+        super_users: vec!["zk/h@R".into(), "admin".into(), "hbase".into()],
+        password_users: vec!["admin".into()],
+        ..providers()
+    };
     let is_super = |mechanism, principal, id| {
         p.login_identities(&login(mechanism, principal, id)).contains(&Id::new("super", ""))
     };
     assert!(is_super(Mechanism::Gssapi, "zk/h@R", "zk"));
+    assert!(is_super(Mechanism::Gssapi, "hbase/h@R", "hbase"));
     assert!(is_super(Mechanism::DigestMd5, "admin", "admin"));
     for (mechanism, principal, id) in [
         (Mechanism::Gssapi, "admin@R", "admin"),
-        (Mechanism::Gssapi, "zk/other@R", "zk/h@R"),
+        (Mechanism::Gssapi, "zk/other@R", "zk"),
         (Mechanism::Gssapi, "ZK/h@R", "ZK/h@R"),
         (Mechanism::Gssapi, "admin", "admin"),
-        (Mechanism::DigestMd5, "zk/h@R", "zk/h@R"),
+        (Mechanism::Gssapi, "hbase@S", "hbase@S"),
     ] {
         assert!(!is_super(mechanism, principal, id), "{principal}");
     }

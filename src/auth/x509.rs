@@ -73,6 +73,22 @@ pub(crate) fn valid(id: &str) -> bool {
     }
 }
 
+/// Returns whether `id` is in the RFC 2253 format in which subjects are compared. Tools such as keytool print
+/// them with spaces and with further keywords.
+pub(crate) fn is_subject(id: &str) -> bool {
+    const PRINTED: [&str; 9] = ["CN", "C", "L", "ST", "STREET", "O", "OU", "DC", "UID"];
+    let mut rest = Some(id);
+    while let Some(attribute) = rest {
+        let Some((keyword, value)) = attribute.split_once('=') else { return false };
+        let is_printed = PRINTED.contains(&keyword) || keyword.starts_with(|c: char| c.is_ascii_digit());
+        match split_value(value) {
+            Some((_, next)) if is_printed && !value.starts_with([' ', '"']) => rest = next,
+            _ => return false,
+        }
+    }
+    true
+}
+
 fn valid_keyword(keyword: &str) -> bool {
     let upper = keyword.to_ascii_uppercase();
     if KEYWORDS.contains(&upper.as_str()) {
@@ -130,6 +146,14 @@ fn split_value(text: &str) -> Option<(&str, Option<&str>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_rfc_2253_format_is_a_subject() {
+        assert!(is_subject(r"1.2.840.113549.1.9.1=#160161,CN=a b+UID=c,O=X\, Inc."));
+        for other in ["admin", "CN=a, O=b", "CN = a", "cn=a", "/CN=a/O=b", "EMAILADDRESS=a@b,CN=a"] {
+            assert!(!is_subject(other), "{other}");
+        }
+    }
 
     #[test]
     fn the_super_user_must_match_the_whole_name() {

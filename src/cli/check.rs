@@ -15,6 +15,7 @@ mod addresses;
 pub(crate) mod ensemble;
 mod kerberos;
 mod limits;
+mod names;
 mod ports;
 
 use std::fs;
@@ -31,7 +32,7 @@ use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
 use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
-use crate::kerberos::{keytab_of, use_krb5_conf};
+use crate::kerberos::{configure_library, keytab_of};
 use crate::os::secrecy::{exposed, exposed_for_server};
 use crate::server::lifecycle::{preflight, private_tmp};
 use ensemble::{AgainstArgs, EnsembleComparison};
@@ -219,7 +220,7 @@ impl CheckReport {
 /// environment variable.
 fn check_startup(loaded: &mut LoadedConfig) {
     let Some(settings) = loaded.settings.clone() else { return };
-    let chosen = settings.auth.krb5_conf.as_deref().map_or(Ok(()), use_krb5_conf);
+    let chosen = configure_library(&settings.auth);
     let failures = match chosen {
         Ok(()) => preflight::failures(&settings),
         Err(why) => vec![why.to_string()],

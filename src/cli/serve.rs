@@ -22,7 +22,7 @@ use super::configuration::{ConfigArgs, OnDisk};
 use super::logging::{self, Logging};
 use crate::config::report::{KeyReport, changed_keys};
 use crate::config::{EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity, load};
-use crate::kerberos::use_krb5_conf;
+use crate::kerberos::configure_library;
 use crate::os::log::{LogFileOptions, LogFormat, LogGuard, LogLevel, LogOptions, install};
 use crate::server;
 use crate::server::lifecycle::reload::ReloadedConfig;
@@ -145,8 +145,7 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
     // is safe only before the first thread starts. The file is therefore selected before logging is set up,
     // and a failure to select it is reported afterwards.
     let loaded = args.load(additions);
-    let krb5_conf = loaded.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
-    let chosen = krb5_conf.map_or(Ok(()), use_krb5_conf);
+    let chosen = loaded.settings.as_ref().map_or(Ok(()), |settings| configure_library(&settings.auth));
     let installed =
         args.log_options(&loaded).and_then(|options| install(&options).map_err(|why| why.to_string()));
     let log = match installed {

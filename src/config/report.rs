@@ -96,6 +96,10 @@ impl KeyReport {
             verdict,
         }
     }
+
+    pub(crate) fn written(&self) -> &Secret {
+        &self.written
+    }
 }
 
 /// Returns whether the name of an unknown key suggests that its value is a secret.

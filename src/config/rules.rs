@@ -253,8 +253,7 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     }
 }
 
-/// If SASL authentication is required, checks that the server has credentials for it and that no other
-/// setting weakens the requirement.
+/// If SASL authentication is required, checks that the server has credentials for it.
 fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mut Findings) {
     let required = if auth.session_require_client_sasl_auth {
         keys::SESSION_REQUIRE_CLIENT_SASL_AUTH
@@ -273,16 +272,11 @@ fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mu
             remedy,
         );
     }
-    let mut conflict = |location: ConfigLocation, name: &str| {
-        let what =
-            format!("this setting conflicts with {required}, which requires every client to authenticate");
-        findings.error(&location, name, what, "remove one of the two");
-    };
     if auth.allow_sasl_failed_clients {
-        conflict(location_of(given, keys::ALLOW_SASL_FAILED_CLIENTS), keys::ALLOW_SASL_FAILED_CLIENTS.id());
-    }
-    if auth.let_any_sasl_user_do_x.is_some() {
-        conflict(location_of(given, keys::LET_ANY_SASL_USER_DO_X), keys::LET_ANY_SASL_USER_DO_X.id());
+        let key = keys::ALLOW_SASL_FAILED_CLIENTS;
+        let what =
+            format!("this setting has no effect, because {required} requires every client to authenticate");
+        findings.warn(&location_of(given, key), key.id(), what, "remove one of the two");
     }
 }
 

@@ -23,7 +23,7 @@ use crate::config::jaas::{Jaas, JaasSection, LoginModule, LoginModuleKind};
 /// restart and must not be shared with another server.
 const REPLAY_CACHE: &str = "krb5.seen";
 /// The service name that is used if `kerberos.principal` is not set.
-const DEFAULT_SERVICE: &str = "zookeeper";
+pub(super) const DEFAULT_SERVICE: &str = "zookeeper";
 
 /// Returns the mechanisms that clients may authenticate with. The result is empty if none is configured.
 ///
@@ -74,6 +74,14 @@ pub fn from_settings(
         let principal = auth.kerberos_principal.clone().unwrap_or_else(|| DEFAULT_SERVICE.to_owned());
         let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
         config.gssapi = Some(GssapiConfig { keytab: keytab.clone(), principal, replay_cache });
+    }
+    let ambiguous = settings.password_users().into_iter().find(|user| user.contains('@'));
+    if let (Some(user), Some(_), Some(DigestMode::Users(_))) = (ambiguous, &config.gssapi, &config.digest) {
+        let what = format!(
+            "{}: the DIGEST-MD5 user {user} would have the id of a Kerberos principal",
+            file.display()
+        );
+        return Err(KerberosError::config(what, "give that user a name without @"));
     }
     Ok(config)
 }
@@ -205,6 +213,16 @@ mod tests {
     }
 
     #[test]
+    fn a_password_user_may_look_like_a_principal_only_without_kerberos() {
+        let digest = "org.apache.zookeeper.server.auth.DigestLoginModule required \"user_bob@R\"=\"x\";";
+        let kerberos =
+            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=k principal=z;";
+        assert!(of_jaas(&format!("Server {{ {digest} }};"), true).is_ok());
+        let both = of_jaas(&format!("Server {{ {kerberos} {digest} }};"), true);
+        assert!(both.err().unwrap().contains("a name without @"));
+    }
+
+    #[test]
     fn the_servers_own_name_is_its_principal() {
         let named = |text: &str| {
             let jaas = Some(Arc::new(parse_jaas(text, &|_| None).unwrap()));
@@ -248,8 +266,7 @@ mod tests {
         assert_eq!(users(&format!("Server {{ {digest} }};")), Some(2));
         assert_eq!(users(&format!("Server {{ {krb} {digest} }};")), Some(2));
         assert_eq!(users(&format!("Server {{ {krb} }};")), None);
-        let wrong =
-            of_jaas(&format!("Server {{\n{} }};", digest.replace("user_bob", "\"user_b@R\"")), true).err();
+        let wrong = of_jaas(&format!("Server {{\n{} }};", digest.replace("user_bob", "user_")), true).err();
         assert!(
             wrong.as_ref().is_some_and(|w| w.contains("/etc/jaas.conf:2: section Server: ")),
             "{wrong:?}"

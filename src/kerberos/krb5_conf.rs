@@ -15,6 +15,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use crate::config::settings::AuthSettings;
 use crate::limits::{KRB5_CONF_BYTES, KRB5_CONF_FILES};
 
 /// The file that libkrb5 reads if `KRB5_CONFIG` is not set.
@@ -30,6 +31,8 @@ pub(crate) struct Krb5Conf {
     pub files: Vec<PathBuf>,
     /// Syntax errors and read errors, each with its file and, where known, its line.
     pub problems: Vec<String>,
+    /// Whether a file begins with an indented section, which Java and this parser read, but libkrb5 skips.
+    pub has_skipped_section: bool,
     /// The path of each relation (section, subsections and name) and its value.
     relations: Vec<(Vec<String>, String)>,
 }
@@ -48,10 +51,48 @@ impl Krb5Conf {
     /// Reads the same files as libkrb5 does in this process: those listed in `KRB5_CONFIG`, or else
     /// `/etc/krb5.conf`.
     pub(crate) fn of_process() -> Krb5Conf {
+        Krb5Conf::read(&Krb5Conf::process_paths())
+    }
+
+    pub(super) fn process_paths() -> Vec<PathBuf> {
         match std::env::var_os("KRB5_CONFIG").filter(|files| !files.is_empty()) {
-            Some(files) => Krb5Conf::read(&std::env::split_paths(&files).collect::<Vec<_>>()),
-            None => Krb5Conf::read(&[PathBuf::from(DEFAULT_PATH)]),
+            Some(files) => std::env::split_paths(&files).collect(),
+            None => vec![PathBuf::from(DEFAULT_PATH)],
         }
+    }
+
+    /// Adds `java.security.krb5.realm` and `java.security.krb5.kdc`, which take precedence over the files.
+    #[must_use]
+    pub(crate) fn with_properties(mut self, auth: &AuthSettings) -> Krb5Conf {
+        let Some(realm) = &auth.krb5_realm else { return self };
+        let path = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let default = (path(&["libdefaults", "default_realm"]), realm.clone());
+        let kdcs = split_kdcs(auth.krb5_kdc.as_deref().unwrap_or_default());
+        let kdcs = kdcs.into_iter().map(|kdc| (path(&["realms", realm, "kdc"]), kdc));
+        self.relations.splice(..0, kdcs.chain([default]));
+        self
+    }
+
+    /// Formats the relations as one file that libkrb5 can read.
+    pub(super) fn to_profile(&self) -> String {
+        let is_word = |name: &String| !name.is_empty() && !name.contains(char::is_whitespace);
+        let mut relations: Vec<_> = self.relations.iter().filter(|(at, _)| at.iter().all(is_word)).collect();
+        // Old versions of libkrb5 read only the first subsection of a name, so its relations must be adjacent.
+        relations.sort_by_key(|(at, _)| at);
+        let mut lines = Vec::new();
+        let mut open: &[String] = &[];
+        for (at, value) in relations {
+            let Some((name, parents)) = at.split_last() else { continue };
+            let shared = open.iter().zip(parents).take_while(|(a, b)| a == b).count();
+            lines.extend((shared.max(1)..open.len()).map(|_| "}".to_owned()));
+            for (depth, parent) in parents.iter().enumerate().skip(shared) {
+                lines.push(if depth == 0 { format!("[{parent}]") } else { format!("{parent} = {{") });
+            }
+            lines.push(format!("{name} = \"{}\"", value.replace('\\', r"\\").replace('"', "\\\"")));
+            open = parents;
+        }
+        lines.extend((1..open.len()).map(|_| "}".to_owned()));
+        lines.join("\n") + "\n"
     }
 
     /// Returns the first value of the relation at `path`, such as `["libdefaults", "default_realm"]`.
@@ -161,6 +202,7 @@ impl Krb5Conf {
         // is `{`.
         let mut unopened: Option<String> = None;
         for (n, line) in text.lines().enumerate() {
+            let is_indented = line.starts_with(char::is_whitespace);
             let line = line.trim();
             let mut complain =
                 |what: &str| self.problems.push(format!("{}:{}: {what}", file.display(), n + 1));
@@ -179,7 +221,11 @@ impl Krb5Conf {
                     complain("the section name has no closing ]");
                     continue;
                 };
-                at = vec![name.to_owned()];
+                if is_indented && at.is_empty() {
+                    complain("the first section is indented, so libkrb5 skips it");
+                    self.has_skipped_section = true;
+                }
+                at = vec![name.to_ascii_lowercase()];
             } else if line.starts_with('}') {
                 if at.len() < 2 {
                     complain("a } has no matching {");
@@ -207,10 +253,8 @@ impl Krb5Conf {
                     _ if at.is_empty() => complain("a value outside any section"),
                     "" => unopened = Some(name),
                     value => {
-                        let value =
-                            value.strip_prefix('"').and_then(|v| v.strip_suffix('"')).unwrap_or(value);
                         let path = at.iter().cloned().chain([name]).collect();
-                        self.relations.push((path, value.to_owned()));
+                        self.relations.push((path, unquoted(value).to_owned()));
                     }
                 }
             } else if !line.starts_with("module ") {
@@ -218,6 +262,22 @@ impl Krb5Conf {
             }
         }
     }
+}
+
+fn unquoted(value: &str) -> &str {
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
+}
+
+/// Splits `java.security.krb5.kdc`, in which colons separate hosts. A number is the port of the preceding host.
+fn split_kdcs(list: &str) -> Vec<String> {
+    let mut kdcs: Vec<String> = Vec::new();
+    for part in list.split([':', ' ']).filter(|part| !part.is_empty()) {
+        match kdcs.last_mut() {
+            Some(host) if part.parse::<u16>().is_ok() => host.extend([":", part]),
+            _ => kdcs.push(part.to_owned()),
+        }
+    }
+    kdcs
 }
 
 /// Returns the argument if `line` is the directive `name`, such as `include <path>`.
@@ -268,6 +328,27 @@ mod tests {
         assert_eq!(conf.realm_of("other.x.com"), Some("R.B"));
         assert_eq!(conf.realm_of("elsewhere"), Some("R.A"));
         assert_eq!(conf.files.len(), 2);
+    }
+
+    #[test]
+    fn a_generated_profile_has_the_properties_first_and_no_syntax_errors() {
+        let parse = |text: &str| {
+            let mut conf = Krb5Conf::default();
+            conf.parse_text(Path::new("krb5.conf"), text);
+            conf
+        };
+        let site =
+            parse(" [libdefaults]\ndefault_realm = 'A'\nx =\n[realms]\nA = {\nkdc = a\n}\nB = {\nkdc = b\n}");
+        assert!(site.has_skipped_section);
+        assert_eq!(site.default_realm(), Some("A"));
+        let auth = AuthSettings {
+            krb5_realm: Some("B".into()),
+            krb5_kdc: Some("k1:750:k2".into()),
+            ..AuthSettings::default()
+        };
+        let copy = parse(&site.with_properties(&auth).to_profile());
+        assert_eq!((copy.problems.len(), copy.default_realm()), (0, Some("B")));
+        assert_eq!(copy.all(&["realms", "B", "kdc"]).collect::<Vec<_>>(), ["k1:750", "k2", "b"]);
     }
 
     #[test]

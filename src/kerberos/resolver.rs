@@ -1,7 +1,8 @@
 //! Reverse DNS lookup through `getnameinfo`.
 //!
 //! The Java client derives the server's principal from a reverse lookup of its address. `oxkeeper doctor`
-//! does the same lookup to predict which principal that client will request.
+//! does the same lookup to predict which principal that client will request. Members use it for
+//! `kerberos.canonicalizeHostNames`.
 //!
 //! The constants and the `sockaddr` layouts in this file are those of Linux (`netinet/in.h` and `netdb.h`).
 #![allow(unsafe_code)]

@@ -187,6 +187,7 @@ fn providers(s: &Settings) -> Providers {
         sasl,
         skip_acl: auth.skip_acl,
         super_users: auth.super_users.clone(),
+        password_users: s.password_users().into_iter().map(str::to_owned).collect(),
         any_sasl_user: auth.let_any_sasl_user_do_x.clone(),
         short_names: auth.compare_short_name,
         default_realm: None,

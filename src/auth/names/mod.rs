@@ -80,17 +80,17 @@ impl NamePolicy {
         let listed = !settings.kerberos_allowed_realms.is_empty();
         let mut realms = settings.kerberos_allowed_realms.clone();
         if !listed {
-for realm in default_realm.map(str::to_owned).into_iter().chain(rules.realms()) {
-if !realms.contains(&realm) {
-realms.push(realm);
+            for realm in default_realm.map(str::to_owned).into_iter().chain(rules.realms()) {
+                if !realms.contains(&realm) {
+                    realms.push(realm);
                 }
             }
         }
         Ok(NamePolicy {
             rules,
             default_realm: default_realm.map(str::to_owned),
-own_realm: None,
- realms,
+            own_realm: None,
+            realms,
             has_realm_allowlist: listed,
             remove_host: settings.kerberos_remove_host_from_principal,
             remove_realm: settings.kerberos_remove_realm_from_principal,
@@ -206,7 +206,10 @@ own_realm: None,
                 }
                 RuleOutcome::RealmNotSelected(_) | RuleOutcome::InvalidFormat(_) => break,
                 RuleOutcome::Failed(why) => {
-                    return Err(AuthRefusal::new(Reason::NameNoRule, format!("rule {} fails: {why}", rule.text)));
+                    return Err(AuthRefusal::new(
+                        Reason::NameNoRule,
+                        format!("rule {} fails: {why}", rule.text),
+                    ));
                 }
                 RuleOutcome::ComponentCountMismatch | RuleOutcome::OtherRealm | RuleOutcome::NoMatch(_) => {}
             }
@@ -281,7 +284,10 @@ impl fmt::Display for RuleOutcome {
             }
             RuleOutcome::OtherRealm => f.write_str("the realm is not the default realm"),
             RuleOutcome::NoMatch(base) => write!(f, "does not match {base:?}"),
-            RuleOutcome::RealmNotSelected(short) => write!(f, "would map to {short:?}, but neither a rule nor kerberos.allowedRealms names the realm"),
+            RuleOutcome::RealmNotSelected(short) => write!(
+                f,
+                "would map to {short:?}, but neither a rule nor kerberos.allowedRealms names the realm"
+            ),
             RuleOutcome::InvalidFormat(why) | RuleOutcome::Failed(why) => write!(f, "fails: {why}"),
             RuleOutcome::ShortName(short) => write!(f, "maps to {short:?}"),
             RuleOutcome::InvalidShortName(text) => {

@@ -70,7 +70,13 @@ fn a_short_name_never_crosses_realms() {
         NamePolicy::new(&settings, Some("R.COM")).unwrap()
     };
     // These rules ignore the realm.
-    for wide in ["RULE:[1:$1]", "RULE:[1:$1@$0](.*@[A-Z.]+)s/@.*//", "RULE:[1:$1@$0](.*@FAR|bob.*)s/@.*//", "RULE:[1:$1@$0](.*@.*)s/@.*//", "RULE:[1:$1](bob)s/.*/hdfs/ DEFAULT"] {
+    for wide in [
+        "RULE:[1:$1]",
+        "RULE:[1:$1@$0](.*@[A-Z.]+)s/@.*//",
+        "RULE:[1:$1@$0](.*@FAR|bob.*)s/@.*//",
+        "RULE:[1:$1@$0](.*@.*)s/@.*//",
+        "RULE:[1:$1](bob)s/.*/hdfs/ DEFAULT",
+    ] {
         assert_eq!(bare(wide).id_of("bob@OTHER.REALM").unwrap(), "bob@OTHER.REALM", "{wide}");
     }
     let named = bare(r"RULE:[1:$1@$0](.*@OTHER\.REALM)s/@.*// DEFAULT");

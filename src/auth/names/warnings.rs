@@ -43,7 +43,8 @@ impl NamePolicy {
     /// Returns the problems with the rules. `known_realms` are the realms that appear in krb5.conf.
     pub(crate) fn warnings(&self, known_realms: &[&str]) -> Vec<MappingWarning> {
         let known: Vec<&str> = known_realms.iter().copied().chain(self.own_realm()).collect();
-        let of_rules = self.rules.iter().enumerate().filter_map(|(n, rule)| self.rule_warning(n, rule, &known));
+        let of_rules =
+            self.rules.iter().enumerate().filter_map(|(n, rule)| self.rule_warning(n, rule, &known));
         of_rules.chain(self.default_rule_warning()).chain(self.unselected_realms(&known)).collect()
     }
 
@@ -80,7 +81,10 @@ impl NamePolicy {
         }
         let Some(default) = self.default_realm.clone() else { return Some(MappingWarning::NoDefaultRealm) };
         let own = self.own_realm.clone().filter(|own| *own != default)?;
-        self.rules.iter().all(MappingRule::is_default).then_some(MappingWarning::OwnRealmUnmapped { own, default })
+        self.rules
+            .iter()
+            .all(MappingRule::is_default)
+            .then_some(MappingWarning::OwnRealmUnmapped { own, default })
     }
 
     fn unselected_realms(&self, known: &[&str]) -> Option<MappingWarning> {
@@ -90,7 +94,8 @@ impl NamePolicy {
         };
         let is_affected = |realm: &&str| {
             self.needs_selection(realm)
-                && (ignores_realms || ["alice", "service/host"].iter().any(|name| is_withheld(format!("{name}@{realm}"))))
+                && (ignores_realms
+                    || ["alice", "service/host"].iter().any(|name| is_withheld(format!("{name}@{realm}"))))
         };
         let realms: Vec<&str> = known.iter().copied().filter(is_affected).collect();
         (!realms.is_empty()).then(|| MappingWarning::UnselectedRealms { realms: realms.join(", ") })

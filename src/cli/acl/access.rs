@@ -8,11 +8,11 @@ use std::fmt;
 use std::slice;
 
 use super::text::{display_acl, letters};
-use crate::auth::names::NamePolicy;
 use crate::auth::sasl::AuthRefusal;
 use crate::auth::{AclCaller, Identities, Providers, any_of};
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::doctor::keytab::qualified;
+use crate::kerberos;
 use crate::replica::ReplicaConfig;
 use crate::types::{Acl, Id, perms};
 
@@ -43,7 +43,7 @@ impl AclSubject {
         if let Some((scheme, id)) = text.split_once(':').filter(|(scheme, _)| SCHEMES.contains(scheme)) {
             return Ok(AclSubject { id: Id::new(scheme, id), principal: None });
         }
-        let policy = NamePolicy::new(&context.settings.auth, context.krb5.default_realm())
+        let policy = kerberos::name_policy(&context.settings, &context.krb5)
             .map_err(|e| SubjectError::Rules(e.to_string()))?;
         let principal = qualified(text, context);
         match policy.id_of(&principal) {
@@ -122,7 +122,7 @@ impl Access {
         let providers = Providers {
             sasl: true,
             x509: true,
-            default_realm: context.krb5.default_realm().map(str::to_owned),
+            default_realm: kerberos::default_realm(&context.settings, &context.krb5),
             ..ReplicaConfig::standalone(&context.settings, 0).providers
         };
         Access { id, providers }

@@ -4,12 +4,12 @@
 
 use super::plan::AclChange;
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
-use crate::auth::names::NamePolicy;
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::doctor::keytab::qualified;
 use crate::cli::fault::CommandError;
 use crate::cli::output::counted;
 use crate::cli::tree_args::TreeArgs;
+use crate::kerberos;
 use clap::Args;
 use serde_json::json;
 use std::cmp::Reverse;
@@ -137,7 +137,7 @@ fn read_principals(path: &Path, context: &DoctorContext) -> Result<BTreeSet<Stri
     let text =
         std::fs::read_to_string(path).map_err(|e| CommandError::named_file("cannot read", path, &e))?;
     let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
-    let policy = NamePolicy::new(&context.settings.auth, context.krb5.default_realm())
+    let policy = kerberos::name_policy(&context.settings, &context.krb5)
         .map_err(|e| CommandError::Usage(e.to_string()))?;
     let mut known = BTreeSet::new();
     for line in lines {

@@ -4,23 +4,38 @@
 //! server's credentials. The answers come from the same code that the server uses to authenticate, so no rule
 //! is duplicated here.
 
+use super::names::{self, uses_principals, warn_about_key};
 use crate::auth::names::NamePolicy;
 use crate::config::{ConfigLocation, LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
-use crate::kerberos::quorum;
+use crate::kerberos::{library_warning, name_policy, quorum};
 
 /// Maximum number of realms to report on.
 const MAX_REALMS: usize = 32;
 
-/// Adds a note for each realm that appears in `krb5.conf`, in the name mapping rules or in
-/// `kerberos.allowedRealms`.
+/// Checks the mapping rules and the configured names, and reports the ids that users get.
 pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
-    let Some(settings) = loaded.settings.as_ref().filter(|settings| accepts_kerberos(settings)) else {
-        return;
-    };
+    let Some(settings) = loaded.settings.clone() else { return };
     let conf = Krb5Conf::of_process();
     // Invalid mapping rules have already been reported as an error.
-    let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
+    let Ok(policy) = name_policy(&settings, &conf) else { return };
+    names::check(loaded, &settings, &policy);
+    if let Some(warning) = library_warning() {
+        loaded.findings.warn(&ConfigLocation::whole("Kerberos"), "", warning, "");
+    }
+    if uses_principals(&settings) {
+        for warning in policy.warnings(&conf.known_realms()) {
+            warn_about_key(loaded, "security.auth_to_local", warning.to_string(), "");
+        }
+    }
+    if accepts_kerberos(&settings) {
+        note_realms(loaded, &conf, &policy);
+    }
+}
+
+/// Adds a note for each realm that appears in `krb5.conf`, in the name mapping rules or in
+/// `kerberos.allowedRealms`.
+fn note_realms(loaded: &mut LoadedConfig, conf: &Krb5Conf, names: &NamePolicy) {
     let mut realms = conf.known_realms();
     for realm in names.mapped_realms() {
         if !realms.contains(&realm.as_str()) {
@@ -29,11 +44,11 @@ pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
     }
     let location = ConfigLocation::whole("Kerberos");
     for realm in realms.into_iter().take(MAX_REALMS) {
-        loaded.findings.note(&location, "", describe_realm(&names, realm), "");
+        loaded.findings.note(&location, "", describe_realm(names, realm), "");
     }
     if names.allows_other_realms() {
-        let what = "users of any other realm that the KDC trusts can authenticate, and their id is the full \
-             principal";
+        let what = "users of any other realm that the KDC trusts can authenticate, and their id keeps the \
+             realm unless a rule selects it";
         loaded.findings.note(&location, "", what, "set kerberos.allowedRealms to reject them");
     }
 }

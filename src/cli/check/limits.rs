@@ -4,33 +4,36 @@
 //! client. A limit is therefore reported only if no client can use its scheme, or if its id has a form that
 //! no client's id can have.
 
+use crate::auth::is_x509_subject;
 use crate::auth::names::NamePolicy;
 use crate::config::fair_share::LimitSubject;
 use crate::config::settings::ClientAuth;
-use crate::config::{ConfigLocation, LoadedConfig, Settings};
+use crate::config::{LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
+use crate::kerberos::name_policy;
 
 use super::kerberos::accepts_kerberos;
+use super::names::warn_about_key;
 
 /// The reason why a rule matches no client, and how to fix the rule.
 #[derive(Debug, PartialEq, Eq)]
-struct Mismatch {
-    reason: String,
-    remedy: String,
+pub(super) struct Mismatch {
+    pub reason: String,
+    pub remedy: String,
 }
 
 impl Mismatch {
-    fn new(reason: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(super) fn new(reason: impl Into<String>, remedy: impl Into<String>) -> Self {
         Mismatch { reason: reason.into(), remedy: remedy.into() }
     }
 }
 
 /// Adds a warning for each rule that can never apply to a client.
 pub(crate) fn check(loaded: &mut LoadedConfig) {
-    let Some(settings) = &loaded.settings else { return };
+    let Some(settings) = &loaded.settings.clone() else { return };
     let conf = Krb5Conf::of_process();
     // Invalid mapping rules have already been reported as an error.
-    let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
+    let Ok(names) = name_policy(settings, &conf) else { return };
     for limit in &settings.fair_share {
         let found = match &limit.subject {
             LimitSubject::Identity(who) => unavailable_scheme(settings, who.scheme())
@@ -40,56 +43,55 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         };
         let Some(Mismatch { reason, remedy }) = found else { continue };
         let key = format!("limit.{}.who", limit.name);
-        // Search from the end, because the last occurrence of a key is the one in effect.
-        let location = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
-            Some(report) => ConfigLocation { source: report.source.clone(), line: report.line },
-            None => ConfigLocation::whole("limits"),
-        };
-        loaded.findings.warn(
-            &location,
-            &key,
-            format!("this limit does not apply to any client: {reason}"),
-            remedy,
-        );
+        warn_about_key(loaded, &key, format!("this limit does not apply to any client: {reason}"), remedy);
     }
 }
 
 /// Returns a mismatch if this configuration does not let any client authenticate with `scheme`.
-fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
+pub(super) fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
     let has_tls = settings.client.secure_client_port.is_some() || settings.client.port_unification;
     match scheme {
-        "sasl" if !accepts_kerberos(settings) && password_users(settings).is_empty() => Some(Mismatch::new(
+        "sasl" if !accepts_kerberos(settings) && settings.password_users().is_empty() => Some(Mismatch::new(
             "this server does not accept SASL authentication",
-            "set kerberos.keytab, configure a JAAS file, or limit clients by address with the ip: scheme",
+            "set kerberos.keytab, configure a JAAS file, or use another scheme",
         )),
         "x509" if !has_tls || settings.tls.client.client_auth == ClientAuth::None => Some(Mismatch::new(
             "clients are not asked for certificates",
-            "use a TLS port with ssl.clientAuth=need or want, or use another scheme in this limit",
+            "use a TLS port with ssl.clientAuth=need or want, or use another scheme",
         )),
         "digest" if !settings.auth.digest_enabled => {
-            Some(Mismatch::new("the digest scheme is disabled", "use another scheme in this limit"))
+            Some(Mismatch::new("the digest scheme is disabled", "use another scheme"))
         }
         _ => None,
     }
 }
 
 /// Returns a mismatch if no client of `scheme` can have the id `id`.
-fn impossible_id(settings: &Settings, names: &NamePolicy, scheme: &str, id: &str) -> Option<Mismatch> {
+pub(super) fn impossible_id(
+    settings: &Settings,
+    names: &NamePolicy,
+    scheme: &str,
+    id: &str,
+) -> Option<Mismatch> {
     match scheme {
         "digest" if !id.contains(':') => Some(Mismatch::new(
             "a digest id must include the password hash",
             "write digest:user:hash, as in an ACL",
         )),
-        "sasl" => impossible_sasl_id(settings, names, id),
+        "x509" if !is_x509_subject(id) => Some(Mismatch::new(
+            "no certificate has a subject in this format",
+            "write it as in RFC 2253, such as CN=ops,O=Example; the shell's whoami prints it",
+        )),
+        "sasl" => impossible_acl_id(settings, names, id),
         _ => None,
     }
 }
 
-fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Option<Mismatch> {
+fn impossible_acl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Option<Mismatch> {
     let auth = &settings.auth;
     let is_password_user = |user: &&str| names.id_of_user(user).is_ok_and(|theirs| theirs == id);
     if auth.let_any_sasl_user_do_x.as_deref() == Some(id)
-        || password_users(settings).iter().any(is_password_user)
+        || settings.password_users().iter().any(is_password_user)
     {
         return None;
     }
@@ -105,6 +107,18 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
             "use one of the users in the JAAS file",
         ));
     }
+    impossible_sasl_id(settings, names, id, "sasl:")
+}
+
+/// Returns a mismatch if no principal is mapped to `id`. `prefix` is what precedes an id in the setting.
+pub(super) fn impossible_sasl_id(
+    settings: &Settings,
+    names: &NamePolicy,
+    id: &str,
+    prefix: &str,
+) -> Option<Mismatch> {
+    let auth = &settings.auth;
+    let realm = id.rsplit_once('@').map(|(_, realm)| realm);
     // Treat the id as a principal, adding a realm if it has none, and see which id the server would map it
     // to.
     let principal = match realm {
@@ -126,16 +140,9 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
     (actual != id && (realm_differs || host_differs)).then(|| {
         Mismatch::new(
             format!("no principal is mapped to the id {id}"),
-            format!("write sasl:{actual}; `oxkeeper doctor map PRINCIPAL` prints the id of any principal"),
+            format!("write {prefix}{actual}; `oxkeeper doctor map PRINCIPAL` prints the id of any principal"),
         )
     })
-}
-
-/// Returns the users that can authenticate with DIGEST-MD5.
-fn password_users(settings: &Settings) -> Vec<&str> {
-    let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
-    let modules = section.into_iter().flat_map(|section| &section.modules);
-    modules.flat_map(|module| module.digest_users()).map(|(user, _)| user).collect()
 }
 
 #[cfg(test)]

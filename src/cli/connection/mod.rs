@@ -32,7 +32,7 @@ use crate::client::{
 };
 use crate::config::client_properties;
 use crate::config::{Secret, Settings, load};
-use crate::kerberos::use_krb5_conf;
+use crate::kerberos::configure_library;
 pub(crate) use addresses::{Transport, identify, member_addresses};
 pub(crate) use tls::TlsArgs;
 
@@ -157,10 +157,12 @@ impl ConnectionConfig {
     /// Fails if the configuration is invalid or `krb5.conf` cannot be selected.
     pub(crate) fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
         self.settings = config.map(read_settings).transpose()?;
-        let configured = self.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
-        if let Some(path) = self.login.property(client_properties::KRB5_CONF).map(Path::new).or(configured) {
-            use_krb5_conf(path).map_err(|error| ClientError::Config(error.to_string()))?;
-        }
+        let mut auth = self.settings.as_ref().map(|settings| settings.auth.clone()).unwrap_or_default();
+        auth.krb5_conf = self.login.property(client_properties::KRB5_CONF).map(Into::into).or(auth.krb5_conf);
+        auth.krb5_realm =
+            self.login.property(client_properties::KRB5_REALM).map(Into::into).or(auth.krb5_realm);
+        auth.krb5_kdc = self.login.property(client_properties::KRB5_KDC).map(Into::into).or(auth.krb5_kdc);
+        configure_library(&auth).map_err(|error| ClientError::Config(error.to_string()))?;
         Ok(self)
     }
 

@@ -59,7 +59,7 @@ impl DoctorContext {
         let settings = loaded.settings.unwrap_or_else(|| Settings { jaas, ..Settings::default() });
         let (krb5_paths, krb5_why) =
             choose_krb5_conf(krb5_conf, settings.auth.krb5_conf.as_deref().map(PathBuf::from));
-        let krb5 = Krb5Conf::read(&krb5_paths);
+        let krb5 = Krb5Conf::read(&krb5_paths).with_properties(&settings.auth);
         DoctorContext {
             config,
             settings,
@@ -73,13 +73,13 @@ impl DoctorContext {
 
     /// Makes libkrb5 read the same `krb5.conf`. This must be called before the process starts any thread.
     pub(crate) fn adopt_krb5_conf(&self) {
-        if let [path] = self.krb5_paths.as_slice()
-            && std::env::var_os("KRB5_CONFIG").is_none_or(|v| v != path.as_os_str())
-        {
-            // This fails if other threads already exist. libkrb5 then keeps using the file that it would
-            // choose by itself.
-            let _ = crate::kerberos::use_krb5_conf(path);
+        let mut auth = self.settings.auth.clone();
+        if let [path] = self.krb5_paths.as_slice() {
+            auth.krb5_conf = Some(path.clone());
         }
+        // This fails if other threads already exist. libkrb5 then keeps using the file that it would choose
+        // by itself.
+        let _ = crate::kerberos::configure_library(&auth);
     }
 
     /// Adds a finding if the server's configuration is invalid.
@@ -94,14 +94,14 @@ impl DoctorContext {
         let paths: Vec<String> = self.krb5_paths.iter().map(|p| p.display().to_string()).collect();
         report.add_fact("krb5.conf", format!("{} ({})", paths.join(":"), self.krb5_source));
         for complaint in &self.krb5.problems {
-            let finding = if self.krb5.files.is_empty() {
+            let finding = if self.krb5.files.is_empty() && self.krb5.default_realm().is_none() {
                 Finding::error(Doc::Krb5Conf, complaint)
             } else {
                 Finding::warning(Doc::Krb5Conf, complaint)
             };
             report.add_finding(finding);
         }
-        match self.krb5.default_realm() {
+        match crate::kerberos::default_realm(&self.settings, &self.krb5) {
             Some(realm) => report.add_fact("default realm", realm),
             None => report.add_finding(
                 Finding::error(Doc::NoRealm, format!("{} has no default_realm", paths.join(":")))

@@ -7,8 +7,8 @@ use clap::Args;
 use super::DoctorUsageError;
 use super::context::DoctorContext;
 use super::report::{DoctorReport, Finding};
-use crate::auth::names::NamePolicy;
 use crate::auth::reason::Reason;
+use crate::kerberos::name_policy;
 
 /// Show which ACL id the auth_to_local rules map a principal to
 #[derive(Debug, Clone, Args)]
@@ -29,18 +29,17 @@ pub(crate) fn run(
     here: &DoctorContext,
     report: &mut DoctorReport,
 ) -> Result<(), DoctorUsageError> {
-    let realm = here.krb5.default_realm();
-    let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| DoctorUsageError(e.to_string()))?;
+    let policy = name_policy(&here.settings, &here.krb5).map_err(|e| DoctorUsageError(e.to_string()))?;
     let explained = policy.explain(&args.principal);
     report.add_fact("principal", &explained.principal);
     if here.config.is_none() {
         report
             .add_fact("rules", "the default rules and any -D properties; pass --config to use the server's");
     }
-    report.add_fact("default realm", realm.unwrap_or("none"));
+    report.add_fact("default realm", policy.default_realm().unwrap_or("none"));
     report.add_fact("realms that rules map", explained.mapped_realms.join(", "));
     let others = if policy.allows_other_realms() {
-        "accepted, with the full principal as their id"
+        "accepted; their ids keep the realm unless a rule selects it"
     } else {
         "refused"
     };

@@ -36,8 +36,7 @@ table! {
         X509_AUTH_SUPER_USER: String =
             "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "A client whose certificate has this X.500 name is the super user.";
         LET_ANY_SASL_USER_DO_X: String =
-            "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "ACL entries with this id match every SASL-authenticated user. Not allowed when SASL \
-                 authentication is required.";
+            "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "ACL entries with this id match every SASL-authenticated user.";
         ENSEMBLE_AUTH_NAME: Vec<String> =
             "ensembleAuthName" "zookeeper.ensembleAuthName" LIST, "" "" WORKS, "Ensemble names that a client may present with the ensemble scheme. Applies only if that \
                  provider is registered.";
@@ -50,8 +49,8 @@ table! {
     }
     Area::SaslClient => {
         SUPER_USER: String =
-            "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, "The super user, as a full Kerberos principal or a DIGEST-MD5 user name. Short names \
-                 produced by security.auth_to_local do not match.";
+            "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, "The super user, as a SASL id or a full Kerberos principal. The name of a DIGEST-MD5 user \
+                 matches only that user.";
         EXTRA_SUPER_USERS: Family =
             "superUser.<suffix>" "zookeeper.superUser.<suffix>" TEXT, "" "" WORKS, "Additional super users, in the same format as superUser.";
         SASL_AUTH_SUPER_PASSWORD: Secret =
@@ -64,7 +63,7 @@ table! {
         ENFORCE_AUTH_SCHEMES: Vec<String> =
             "enforce.auth.schemes" "zookeeper.enforce.auth.schemes" LIST, "" "" WORKS, "Authentication schemes that satisfy enforce.auth.enabled.";
         ALLOW_SASL_FAILED_CLIENTS: bool =
-            "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL authentication has failed. Not allowed when SASL \
+            "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL authentication has failed. Has no effect when SASL \
                  authentication is required.";
         SASL_SERVERCONFIG: String =
             "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "Name of the JAAS section that the server uses to authenticate clients.";
@@ -100,9 +99,9 @@ table! {
                  Active Directory tickets.";
         KERBEROS_ALLOWED_REALMS: Vec<String> =
             "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, "Realms whose principals may authenticate. The list must include the server's own realm. If \
-                 unset, principals from every trusted realm may authenticate. In that case \
-                 security.auth_to_local applies only to the default realm and to realms that a rule names \
-                 explicitly, and all other principals keep their full names.";
+                 unset, principals from every trusted realm may authenticate. In that case, a \
+                 mapping rule that ignores the realm gives ids without a realm only to users of the default \
+                 realm, the server's realm, and realms that another rule names.";
         REQUIRE_KERBEROS_CONFIG: bool =
             "requireKerberosConfig" "zookeeper.requireKerberosConfig" BOOL, "false" "" WORKS, "Fail if no default Kerberos realm is configured.";
         "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" no_effect("Oxkeeper renews tickets itself and runs no external command"), "Command that ZooKeeper runs to renew a ticket cache.";
@@ -111,5 +110,10 @@ table! {
                  it in zoo.cfg.";
         KRB5_CONF: PathBuf =
             "" "java.security.krb5.conf" PATH, "= the system's krb5.conf" "" WORKS, "Path of the Kerberos configuration file.";
+        KRB5_REALM: String =
+            "" "java.security.krb5.realm" TEXT, "= default_realm in krb5.conf" "" WORKS, "The default Kerberos realm.";
+        KRB5_KDC: String =
+            "" "java.security.krb5.kdc" TEXT, "" "" WORKS, "The KDCs of java.security.krb5.realm, separated by colons. They are tried before those in \
+                 krb5.conf.";
     }
 }

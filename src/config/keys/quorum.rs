@@ -165,7 +165,8 @@ table! {
                  principal (or its service principal, if there is no learner principal).";
         "quorum.cnxn.threads.size" "" ANY_INT, "20" "threads" no_effect("handshakes run as asynchronous tasks and need no threads of their own"), "Number of threads for handshakes between servers.";
         KERBEROS_CANONICALIZE_HOST_NAMES: bool =
-            "kerberos.canonicalizeHostNames" "zookeeper.kerberos.canonicalizeHostNames" BOOL, "false" "" WORKS, "Use the canonical host name when replacing `_HOST` in the service principal.";
+            "kerberos.canonicalizeHostNames" "zookeeper.kerberos.canonicalizeHostNames" BOOL, "false" "" WORKS, "The members' principals have the canonical names of the hosts in the server lines, which may \
+                 then be aliases or addresses.";
         SERVER_REALM: String =
             "server.realm" "zookeeper.server.realm" TEXT, "= from domain_realm in krb5.conf, otherwise this server's realm" "" WORKS, "Kerberos realm of the other servers' service principal.";
     }

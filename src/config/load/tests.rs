@@ -238,7 +238,7 @@ fn an_unknown_key_gets_one_warning_with_a_suggestion_and_becomes_a_property() {
 
 #[test]
 fn misspelled_properties_are_distinguished_from_jvm_properties() {
-    let properties = ["zookeeper.clientPort=1", "jute.maxbufer=1", "java.security.krb5.kdc=k", "a.b"];
+    let properties = ["zookeeper.clientPort=1", "jute.maxbufer=1", "java.security.egd=k", "a.b"];
     let loaded = load_files(&[("/c/zoo.cfg", BASE)], &[], &properties);
     let unknown = |key: &str, near: &str| {
         format!("command line: {key}: this key is unknown and has no effect (did you mean {near}?)")
@@ -291,10 +291,9 @@ fn zookeepers_rules_are_errors() {
     );
     stops(&with("sessionRequireClientSASLAuth=true"), "the server has no SASL credentials");
     let required = "kerberos.keytab=/k\nenforce.auth.enabled=true\nenforce.auth.schemes=sasl\n";
-    for contradiction in ["allowSaslFailedClients=true", "letAnySaslUserDoX=x"] {
-        stops(&with(&format!("{required}{contradiction}")), "conflicts with enforce.auth.enabled");
+    for accepted in ["", "allowSaslFailedClients=true", "letAnySaslUserDoX=x"] {
+        assert_eq!(errors(&with(&format!("{required}{accepted}"))), Vec::<String>::new());
     }
-    assert_eq!(errors(&with(required)), Vec::<String>::new());
     stops(
         &with("secureClientPort=2281"),
         "ssl.keyStore.location: TLS is enabled, but no key store is configured",

@@ -26,7 +26,7 @@ pub struct AuthSettings {
     pub ip_use_x_forwarded_for: bool,
     /// `X509AuthenticationProvider.superUser`: exact X.500 name.
     pub x509_super_user: Option<String>,
-    /// `superUser` and `superUser.*`: full Kerberos principals or DIGEST-MD5 user names, matched exactly.
+    /// `superUser` and `superUser.*`: SASL ids or full Kerberos principals.
     pub super_users: Vec<String>,
     /// `SASLAuthenticationProvider.superPassword`.
     pub sasl_super_password: Option<Secret>,
@@ -54,6 +54,10 @@ pub struct AuthSettings {
     pub login_config: Option<PathBuf>,
     /// `java.security.krb5.conf`.
     pub krb5_conf: Option<PathBuf>,
+    /// `java.security.krb5.realm`.
+    pub krb5_realm: Option<String>,
+    /// `java.security.krb5.kdc`.
+    pub krb5_kdc: Option<String>,
     /// `kerberos.removeHostFromPrincipal`.
     pub kerberos_remove_host_from_principal: bool,
     /// `kerberos.removeRealmFromPrincipal`.
@@ -75,8 +79,7 @@ pub struct AuthSettings {
     /// `sessionsWithoutLogin.maxBytes`.
     pub without_login_bytes: u32,
     /// `kerberos.allowedRealms`: the realms whose principals may authenticate. If the list is empty,
-    /// principals of all trusted realms may authenticate, but only principals of the default realm and of
-    /// realms named in a rule are mapped to short names.
+    /// principals of all trusted realms may authenticate.
     pub kerberos_allowed_realms: Vec<String>,
     /// `fips-mode`, or `None` if it is not set explicitly. Only an explicit `true` disables DIGEST-MD5,
     /// although the key defaults to `true`.
@@ -113,6 +116,8 @@ impl AuthSettings {
             sasl_serverconfig: given.word(keys::SASL_SERVERCONFIG),
             login_config: given.path(keys::JAAS_CONFIG).map(|path| login_config(&path.to_string_lossy())),
             krb5_conf: given.path(keys::KRB5_CONF),
+            krb5_realm: given.text(keys::KRB5_REALM).filter(|realm| !realm.is_empty()),
+            krb5_kdc: given.text(keys::KRB5_KDC),
             kerberos_remove_host_from_principal: given.flag(keys::KERBEROS_REMOVE_HOST_FROM_PRINCIPAL),
             kerberos_remove_realm_from_principal: given.flag(keys::KERBEROS_REMOVE_REALM_FROM_PRINCIPAL),
             kerberos_min_re_login_time_ms: given.long(keys::KERBEROS_MIN_RE_LOGIN_TIME_MS),

@@ -90,6 +90,13 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns the users as which clients can authenticate with DIGEST-MD5.
+    pub(crate) fn password_users(&self) -> Vec<&str> {
+        let section = self.jaas.as_ref().and_then(|jaas| jaas.section(&self.auth.sasl_serverconfig));
+        let modules = section.into_iter().flat_map(|section| &section.modules);
+        modules.flat_map(|module| module.digest_users()).map(|(user, _)| user).collect()
+    }
+
     /// Builds the settings from validated values. The loader later fills in the parts that come from other
     /// files.
     pub(crate) fn read(given: &ParsedValues) -> Self {

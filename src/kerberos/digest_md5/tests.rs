@@ -240,7 +240,7 @@ fn sections_are_read_as_java_reads_them() {
     assert!(server.step(Some(answer.as_bytes())).is_ok());
     let none = DigestConfig::of_clients(&module("user_bob=\"s\""), Some(&Secret::new("other"))).unwrap();
     assert!(!none.has_super());
-    for wrong in ["user_=\"x\"", "\"user_bob@R\"=\"x\"", "\"user_a\\tb\"=\"x\""] {
+    for wrong in ["user_=\"x\"", "\"user_a\\tb\"=\"x\""] {
         assert!(DigestConfig::of_clients(&module(wrong), None).is_err(), "{wrong}");
     }
     assert!(!format!("{config:?}").contains("secret"));

@@ -95,8 +95,6 @@ impl DigestConfig {
     }
 }
 
-/// Checks that a user name is valid. A name with an `@` is rejected, because it could get the same ACL id as
-/// a Kerberos principal.
 fn check_name(name: &str) -> Result<(), String> {
     let wrong = |what: &str| {
         let shown: String = name.chars().take(40).flat_map(char::escape_default).collect();
@@ -105,9 +103,6 @@ fn check_name(name: &str) -> Result<(), String> {
     match name {
         "" => wrong("has an empty user name"),
         _ if name.len() > DIGEST_NAME => wrong("has a user name that is too long"),
-        _ if name.contains('@') => {
-            wrong("has an @ in its user name, which is reserved for Kerberos principals")
-        }
         _ if name.chars().any(char::is_control) => wrong("has a control character in its user name"),
         _ => Ok(()),
     }

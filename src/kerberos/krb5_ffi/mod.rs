@@ -353,6 +353,11 @@ impl Drop for MemoryCache {
 /// A `FreeFn` that does nothing, for an object that is freed elsewhere.
 unsafe fn no_free(_: *mut c_void, _: *mut c_void) {}
 
+/// Fails if libkrb5 rejects krb5.conf.
+pub(super) fn check_profile() -> Result<(), KrbError> {
+    Krb5Context::new().map(drop)
+}
+
 /// Returns the default realm from krb5.conf.
 ///
 /// # Errors

@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use super::AllowedPrincipals;
 use super::judge::dynamic_name_mapper;
 use super::prefetch::{LearnerLogin, MemberNaming};
+use super::{AllowedPrincipals, HostNaming};
 use crate::config::Settings;
 use crate::config::jaas::{LoginModule, LoginModuleKind};
 use crate::config::quorum::Ensemble;
@@ -25,6 +25,7 @@ use crate::kerberos::digest_md5::{DigestConfig, QUORUM, forbidden_by_fips};
 use crate::kerberos::errors::KerberosError;
 use crate::kerberos::initiator::{Initiator, InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
 use crate::kerberos::keytab::{self, KeytabEntry};
+use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslServerConfig};
 use crate::kerberos::{default_realm, keytab_of};
 
@@ -138,18 +139,23 @@ pub(super) fn allowed_principals(
     let learner = learner_principal(settings);
     let name = learner.as_deref().unwrap_or(own);
     let ensemble = &settings.quorum.ensemble;
-    AllowedPrincipals::for_hosts(&with_realm(name)?, hosts(ensemble)).map_err(|what| {
-        KerberosError::config(what, "set quorum.auth.allowedPrincipals to the principals of the servers")
-    })
+    let allowed =
+        AllowedPrincipals::for_hosts(&with_realm(settings, name)?, hosts(ensemble)).map_err(|what| {
+            KerberosError::config(what, "set quorum.auth.allowedPrincipals to the principals of the servers")
+        })?;
+    Ok(allowed.with_naming(HostNaming::of(settings)))
 }
 
 /// Appends the default realm to a principal that has none.
-pub(super) fn with_realm(principal: &str) -> Result<String, KerberosError> {
+pub(super) fn with_realm(settings: &Settings, principal: &str) -> Result<String, KerberosError> {
     if principal.contains('@') {
         return Ok(principal.to_owned());
     }
-    let realm = default_realm().map_err(|e| {
-        KerberosError::config(e.to_string(), "include the realm in the principal, as in name/host@REALM")
+    let realm = default_realm(settings, &Krb5Conf::of_process()).ok_or_else(|| {
+        KerberosError::config(
+            format!("{principal} has no realm, and there is no default realm"),
+            "include the realm in the principal, as in name/host@REALM",
+        )
     })?;
     Ok(format!("{principal}@{realm}"))
 }
@@ -194,7 +200,7 @@ pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, Kerber
     let naming = MemberNaming {
         service: sasl.service_principal.clone(),
         realm: sasl.server_realm.clone(),
-        canonicalize: sasl.canonicalize_host_names,
+        hosts: HostNaming::of(settings),
     };
     Ok(Some(LearnerLogin::new(Initiator::new(outward), naming)))
 }

@@ -10,7 +10,7 @@
 use super::config::{
     allowed_principals, learner_login, learner_principal, section, server_logins, with_realm,
 };
-use super::{AuthLearner, AuthServer, LearnerStep, ServerStep, token_verifier};
+use super::{AuthLearner, AuthServer, HostNaming, LearnerStep, ServerStep, token_verifier};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::jaas::LoginModuleKind;
@@ -82,7 +82,7 @@ fn refused_password(settings: &Settings) -> Result<Option<AuthRefusal>, Kerberos
 /// Warns if the other members would not recognize this member's principal as that of an ensemble member.
 fn unknown_principal(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let Some(principal) = learner_principal(settings) else { return Ok(None) };
-    let principal = with_realm(&principal)?;
+    let principal = with_realm(settings, &principal)?;
     let quorum = &settings.quorum;
     let takes = section(settings, &quorum.sasl.server_login_context)?.1.kerberos().unwrap_or_default();
     let mut members = allowed_principals(settings, takes.principal.as_deref())?;
@@ -118,27 +118,24 @@ fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, Kerber
     let mut held =
         keytab_of(&login).and_then(|path| keytab::read(&path).ok()).unwrap_or_default().principals();
     held.push(principal.clone());
-    // The canonical host name cannot be known without a DNS lookup, so in that case compare only the service
-    // names.
-    let host_is_unknown = quorum.sasl.canonicalize_host_names && pattern.contains("_HOST");
-    let is_held = |requested: &str| {
-        held.iter().map(|name| without_realm(name)).any(|name| {
-            name.eq_ignore_ascii_case(requested)
-                || host_is_unknown && name.split('/').next() == requested.split('/').next()
-        })
+    let is_held = |requested: &String| {
+        held.iter().any(|name| without_realm(name).eq_ignore_ascii_case(without_realm(requested)))
     };
+    let naming = HostNaming::of(settings);
     for address in &own_line.addresses {
-        let requested =
-            ServiceRule::between_servers(pattern, &address.host, None).principal.unwrap_or_default();
-        if is_held(without_realm(&requested)) {
+        naming.refresh(&address.host);
+        let principal_of = |name: &String| ServiceRule::between_servers(pattern, name, None).principal;
+        let candidates: Vec<String> = naming.names(&address.host).iter().filter_map(principal_of).collect();
+        let Some(requested) = candidates.first().filter(|_| !candidates.iter().any(is_held)) else {
             continue;
-        }
+        };
         let remedy = match own.split_once('/') {
-            Some((service, host)) if host.eq_ignore_ascii_case(&address.host) => {
+            Some((service, host)) if naming.is_name_of(&address.host, host) => {
                 format!("set this on every server: quorum.auth.kerberos.servicePrincipal={service}/_HOST")
             }
             _ => format!(
-                "make the hosts in the server.N lines match those in the principals, and use _HOST in \
+                "make the hosts in the server.N lines match those in the principals (for aliases and \
+                 addresses, set kerberos.canonicalizeHostNames=true and check reverse DNS), and use _HOST in \
                  quorum.auth.kerberos.servicePrincipal; if all servers share this principal, set that \
                  key to {own}"
             ),

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use super::HostNaming;
+
 /// The principals that may join the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AllowedPrincipals {
@@ -20,6 +22,7 @@ pub enum AllowedPrincipals {
         realm: String,
         /// The hosts in the `server.N` lines, in lower case.
         hosts: BTreeSet<String>,
+        naming: HostNaming,
     },
 }
 
@@ -38,7 +41,25 @@ impl AllowedPrincipals {
         let (name, realm) = own.rsplit_once('@').filter(|(_, realm)| !realm.is_empty()).ok_or_else(wrong)?;
         let name = name.split('/').next().filter(|n| !n.is_empty()).ok_or_else(wrong)?;
         let hosts = hosts.into_iter().map(str::to_lowercase).collect();
-        Ok(AllowedPrincipals::EnsembleHosts { name: name.to_owned(), realm: realm.to_owned(), hosts })
+        Ok(AllowedPrincipals::EnsembleHosts {
+            name: name.to_owned(),
+            realm: realm.to_owned(),
+            hosts,
+            naming: HostNaming::AsConfigured,
+        })
+    }
+
+    #[must_use]
+    pub(super) fn with_naming(mut self, new: HostNaming) -> AllowedPrincipals {
+        if let AllowedPrincipals::EnsembleHosts { naming, .. } = &mut self {
+            *naming = new;
+        }
+        self
+    }
+
+    /// Returns whether `name`, the host in a principal, stands for `host` from a `server.N` line.
+    pub(crate) fn is_name_of(&self, host: &str, name: &str) -> bool {
+        matches!(self, AllowedPrincipals::EnsembleHosts { naming, .. } if naming.is_name_of(host, name))
     }
 
     /// Returns the host component of a principal, if principals are authorized by their host. Returns `None`
@@ -56,21 +77,31 @@ impl AllowedPrincipals {
     pub(crate) fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> AllowedPrincipals {
         match self {
             AllowedPrincipals::Listed(list) => AllowedPrincipals::Listed(list.clone()),
-            AllowedPrincipals::EnsembleHosts { name, realm, .. } => AllowedPrincipals::EnsembleHosts {
-                name: name.clone(),
-                realm: realm.clone(),
-                hosts: hosts.into_iter().map(str::to_lowercase).collect(),
-            },
+            AllowedPrincipals::EnsembleHosts { name, realm, naming, .. } => {
+                AllowedPrincipals::EnsembleHosts {
+                    naming: *naming,
+                    name: name.clone(),
+                    realm: realm.clone(),
+                    hosts: hosts.into_iter().map(str::to_lowercase).collect(),
+                }
+            }
         }
     }
 
-    /// Returns whether this full principal may join.
+    /// Returns whether this full principal may join. With canonical host names, this may block on DNS if
+    /// the principal has the right service name and realm, but an unknown host.
     pub(crate) fn allows(&self, principal: &str) -> bool {
         match self {
             AllowedPrincipals::Listed(list) => list.contains(principal),
-            AllowedPrincipals::EnsembleHosts { name, realm, hosts } => {
-                let Some((theirs, host)) = split(principal, realm) else { return false };
-                theirs == name && hosts.contains(&host.to_lowercase())
+            AllowedPrincipals::EnsembleHosts { name, realm, hosts, naming } => {
+                let Some((_, host)) = split(principal, realm).filter(|(theirs, _)| theirs == name) else {
+                    return false;
+                };
+                let is_known = || hosts.iter().any(|configured| naming.is_name_of(configured, host));
+                if !is_known() {
+                    naming.search(hosts, host);
+                }
+                is_known()
             }
         }
     }

@@ -18,6 +18,7 @@
 mod config;
 mod doubts;
 mod drive;
+mod host_names;
 mod judge;
 mod learner;
 mod members;
@@ -31,6 +32,7 @@ pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use doubts::config_warning;
 pub use drive::{DriveError, drive_learner, drive_server};
+pub use host_names::HostNaming;
 pub use judge::{member_name_mapper, token_verifier};
 pub use learner::{AuthLearner, LearnerStep};
 pub use members::AllowedPrincipals;

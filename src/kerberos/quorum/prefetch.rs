@@ -9,7 +9,6 @@
 //! * A ticket is used until it expires or its replacement has been obtained.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,10 +16,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
+use super::HostNaming;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::{Conversation, Initiator, ServiceRule};
-use crate::kerberos::krb5_ffi::canonical_host;
-use crate::kerberos::tickets::{ServiceTicket, TicketOffer, unix_seconds};
+use crate::kerberos::tickets::{ServiceTicket, TicketOffer, ValidTicket, unix_seconds};
 use crate::limits::{PEER_TICKET_CHECK_MAX_S, PEER_TICKET_RENEWALS, TICKET_REPLACE_PAUSE_S};
 
 /// Maps the host of a member to its principal.
@@ -29,16 +28,31 @@ pub(super) struct MemberNaming {
     /// `quorum.auth.kerberos.servicePrincipal`.
     pub service: String,
     pub realm: Option<String>,
-    pub canonicalize: bool,
+    pub hosts: HostNaming,
 }
 
 impl MemberNaming {
-    /// Returns the rule for the member at `host`. May block on DNS.
-    fn rule(&self, host: &str) -> ServiceRule {
-        // If canonicalization yields only an IP address, keep the configured host.
-        let named = |found: &String| found.parse::<IpAddr>().is_err();
-        let canonical = self.canonicalize.then(|| canonical_host(host).ok().filter(named)).flatten();
-        ServiceRule::between_servers(&self.service, canonical.as_deref().unwrap_or(host), self.realm.clone())
+    fn rule(&self, name: &str) -> ServiceRule {
+        ServiceRule::between_servers(&self.service, name, self.realm.clone())
+    }
+
+    /// Obtains a ticket for the first known name of `host` that has a principal, and returns it with its rule.
+    /// `previous` is the rule of the ticket that is being replaced, and is the last resort.
+    fn ticket(
+        &self,
+        granting: &ValidTicket,
+        host: &str,
+        previous: Option<ServiceRule>,
+    ) -> Result<(ServiceTicket, ServiceRule), AuthRefusal> {
+        let mut rules: Vec<ServiceRule> = self.hosts.names(host).iter().map(|name| self.rule(name)).collect();
+        rules.extend(previous.filter(|rule| !rules.contains(rule)));
+        rules.dedup();
+        let fetch = |rule: ServiceRule| {
+            Ok((granting.service_ticket(Initiator::principal_of(granting, &rule, host))?, rule))
+        };
+        let mut attempts = rules.into_iter().map(fetch);
+        let preferred = attempts.next().expect("a host has at least its configured name");
+        preferred.or_else(|refusal| attempts.find_map(Result::ok).ok_or(refusal))
     }
 }
 
@@ -88,10 +102,18 @@ impl LearnerLogin {
     pub fn begin(&self, host: &str) -> Result<Conversation, AuthRefusal> {
         let PeerTickets { initiator, naming, by_host } = &*self.tickets;
         let prefetched = by_host.lock().get(host).cloned().flatten();
-        match prefetched.filter(|held| unix_seconds() < held.ticket.ends()) {
-            Some(held) => initiator.begin_with(held.ticket, TicketOffer::new(&self.requests)),
-            None => initiator.begin_for(&naming.rule(host), host),
+        if let Some(held) = prefetched.filter(|held| unix_seconds() < held.ticket.ends()) {
+            return initiator.begin_with(held.ticket, TicketOffer::new(&self.requests));
         }
+        let (Some(source), HostNaming::Canonical) = (initiator.tickets(), naming.hosts) else {
+            return initiator.begin_for(&naming.rule(host), host);
+        };
+        let granting = source.ready()?;
+        if !naming.hosts.is_resolved(host) {
+            naming.hosts.refresh(host);
+        }
+        let (ticket, _) = naming.ticket(&granting, host, None)?;
+        initiator.begin_with(ticket, source.offer())
     }
 
     /// Sets the hosts for which tickets are kept ready. The tickets are obtained in the background.
@@ -164,6 +186,7 @@ impl PeerTickets {
         let mut due = self.by_host.lock().clone();
         due.retain(|_, held| replace_all || held.as_ref().is_none_or(|held| held.due <= now));
         let Some(source) = self.initiator.tickets().filter(|_| !due.is_empty()) else { return Ok(()) };
+        due.keys().for_each(|host| self.naming.hosts.refresh(host));
         if due.values().any(Option::is_some) {
             // A service ticket expires no later than the ticket-granting ticket that it was obtained with.
             // If that one cannot be replaced, it may still be good for a new service ticket.
@@ -172,25 +195,11 @@ impl PeerTickets {
         let granting = source.ready()?;
         let mut outcome = Ok(());
         for (host, held) in due {
-            let fetch = |rule: ServiceRule| {
-                let ticket = granting.service_ticket(Initiator::principal_of(&granting, &rule, &host))?;
-                let interval = (ticket.ends() - now) / PEER_TICKET_RENEWALS;
-                Ok(PrefetchedTicket {
-                    ticket,
-                    rule,
-                    due: now + interval.max(TICKET_REPLACE_PAUSE_S.cast_signed()),
-                })
-            };
-            // When a lookup fails, libkrb5 returns the name that it has so far instead of an error. Keep the
-            // previous principal if DNS is down, or if the KDC does not know the new one.
-            let fetched: Result<_, AuthRefusal> =
-                match held.map(|held| held.rule).filter(|_| self.naming.canonicalize) {
-                    Some(previous) if (host.as_str(), 0).to_socket_addrs().is_err() => fetch(previous),
-                    Some(previous) => fetch(self.naming.rule(&host)).or_else(|_| fetch(previous)),
-                    None => fetch(self.naming.rule(&host)),
-                };
-            match fetched {
-                Ok(fetched) => {
+            match self.naming.ticket(&granting, &host, held.map(|held| held.rule)) {
+                Ok((ticket, rule)) => {
+                    let interval = (ticket.ends() - now) / PEER_TICKET_RENEWALS;
+                    let due = now + interval.max(TICKET_REPLACE_PAUSE_S.cast_signed());
+                    let fetched = PrefetchedTicket { ticket, rule, due };
                     // The old ticket is dropped after the lock is released, because that reads krb5.conf.
                     let _old = self.by_host.lock().get_mut(&host).and_then(|held| held.replace(fetched));
                 }

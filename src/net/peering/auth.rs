@@ -227,7 +227,7 @@ impl PeerAuth {
         // An id that is in no configuration, such as that of a server about to join, has no hosts to compare
         // with.
         if lines.peek().is_none()
-            || lines.any(|m| m.addresses.iter().any(|a| a.host.eq_ignore_ascii_case(host)))
+            || lines.any(|m| m.addresses.iter().any(|a| allowed.is_name_of(&a.host, host)))
         {
             return Ok(());
         }

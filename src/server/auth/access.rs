@@ -12,6 +12,7 @@ use crate::auth::enforce;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
 use crate::error::ExitCode;
+use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::pool::AuthThreadPool;
 use crate::kerberos::server::{KerberosMetrics, SaslServer};
 use crate::kerberos::{self, KerberosError};
@@ -19,18 +20,15 @@ use crate::limits::SKEW_WARNING_MS;
 use crate::metrics::Metrics;
 use crate::server::failure::ServerFailure;
 
-/// Builds the policy that maps authenticated names to ACL ids. `default_realm` is the default realm from
-/// krb5.conf, if there is one.
+/// Builds the policy that maps authenticated names to ACL ids.
 ///
 /// # Errors
 ///
 /// Returns an error if a mapping rule is invalid or the authentication settings contradict each other.
-pub(crate) fn name_policy(
-    settings: &Settings,
-    default_realm: Option<&str>,
-) -> Result<Arc<NamePolicy>, ServerFailure> {
+pub(crate) fn name_policy(settings: &Settings) -> Result<Arc<NamePolicy>, ServerFailure> {
     let refused = |why: String| ServerFailure::new(ExitCode::Invocation, format!("refused: {why}"));
-    let names = NamePolicy::new(&settings.auth, default_realm).map_err(|bad| refused(bad.to_string()))?;
+    let names =
+        kerberos::name_policy(settings, &Krb5Conf::of_process()).map_err(|bad| refused(bad.to_string()))?;
     match enforce::configuration_error(&settings.auth, &names) {
         Some(why) => Err(refused(why)),
         None => Ok(Arc::new(names)),
@@ -70,11 +68,19 @@ pub(crate) fn mechanisms(
     names: &Arc<NamePolicy>,
     metrics: &Arc<Metrics>,
 ) -> Result<Option<Mechanisms>, ServerFailure> {
+    if let Some(warning) = kerberos::library_warning() {
+        warn!("{warning}");
+    }
+    if names.own_realm().is_some() {
+        for warning in names.warnings(&Krb5Conf::of_process().known_realms()) {
+            warn!("security.auth_to_local: {warning}");
+        }
+    }
     let Some(server) = sasl_server(settings, names, Arc::new(KerberosMeters(Arc::clone(metrics))))? else {
         return Ok(None);
     };
     let realm = names.default_realm().unwrap_or("none");
-    let others = if names.allows_other_realms() { "by full principal" } else { "refused" };
+    let others = if names.allows_other_realms() { "accepted" } else { "refused" };
     let mapped = names.mapped_realms().join(",");
     info!(default_realm = realm, mapped_realms = %mapped, other_realms = others, "SASL authentication is enabled for clients");
     let threads = AuthThreadPool::start()

@@ -14,7 +14,6 @@ use rustix::fs::{Access, access as may};
 
 use crate::config::Settings;
 use crate::error::ExitCode;
-use crate::kerberos;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::net::peering::PeerAuth;
 use crate::os::disk::RealDisk;
@@ -39,7 +38,7 @@ pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     settings.storage.data_dir.push("rehearsal");
     let settings = &settings;
     let mut found = vec![start::validate(settings), SecureClients::new(settings).map(drop)];
-    match access::name_policy(settings, kerberos::default_realm().ok().as_deref()) {
+    match access::name_policy(settings) {
         Ok(names) => {
             found.push(access::sasl_server(settings, &names, Arc::new(NoKerberosMetrics)).map(drop));
             found.push(admin::check_credentials(settings, &names));

@@ -41,7 +41,6 @@ use crate::driver::{
     SnapshotPolicy,
 };
 use crate::error::ExitCode;
-use crate::kerberos;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS, PROGRESS_LOGGED_MS};
 use crate::metrics::{Metrics, Provider};
 use crate::net::election::Inquiries;
@@ -216,7 +215,7 @@ impl Starting {
         open_files: Option<u64>,
         failed: UnboundedSender<ServerFailure>,
     ) -> Result<Starting, ServerFailure> {
-        let names = access::name_policy(&settings, kerberos::default_realm().ok().as_deref())?;
+        let names = access::name_policy(&settings)?;
         let tls = SecureClients::new(&settings)?;
         let plain = ClientPort::plain(&settings, &tls).map(ClientPort::bind).transpose()?;
         let secure = ClientPort::secure(&settings, &tls).map(ClientPort::bind).transpose()?;

@@ -72,8 +72,8 @@ pub mod principals {
         let explained = policy().explain(&text);
         assert_eq!(explained.outcome, policy().id_of(&text));
         if let Ok(id) = explained.outcome {
-let realm = name.expect("what has an id is a principal").realm;
-assert!(id.ends_with(&format!("@{realm}")), "{id}: a short name never crosses realms");
+            let realm = name.expect("what has an id is a principal").realm;
+            assert!(id.ends_with(&format!("@{realm}")), "{id}: a short name never crosses realms");
         }
         let _ = policy().id_of_user(&text);
     }

@@ -29,14 +29,12 @@ public class Names {
         } catch (Exception e) {
             return "BADRULES";
         }
-        String unmapped = "\u0001unmapped";
-        AuthorizeCallback ask = new AuthorizeCallback(name, unmapped);
+        AuthorizeCallback ask = new AuthorizeCallback(name, name);
         try {
             new SaslServerCallbackHandler(Map.of()).handle(new Callback[] {ask});
         } catch (Exception e) {
             return "FAIL";
         }
-        String id = ask.getAuthorizedID();
-        return unmapped.equals(id) ? "FAIL" : "OK\t" + id;
+        return "OK\t" + ask.getAuthorizedID();
     }
 }

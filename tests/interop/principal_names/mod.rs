@@ -1,9 +1,9 @@
 //! Maps Kerberos principals to ids with `auth_to_local` rules, using both ZooKeeper 3.9.6's classes and
 //! Oxkeeper's, and compares the results.
 //!
-//! If both produce an id, the ids must be equal. A principal that no rule maps keeps its full name, as it
-//! does on a ZooKeeper server. Oxkeeper may reject a name that ZooKeeper accepts only if the principal is
-//! malformed, or if it maps to an empty name or to `super`.
+//! The results must be equal, except for the differences that [`classify`] lists.
+
+mod patterns;
 
 use crate::need;
 use crate::support;
@@ -11,9 +11,11 @@ use crate::support;
 use oxkeeper::auth::names::{NamePolicy, Principal, SUPER};
 use oxkeeper::auth::reason::Reason;
 use oxkeeper::config::settings::AuthSettings;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use support::dirs::Dir;
+use support::rng::Rng;
 use support::{Kind, java, process};
 
 const REALM: &str = "EXAMPLE.COM";
@@ -50,6 +52,19 @@ const RULES: &[&str] = &[
     r"RULE:[1:$1](.*)s/.*// DEFAULT",
     r"RULE:[001:$1](\x62ob) RULE:[1:$1](\u0061.*) DEFAULT",
     r"RULE:[1:pre$1post$1] DEFAULT",
+    r"RULE:[1:$1@$0](.*@\QOTHER.REALM\E$)s/@\QOTHER.REALM\E$//RULE:[2:$1@$0](.*@\QOTHER.REALM\E$)s/@.*//DEFAULT",
+    r"RULE:[2:$1/$2@$0](.*/.*@OTHER[.]REALM|.*@EXAMPLE.COM)s/\x2f.*//",
+    r"RULE:[1:$1@$0](.*@.*\.REALM)s/@.*// DEFAULT",
+    r"RULE:[1:$1@$0]s/(?i)@example\.com$//",
+    r"RULE:[1:$1@$0]s/(?<user>[^@]+)@(?<realm>\w+).*/${realm}_${user}/",
+    r"RULE:[1:$1]s/(?x) b \  [ a - c ] + # comment/x/",
+    r"RULE:[1:$1]s/(?:(a)|(b)|.)+/$1-$2/",
+    r"RULE:[1:$2] DEFAULT",
+    r"RULE:[1:$3] DEFAULT",
+    r"RULE:[2:$] DEFAULT",
+    r"RULE:[1:$1]s/b/$1/ DEFAULT",
+    r"RULE:[1:$1]s/b/${x}/ DEFAULT",
+    r"RULE:[1:$1]s/b/\/ DEFAULT",
 ];
 
 /// Rules that both implementations reject.
@@ -102,8 +117,23 @@ const NAMES: &[&str] = &[
     "bob$1@EXAMPLE.COM",
 ];
 
+/// The principals for [`patterns::LISTED`] and for random patterns. The latter are ASCII, because the meaning
+/// of `\b` for other letters depends on the version of Java.
+const PATTERN_NAMES: [&str; 7] = [
+    "b@EXAMPLE.COM",
+    "bob@EXAMPLE.COM",
+    "baaac@EXAMPLE.COM",
+    "b_o.b-1@EXAMPLE.COM",
+    "HDFShdfsSbb1@EXAMPLE.COM",
+    "üÜßΩωж中٣€@EXAMPLE.COM",
+    "[a] {#&~^$:}@EXAMPLE.COM",
+];
+const RANDOM_NAMES: [&str; 4] =
+    ["aab@EXAMPLE.COM", "ababba@EXAMPLE.COM", "bAa.a-1b@EXAMPLE.COM", "aaaa-bb@EXAMPLE.COM"];
+
+#[derive(Debug)]
 struct Case {
-    rules: &'static str,
+    rules: String,
     host: bool,
     realm: bool,
     name: &'static str,
@@ -111,10 +141,22 @@ struct Case {
 
 fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
-    for (r, rules) in RULES.iter().chain(BAD).enumerate() {
-        for (n, name) in NAMES.iter().enumerate() {
-            cases.push(Case { rules, host: (r + n) % 4 == 1, realm: (r + n) % 4 >= 2, name });
+    let mut add = |rules: &str, names: &[&'static str], host, realm| {
+        cases.extend(names.iter().map(|name| Case { rules: rules.to_owned(), host, realm, name }));
+    };
+    for rules in RULES.iter().chain(BAD) {
+        for (host, realm) in [(false, false), (false, true), (true, false), (true, true)] {
+            add(rules, NAMES, host, realm);
         }
+    }
+    for pattern in patterns::LISTED.split_whitespace().chain(patterns::UNSUPPORTED) {
+        add(&format!("RULE:[1:$1]s/{pattern}/<$0>/g"), &PATTERN_NAMES, true, true);
+        add(&format!("RULE:[1:$1]({pattern}.*)"), &PATTERN_NAMES, true, true);
+    }
+    let mut rng = Rng::new(1);
+    for _ in 0..3000 {
+        let pattern = format!("(.??)(?:{})", patterns::random(&mut rng, 2));
+        add(&format!("RULE:[1:$1]s/{pattern}/<$1:$0>/g"), &RANDOM_NAMES, true, true);
     }
     cases
 }
@@ -138,46 +180,58 @@ fn java(cases: &[Case]) -> Result<Vec<String>, String> {
 
 /// Maps one case with Oxkeeper. The error is `None` if the rules are invalid, and otherwise the reason why
 /// the principal was rejected.
-fn ours(case: &Case) -> Result<String, Option<Reason>> {
-    let realms = ["EXAMPLE.COM", "OTHER.REALM", "example.com", "72C0CF82_CD45"];
+fn ours(case: &Case, allowed_realms: &[&str]) -> Result<String, Option<Reason>> {
     let auth = AuthSettings {
-        auth_to_local: case.rules.to_owned(),
+        auth_to_local: case.rules.clone(),
         kerberos_remove_host_from_principal: case.host,
         kerberos_remove_realm_from_principal: case.realm,
-        kerberos_allowed_realms: realms.map(str::to_owned).to_vec(),
+        kerberos_allowed_realms: allowed_realms.iter().map(ToString::to_string).collect(),
         ..AuthSettings::default()
     };
     let policy = NamePolicy::new(&auth, Some(REALM)).map_err(|_| None)?;
     policy.id_of(case.name).map_err(|refusal| Some(refusal.reason))
 }
 
+/// Compares Oxkeeper's result with Java's answer. Returns `None` for a difference that is not intended.
+fn classify(case: &Case, java: &str) -> Option<&'static str> {
+    let theirs = java.strip_prefix("OK\t");
+    let realm = case.name.rsplit('@').next().unwrap_or_default();
+    let is_reserved = |id: &str| id == SUPER || id.split(['/', '@']).next() == Some("");
+    let is_unsupported = patterns::UNSUPPORTED.iter().any(|pattern| case.rules.contains(pattern));
+    match (ours(case, &[]), theirs) {
+        (Ok(id), Some(theirs)) if id == theirs => Some("same id"),
+        (Err(None), None) if java == "BADRULES" => Some("same: the rules are rejected"),
+        (Err(Some(_)), None) if java == "FAIL" => Some("same: the principal is refused"),
+        (Err(None), _) if is_unsupported => Some("different: unsupported syntax"),
+        (Err(Some(_)), Some(_)) if Principal::parse(case.name).is_err() => {
+            Some("different: malformed principal")
+        }
+        (Err(Some(_)), Some(theirs)) if is_reserved(theirs) => Some("different: empty or reserved id"),
+        (Ok(id), Some(theirs)) if id == case.name && case.realm && realm != REALM => {
+            let is_fixed_by_listing = ours(case, &[realm]).map_or(is_reserved(theirs), |id| id == theirs);
+            is_fixed_by_listing.then_some("different: the rule ignores the realm")
+        }
+        _ => None,
+    }
+}
+
 #[test]
 fn ids_match_javas_and_no_additional_names_are_accepted() {
     let cases = cases();
-    assert!(cases.len() >= 200);
     let answers = need!("names against Java", java(&cases));
     assert_eq!(answers.len(), cases.len());
-    let mut same = 0;
-    let mut stricter = 0;
+    let mut counts = BTreeMap::new();
+    let mut unintended = Vec::new();
     for (case, java) in cases.iter().zip(&answers) {
-        let what = format!("{:?} {:?} -> Java: {java}", case.rules, case.name);
-        match (java.split_once('\t'), ours(case)) {
-            (Some((_, theirs)), Ok(id)) => {
-                assert_eq!(id, theirs, "{what}");
-                same += 1;
-            }
-            (None, Ok(id)) => assert!(java == "FAIL" && id == case.name, "{what}, ours: {id}"),
-            (None, Err(reason)) => assert_eq!(java == "BADRULES", reason.is_none(), "{what}: {reason:?}"),
-            (Some((_, theirs)), Err(reason)) => {
-                let no_name = Principal::parse(case.name).is_err();
-                let short = theirs.split(['/', '@']).next();
-                assert!(no_name || theirs == SUPER || short == Some(""), "{what}, ours: {reason:?}");
-                stricter += 1;
-            }
+        match classify(case, java) {
+            Some(kind) => *counts.entry(kind).or_insert(0) += 1,
+            None => unintended.push(format!("{case:?}: Java {java}, ours {:?}", ours(case, &[]))),
         }
     }
-    println!("{} cases: {same} ids the same, {stricter} refused beyond Java", cases.len());
-    assert!(same > 200 && stricter > 0);
+    let rules = cases.chunk_by(|a, b| a.rules == b.rules).count();
+    println!("{rules} rule sets, {} cases: {counts:#?}", cases.len());
+    assert!(unintended.is_empty(), "{}", unintended.join("\n"));
+    assert!(counts["same id"] > cases.len() * 2 / 3);
 }
 
 /// Hadoop and Kafka support the suffixes `/L` and `/U`, but ZooKeeper does not.

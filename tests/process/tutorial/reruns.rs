@@ -89,8 +89,10 @@ fn replace_the_link(site: &Site) {
 #[test]
 fn an_ensemble_that_the_previous_release_set_up_is_maintained() {
     let part = "a setup directory of the previous release";
-    let previous =
-        need!(part, std::env::var("OXKEEPER_PREVIOUS_BINARY").map_err(|_| "`make upgrade` runs it".to_owned()));
+    let previous = need!(
+        part,
+        std::env::var("OXKEEPER_PREVIOUS_BINARY").map_err(|_| "`make upgrade` runs it".to_owned())
+    );
     let previous = std::fs::canonicalize(previous).unwrap().display().to_string();
     let mut site = need!(part, Site::start(&THREE));
     site.run(ADMIN, &manual::step("generate").concat().replacen("oxkeeper", &previous, 1));

@@ -45,3 +45,16 @@ fn check_warns_about_principals_that_prevent_a_quorum() {
     assert!(reported.contains(&line), "{reported}");
     assert_fixed_by("a shared principal", &mut group, &line);
 }
+
+#[test]
+fn members_find_the_kdc_through_javas_properties() {
+    need!("logins between members by Kerberos", available());
+    let mut group = two_members(Security::KERBEROS).expect("two members");
+    let realm = group.site.realm().expect("a realm");
+    std::fs::write(realm.krb5_conf(), "[libdefaults]\ndns_lookup_kdc = false\nudp_preference_limit = 1\n")
+        .expect("a file");
+    group.lines.push(format!("java.security.krb5.realm={REALM}"));
+    group.lines.push(format!("java.security.krb5.kdc=127.0.0.1:{}", realm.kdc_port()));
+    change_jaas(&group, &format!("@{REALM}"), "");
+    assert_eq!(start_and_expect("no realm in krb5.conf", &mut group, None), "");
+}

@@ -54,3 +54,27 @@ fn check_predicts_the_identity_of_users_from_each_realm() {
         }
     }
 }
+
+#[test]
+fn users_get_short_names_from_every_source_of_the_realm() {
+    let site = need!("sources of the realm", Site::new("OWN.TEST", &["alice"]));
+    let usual = std::fs::read_to_string(site.realm.krb5_conf()).expect("krb5.conf");
+    let foreign = usual.replace("default_realm = OWN", "default_realm = CORP");
+    for (conf, line, is_copied) in [
+        (foreign.clone(), "security.auth_to_local=RULE:[1:$1]", false),
+        (foreign, "java.security.krb5.realm=OWN.TEST", false),
+        (format!(" {usual}"), "", true),
+        (usual.replace("rdns = false", "rdns ="), "", true),
+    ] {
+        let path = site.realm.path("server.conf");
+        std::fs::write(&path, &conf).expect("a file");
+        let mut spec = site.spec().cfg(line).cfg("kerberos.removeRealmFromPrincipal=true");
+        spec.flags.retain(|flag| !flag.contains("krb5.conf"));
+        let server =
+            start(Kind::Oxkeeper, &spec.flag(&format!("-Djava.security.krb5.conf={}", path.display())));
+        let report = server.check_output();
+        assert!(report.contains("alice@OWN.TEST is sasl:alice in ACLs"), "{conf}\n{report}");
+        assert_eq!(report.contains("uses a corrected copy"), is_copied, "{conf}\n{report}");
+        assert_eq!(login(&site, &server, "alice@OWN.TEST").as_deref(), Some("alice"), "{}", server.log());
+    }
+}

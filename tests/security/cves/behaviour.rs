@@ -105,6 +105,8 @@ fn walk(path: &Path, found: &mut Vec<(PathBuf, String)>) {
     }
 }
 
+/// The address of a peer is never looked up. `kerberos/quorum/host_names.rs` looks up only the hosts in the
+/// `server.N` lines, and only with `kerberos.canonicalizeHostNames`.
 #[test]
 fn no_decision_asks_for_the_name_of_an_address() {
     let modules = [

@@ -4,6 +4,7 @@
 //! Every test creates its own realm. No test may read the machine's Kerberos configuration.
 
 mod acceptor;
+mod aliases;
 pub(crate) mod client;
 pub(crate) mod inside;
 mod machine_account;

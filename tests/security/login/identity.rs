@@ -111,6 +111,17 @@ fn a_rule_maps_the_name_and_a_full_principal_is_super() {
     same_on_both("RULE.TEST", "nn/h", adjust, "'sasl,'");
 }
 
+#[test]
+fn a_short_name_from_a_quoted_rule_is_super() {
+    let adjust = |spec: Spec| {
+        spec.flag(r"-Dzookeeper.security.auth_to_local=RULE:[2:$1@$0](nn@\QSHORT.TEST\E$)s/.*/hdfs/")
+            .cfg("kerberos.removeHostFromPrincipal=true")
+            .cfg("kerberos.removeRealmFromPrincipal=true")
+            .flag("-Dzookeeper.superUser=hdfs")
+    };
+    same_on_both("SHORT.TEST", "nn/h", adjust, "'sasl,'");
+}
+
 /// Runs `SCRIPT` as a DIGEST-MD5 user against both servers, asserts that the results are equal, and returns
 /// them. ZooKeeper's client and server support DIGEST-MD5 only when FIPS mode is off.
 fn as_digest_user(user: &str, password: &str) -> Vec<String> {

@@ -133,7 +133,10 @@ impl CharSet {
         let java = JAVA_PROPERTIES.iter().find(|(known, _)| known.eq_ignore_ascii_case(bare));
         let class = match (posix, java) {
             (Some((_, bounds, _)), _) if bare == name && !unicode => {
-                return Some(ranges(bounds, if ignore_case { CaseFolding::Ascii } else { CaseFolding::None }));
+                return Some(ranges(
+                    bounds,
+                    if ignore_case { CaseFolding::Ascii } else { CaseFolding::None },
+                ));
             }
             (Some((_, _, class)), _) | (_, Some((_, class))) => (*class).to_owned(),
             (None, None) => format!(r"\p{{{bare}}}"),

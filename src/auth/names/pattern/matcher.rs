@@ -39,11 +39,19 @@ enum Instruction {
     /// Stores the current position in a register.
     Mark(usize),
     /// Sets a group to the text since the position in the register `start`.
-    Capture { group: usize, start: usize },
+    Capture {
+        group: usize,
+        start: usize,
+    },
     Clear(usize),
     /// Decides between another iteration and `exit`. The registers hold the number of iterations, and the
     /// position at which the latest one began.
-    Loop { times: Repetition, count: usize, start: usize, exit: usize },
+    Loop {
+        times: Repetition,
+        count: usize,
+        start: usize,
+        exit: usize,
+    },
     /// Runs the following instructions as a separate match, and then continues with the given one.
     Isolated(Isolation, usize),
     Accept,
@@ -237,7 +245,9 @@ impl<'a> Matcher<'a> {
     fn run_isolated(&mut self, kind: Isolation, pc: usize, at: usize) -> Result<Option<usize>, MatchLimit> {
         match kind {
             Isolation::Atomic => self.run(pc, at, None),
-            Isolation::LookAhead { expected } => Ok((self.run(pc, at, None)?.is_some() == expected).then_some(at)),
+            Isolation::LookAhead { expected } => {
+                Ok((self.run(pc, at, None)?.is_some() == expected).then_some(at))
+            }
             Isolation::LookBehind { expected } => {
                 for start in (0..=at).rev() {
                     if self.run(pc, start, Some(at))?.is_some() {

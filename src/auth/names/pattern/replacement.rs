@@ -31,7 +31,9 @@ impl Replacement {
         while let Some(c) = chars.next() {
             parts.push(match c {
                 '\\' => ReplacementPart::Char(chars.next().ok_or(ReplacementError::Backslash)?),
-                '$' => ReplacementPart::Group(parse_group(&mut chars, from).ok_or(ReplacementError::UnknownGroup)?),
+                '$' => ReplacementPart::Group(
+                    parse_group(&mut chars, from).ok_or(ReplacementError::UnknownGroup)?,
+                ),
                 other => ReplacementPart::Char(other),
             });
         }

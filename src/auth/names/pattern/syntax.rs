@@ -48,7 +48,10 @@ pub(super) enum Anchor {
     End,
     /// `\G`, the end of the previous match.
     PreviousMatch,
-    WordBoundary { word: CharSet, expected: bool },
+    WordBoundary {
+        word: CharSet,
+        expected: bool,
+    },
 }
 
 impl Node {
@@ -99,7 +102,8 @@ impl Node {
     /// Returns the part of a sequence that follows its last `@`, without a final `$`.
     fn realm_part(&self) -> Option<&[Node]> {
         let Node::Sequence(nodes) = self else { return None };
-        let at = nodes.iter().rposition(|node| matches!(node, Node::Char(set) if set.literal() == Some('@')))?;
+        let at =
+            nodes.iter().rposition(|node| matches!(node, Node::Char(set) if set.literal() == Some('@')))?;
         match nodes.get(at + 1..)? {
             [rest @ .., Node::Anchor(Anchor::End)] => Some(rest),
             rest => Some(rest),

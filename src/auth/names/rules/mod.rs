@@ -22,7 +22,7 @@
 
 mod analysis;
 
-pub(super) use analysis::RuleDefect;
+pub(crate) use analysis::RuleDefect;
 
 use super::pattern::{MatchLimit, Pattern, Replacement, ReplacementError, StepBudget};
 use super::principal::Principal;
@@ -164,8 +164,8 @@ impl MappingRules {
 
     /// Returns the realms that the rules' patterns name literally.
     pub(super) fn realms(&self) -> impl Iterator<Item = String> {
- self.0.iter().flat_map(MappingRule::named_realms)
-}
+        self.0.iter().flat_map(MappingRule::named_realms)
+    }
 }
 
 /// Splits `text` at the first `end`, and returns the parts before and after it.
@@ -205,8 +205,8 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
     let written = text.strip_suffix(rest).unwrap_or(text).to_owned();
     let map = Transformation {
         components,
-format: parse_format(format, components),
-pattern: accepts.map(compile).transpose()?,
+        format: parse_format(format, components),
+        pattern: accepts.map(compile).transpose()?,
         substitution: change.map(|(from, to, all)| compile_substitution(from, to, all)).transpose()?,
         case,
     };
@@ -241,18 +241,25 @@ fn parse_format(format: &str, components: u32) -> Result<Vec<FormatPart>, BadRef
         pieces.push(FormatPart::Text(before.to_owned()));
         let end = behind.find(|c: char| !c.is_ascii_digit()).unwrap_or(behind.len());
         let (digits, after) = behind.split_at(end);
-let part = digits.parse::<u32>().ok().filter(|n| *n <= components);
-let part = part.ok_or_else(|| BadReference(digits.to_owned()))?;
+        let part = digits.parse::<u32>().ok().filter(|n| *n <= components);
+        let part = part.ok_or_else(|| BadReference(digits.to_owned()))?;
         pieces.push(FormatPart::Part(part as usize));
         rest = after;
     }
-if !rest.is_empty() { pieces.push(FormatPart::Text(rest.to_owned())); }
+    if !rest.is_empty() {
+        pieces.push(FormatPart::Text(rest.to_owned()));
+    }
     Ok(pieces)
 }
 
 impl MappingRule {
     /// Applies the rule to a principal.
-    pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>, budget: &mut StepBudget) -> RuleOutcome {
+    pub(super) fn apply(
+        &self,
+        name: &Principal,
+        default_realm: Option<&str>,
+        budget: &mut StepBudget,
+    ) -> RuleOutcome {
         let result = match &self.kind {
             RuleKind::Default if default_realm == Some(name.realm.as_str()) => name.primary.clone(),
             RuleKind::Default => return RuleOutcome::OtherRealm,
@@ -290,13 +297,21 @@ impl Transformation {
                 return Err(failed(MatchLimit::Length));
             }
         }
-        if let Some(pattern) = &self.pattern && !pattern.matches(&base, budget).map_err(failed)? {
+        if let Some(pattern) = &self.pattern
+            && !pattern.matches(&base, budget).map_err(failed)?
+        {
             return Err(RuleOutcome::NoMatch(base));
         }
         let short = match &self.substitution {
-Some(Substitution { from, to: Ok(to), all }) => to.replace(&base, from, *all, budget).map_err(failed)?,
-Some(Substitution { from, to: Err(bad), .. }) if from.occurs_in(&base, budget).map_err(failed)? => return Err(failed(bad)),
-_ => base,
+            Some(Substitution { from, to: Ok(to), all }) => {
+                to.replace(&base, from, *all, budget).map_err(failed)?
+            }
+            Some(Substitution { from, to: Err(bad), .. })
+                if from.occurs_in(&base, budget).map_err(failed)? =>
+            {
+                return Err(failed(bad));
+            }
+            _ => base,
         };
         Ok(match self.case {
             Some(LetterCase::Lower) => short.to_lowercase(),
@@ -307,7 +322,7 @@ _ => base,
 }
 
 fn failed(reason: impl fmt::Display) -> RuleOutcome {
- RuleOutcome::Failed(reason.to_string())
+    RuleOutcome::Failed(reason.to_string())
 }
 
 #[cfg(test)]
