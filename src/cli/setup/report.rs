@@ -93,10 +93,19 @@ impl Outcome<'_> {
         let added = self.members.iter().find(|member| self.changed.contains(&member.folder().join("myid")));
         if let Some(Member { id, host }) = added {
             report += &format!("Wrote the files for {host}, which is member {id}.\n");
+            if !self.plan.observers.contains(host) {
+                report += "Note: it votes from the start, so all members must be restarted together. To keep \
+                     the ensemble serving, delete its directory and add it again with --observer.\n";
+            }
             steps
                 .push(format!("Add it to the ensemble as described in members.md, with ID={id} HOST={host}"));
             let connect_string = self.plan.connect_string(self.members);
             steps.push(format!("Give the clients the new connect string: {connect_string}"));
+        } else if let Some(host) = self.args.promote.as_ref().filter(|_| !self.changed.is_empty()) {
+            if !self.plan.reconfig {
+                steps.push(self.install_step(""));
+                steps.push(format!("Restart one member at a time, {host} first and the leader last"));
+            }
         } else if self.has_changed_host_file(&["zoo.cfg", "jaas.conf"]) {
             steps.push(self.install_step(""));
         } else if self.has_changed_host_file(&[CERTIFICATE, TRUST_STORE]) {

@@ -112,4 +112,13 @@ fn the_mrs_preset_serves_with_certificates_of_the_sites_authority() {
     site.step(&[ADMIN], "update");
     site.step(&[ADMIN], "copy-all");
     assert_eq!(site.step(&["zk1"], "install"), "Nothing changed.\n");
+
+    site.run(ADMIN, "for n in 4 5; do oxkeeper setup --out ensemble --add zk$n.example.com; done");
+    site.step(&[ADMIN], "copy");
+    let refusal = site.try_run("zk3", "sh zk3.example.com/install.sh").unwrap_err();
+    assert!(refusal.contains("more than one voter"), "{refusal}");
+    let foreign = "rm /etc/zookeeper/conf/{zoo.cfg,server.pem}; sh zk3.example.com/install.sh";
+    let refusal = site.try_run("zk3", foreign).unwrap_err();
+    assert!(refusal.contains("did not install"), "{refusal}");
+    site.run("zk2", "rm /etc/zookeeper/conf/{zoo.cfg,server.pem}; sh zk2.example.com/install.sh --force");
 }

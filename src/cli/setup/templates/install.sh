@@ -99,6 +99,7 @@ To install only certificates, use --certificates."
 }
 
 # put SOURCE TARGET KIND: replaces a file atomically, unless it has the right content, owner and mode.
+# shellcheck disable=SC1083 # The template has a placeholder here.
 put() {
     case $3 in
         secret) install {{ownership}} "$1" "$2.installing" ;;
@@ -138,6 +139,13 @@ create_directories() {
     if $reconfig; then as service mkdir -p "$data/conf"; fi
 }
 
+# With two or more different voters, the old and the new majority need not overlap.
+protect_quorum() {
+    differing=$(grep -ah '^server\.[0-9]' "$old/zoo.cfg" "$new/zoo.cfg" | grep -v :observer | cut -d= -f1 | sort | uniq -u)
+    [ "$(echo "$differing" | wc -l)" -le 1 ] || fail "more than one voter would change, so nothing was installed.
+A rolling restart could then lose writes. Change one member at a time, or stop all members and use --force."
+}
+
 check() {
     report=$(as service oxkeeper check "$conf/zoo.cfg" 2>&1)
 }
@@ -165,6 +173,10 @@ if [ -e "$data/version-2" ]; then
     if [ "$(as service cat "$data/myid" 2> /dev/null)" != "$(cat myid)" ] || [ "${installed_host:-$host}" != "$host" ]; then
         fail "$data holds the data of a server that is not member $(cat myid) on $host, so nothing was installed"
     fi
+    # The cluster's own ZooKeeper uses the same directory, and may well have the same ID.
+    if $mrs && ! $installed && [ ! -e "$conf/server.pem" ] && [ -z "$force" ]; then
+        fail "$data holds the data of a server that this script did not install: see migration.md, or use --force"
+    fi
     installed=true
 fi
 
@@ -181,6 +193,7 @@ if $installed && [ "$scope" = all ] && [ -z "$force" ]; then
 Move your changes to site.cfg in the setup directory, and then run this with --force."
     fi
     each_file protect_edits
+    if [ "$installed_host" = "$host" ] && [ -e "$data/version-2" ] && [ -e "$new/zoo.cfg" ]; then protect_quorum; fi
 fi
 
 worked=false
