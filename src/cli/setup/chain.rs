@@ -1,18 +1,28 @@
 //! Reads keys and certificates, and verifies a member's certificate chain before it is installed.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 use openssl::error::ErrorStack;
 use openssl::pkey::{PKey, Private};
 use openssl::stack::Stack;
 use openssl::x509::store::X509StoreBuilder;
-use openssl::x509::verify::{X509VerifyFlags, X509VerifyParam};
-use openssl::x509::{X509, X509PurposeId, X509StoreContext, X509VerifyResult};
+use openssl::x509::verify::X509VerifyFlags;
+use openssl::x509::{X509, X509StoreContext, X509VerifyResult};
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::directory::{CERTIFICATE, Directory, KEY, NEXT_KEY, read_file};
 use super::error::SetupError;
 use super::names::Host;
+use crate::config::Settings;
+use crate::os::clock;
+use crate::tls::hosts::{describe_hosts, server_name};
+use crate::tls::material::Material;
+use crate::tls::refusal;
 use crate::tls::store::read_certificates;
+use crate::tls::trust::{Purpose, Trust};
 
 /// A member's certificate, followed by the intermediate certificates.
 pub(super) struct Chain(Vec<X509>);
@@ -45,45 +55,13 @@ impl Chain {
 
     /// Whether the chain leads to one of `authorities`, regardless of its dates and uses.
     pub(super) fn is_from(&self, authorities: &[X509]) -> Result<bool, ErrorStack> {
-        let mut parameters = X509VerifyParam::new()?;
-        parameters.set_flags(X509VerifyFlags::NO_CHECK_TIME)?;
-        Ok(self.verify(authorities, parameters)?.is_none())
-    }
-
-    /// Returns the reason why peers that trust `authorities` would not accept the chain from `host` now.
-    pub(super) fn rejection(
-        &self,
-        host: &Host,
-        authorities: &[X509],
-    ) -> Result<Option<SetupError>, ErrorStack> {
-        for purpose in [X509PurposeId::SSL_SERVER, X509PurposeId::SSL_CLIENT] {
-            let mut parameters = X509VerifyParam::new()?;
-            parameters.set_purpose(purpose)?;
-            match host.as_str().parse() {
-                Ok(address) => parameters.set_ip(address)?,
-                Err(_) => parameters.set_host(host.as_str())?,
-            }
-            if let Some(why) = self.verify(authorities, parameters)? {
-                let host = host.clone();
-                return Ok(Some(if self.is_from(authorities)? {
-                    SetupError::Unsuitable { host, why }
-                } else {
-                    SetupError::Untrusted { host, why }
-                }));
-            }
-        }
-        Ok(None)
-    }
-
-    fn verify(
-        &self,
-        authorities: &[X509],
-        mut parameters: X509VerifyParam,
-    ) -> Result<Option<X509VerifyResult>, ErrorStack> {
-        // As in Java, every certificate in a trust store is an anchor, even if it is not a root.
-        parameters.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
         let mut store = X509StoreBuilder::new()?;
-        store.set_param(&parameters)?;
+        // As in Java, every certificate in a trust store is an anchor, even if it is not a root.
+        store.set_flags(
+            X509VerifyFlags::PARTIAL_CHAIN
+                | X509VerifyFlags::NO_CHECK_TIME
+                | X509VerifyFlags::IGNORE_CRITICAL,
+        )?;
         for authority in authorities {
             store.add_cert(authority.clone())?;
         }
@@ -91,10 +69,50 @@ impl Chain {
         for certificate in &self.0[1..] {
             intermediates.push(certificate.clone())?;
         }
-        X509StoreContext::new()?.init(&store.build(), &self.0[0], &intermediates, |context| {
-            Ok((!context.verify_cert()?).then(|| context.error()))
-        })
+        X509StoreContext::new()?
+            .init(&store.build(), &self.0[0], &intermediates, |context| context.verify_cert())
     }
+
+    /// Returns the reason why members that trust `authorities` would not accept the chain from `host` now.
+    pub(super) fn rejection(
+        &self,
+        host: &Host,
+        authorities: &[X509],
+    ) -> Result<Option<SetupError>, SetupError> {
+        let trust = verifier(authorities)?;
+        let chain: Vec<_> = to_der(&self.0)?.into_iter().map(CertificateDer::from).collect();
+        let (own, issuers) = chain.split_first().expect("a chain is not empty");
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall_ms().unsigned_abs()));
+        let verdict = [Purpose::SERVER, Purpose::CLIENT]
+            .into_iter()
+            .try_for_each(|purpose| trust.verify(own, issuers, now, purpose));
+        let names_host =
+            || server_name(host.as_str()).is_some_and(|name| trust.is_valid_for_host(own, issuers, &name));
+        let why = match verdict {
+            Ok(()) if names_host() => return Ok(None),
+            Ok(()) => format!("it is for {}", describe_hosts(own)),
+            Err(error) => refusal::from_tls_error(&error).detail,
+        };
+        let host = host.clone();
+        Ok(Some(if self.is_from(authorities)? {
+            SetupError::Unsuitable { host, why }
+        } else {
+            SetupError::Untrusted { host, why }
+        }))
+    }
+}
+
+/// Returns the verifier of a server whose trust store contains `authorities`.
+fn verifier(authorities: &[X509]) -> Result<Arc<Trust>, SetupError> {
+    let trusted = to_der(authorities)?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(trusted.iter().cloned().map(CertificateDer::from));
+    let defaults = Material::load(&Settings::default().tls.quorum, "ssl.quorum.")?;
+    Ok(Trust::new(&Material { roots: Arc::new(roots), trusted: Arc::new(trusted), ..defaults })?)
+}
+
+fn to_der(certificates: &[X509]) -> Result<Vec<Vec<u8>>, ErrorStack> {
+    certificates.iter().map(|certificate| certificate.to_der()).collect()
 }
 
 pub(super) fn parse_key(path: &Path, bytes: &[u8]) -> Result<PKey<Private>, SetupError> {

@@ -4,7 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use openssl::error::ErrorStack;
-use openssl::x509::X509VerifyResult;
 
 use super::names::Host;
 use crate::tls::TlsError;
@@ -37,7 +36,7 @@ pub(crate) enum SetupError {
     #[error("{}: {why}; correct the file and run setup again", path.display())]
     Settings { path: PathBuf, why: String },
     #[error("{0}")]
-    Read(#[from] TlsError),
+    Tls(#[from] TlsError),
     #[error("cannot write {}: {source}; remove the cause and repeat the command", path.display())]
     Write { path: PathBuf, source: io::Error },
     #[error("{} contains no readable certificate; use a file in PEM, DER or PKCS#7 format", .0.display())]
@@ -48,12 +47,12 @@ pub(crate) enum SetupError {
         "peers would reject the certificate of {host}: {why}; it must be valid now, name that host, and allow \
          both server and client authentication"
     )]
-    Unsuitable { host: Host, why: X509VerifyResult },
+    Unsuitable { host: Host, why: String },
     #[error(
         "the certificate of {host} does not lead to the ensemble's authority: {why}; supply the intermediate \
          certificates too, or change to its authority with --rotate-ca start and switch"
     )]
-    Untrusted { host: Host, why: X509VerifyResult },
+    Untrusted { host: Host, why: String },
     #[error("the certificate of your authority is needed; name its file with --ca")]
     NoAuthority,
     #[error(

@@ -306,7 +306,7 @@ fn a_sites_certificates_are_verified_before_they_replace_working_ones() {
     assert_refused(out, &ca(0).replace("--ca", "--import"), "no certificate for a host");
     assert_refused(out, &import(1, "next.key", host), "does not lead to");
     let misnamed = import(0, "next.key", "other.example.com");
-    assert_refused(out, &misnamed, "mismatch");
+    assert_refused(out, &misnamed, "it is for");
     assert!(setup(out, &format!("--force {misnamed}")).unwrap().starts_with("warning: "));
     assert!(stores_over(out, out).is_err());
 
