@@ -10,6 +10,7 @@ use clap::Parser;
 use openssl::pkey::PKey;
 use openssl::x509::{X509, X509Req};
 
+use super::names::{Host, Realm, User};
 use super::*;
 use crate::cli::configuration::ConfigArgs;
 use crate::config::Settings;
