@@ -14,6 +14,7 @@ umask 022
 . tests/packages/hosts/containers.sh
 . tests/packages/hosts/site.sh
 . tests/packages/hosts/ensemble.sh
+. tests/packages/hosts/certificates.sh
 . tests/packages/hosts/packages.sh
 . tests/packages/hosts/migration.sh
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration

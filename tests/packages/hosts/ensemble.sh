@@ -59,14 +59,43 @@ scenario_boot() {
     holds 'the member joins by itself again' has_joined zk1
 }
 
+# The drop-in only makes the timer fire sooner.
+enable_backup_timer() {
+    on zk2 'mkdir /run/systemd/system/oxkeeper-backup.timer.d
+        printf "[Timer]\nOnActiveSec=1\nAccuracySec=1\n" > /run/systemd/system/oxkeeper-backup.timer.d/soon.conf
+        systemctl daemon-reload
+        systemctl enable --now oxkeeper-backup.timer'
+}
+
+has_fresh_backup() { eventually metric zk2 '^oxkeeper_backup_age_seconds [0-9]{1,2}(\.|$)' || { journal zk2; return 1; }; }
+
+# on_backup COMMAND: runs the command with the newest archive in $archive.
+on_backup() { on zk2 'archive=$(ls -d /var/backups/oxkeeper/auto-* | tail -n 1)'$'\n'"$1"; }
+
+scenario_backup() {
+    need_ensemble || return
+    holds 'the timer is enabled' enable_backup_timer
+    holds 'it takes a backup, whose age the server exports' has_fresh_backup
+    holds 'a client writes' on admin 'sh ensemble/shell.sh create /later x'
+    holds 'the host reboots' reboot_host zk2
+    holds 'the member joins' has_joined zk2
+    holds 'the timer is still active' on zk2 'systemctl is-active oxkeeper-backup.timer'
+    holds 'the next backup succeeds' on zk2 'systemctl start oxkeeper-backup.service'
+    holds 'it can be verified and restored' on_backup \
+        'oxkeeper backup verify $archive && oxkeeper restore --from $archive --data-dir restored'
+    holds 'the restored data has the last write' on zk2 'grep -ra /later restored/version-2'
+}
+
 scenario_reinstall() {
     need_ensemble || return
-    holds 'the package is purged from a member' on zk3 'cp -a /etc/oxkeeper saved && apt-get purge -y oxkeeper'
+    holds 'the package is purged from a member' on zk3 'apt-get purge -y oxkeeper'
     holds 'it is installed again' install_package zk3 new
     holds 'the host reboots' reboot_host zk3
     holds 'the service has not started' on zk3 'systemctl show -p ActiveState oxkeeper | grep =inactive'
     fails 'it cannot be started on the data of the member' on zk3 'systemctl start oxkeeper'
     fails 'nor can zkServer.sh start it' on zk3 'cd / && runuser -u oxkeeper zkServer.sh start'
-    holds 'the configuration is restored' on zk3 'cp -a saved/. /etc/oxkeeper && systemctl enable --now oxkeeper'
+    holds 'its files are copied again' on admin 'scp -r ensemble/hosts/zk3.example.com zk3.example.com:'
+    holds 'install.sh restores the configuration' step zk3 tutorial install
+    holds 'the service is enabled' step zk3 tutorial enable
     holds 'the member serves its data again' serves zk3
 }

@@ -47,6 +47,8 @@ scenario_upgrade() {
         holds "$host: it serves" serves "$host"
     done
     holds 'the ensemble is healthy' eventually each is_healthy
+    holds 'the administration host is upgraded' install_package admin new
+    holds "certificates are renewed from the previous release's directory" roll_out renew
     holds 'a release with other defaults does not prompt either' leaves_alone zk1 install_later_release
     holds 'nor does a downgrade' install_package zk2 old
     holds 'the downgraded member restarts' restart zk2
