@@ -25,7 +25,8 @@ fits_the_ensemble() {
 }
 
 replace_server() {
-    fits_the_ensemble "$1" && step "$1" migration stop-zookeeper && on "$1" 'oxkeeper fsck /var/lib/zookeeper' &&
+    fits_the_ensemble "$1" && step "$1" migration stop-zookeeper &&
+        on "$1" '! grep -qsx java /proc/[0-9]*/comm && oxkeeper fsck /var/lib/zookeeper' &&
         step "$1" migration start-oxkeeper && runs "$1" oxkeeper && fits_the_ensemble "$1"
 }
 
@@ -57,7 +58,7 @@ scenario_migration() {
     holds 'the file that ZooKeeper would read lists it' eventually each file_has_observer
     holds 'the observer is removed' reconfigure '-remove 4'
     holds 'a host goes back' step zk2 migration go-back
-    holds 'it runs ZooKeeper' runs zk2 java
+    requires 'it runs ZooKeeper' runs zk2 java || return
     holds 'it is replaced again' replace_server zk2
     requires 'each host finishes the migration and purges ZooKeeper' each finish_migration || return
     holds 'the members can still be changed' eventually reconfigure "-add $observer"
