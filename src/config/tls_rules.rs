@@ -295,6 +295,6 @@ mod tests {
     fn a_partly_usable_setting_is_not_an_error() {
         let suites = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
         assert_eq!(found(&[("ssl.ciphersuites", suites)]), [(Severity::Warning, "ssl.ciphersuites".into())]);
-        assert_eq!(found(&[("ssl.protocol", "TLSv1.3")]), [(Severity::Note, "ssl.protocol".into())]);
+        assert_eq!(found(&[("ssl.protocol", "TLSv1.3")]), [(Severity::Warning, "ssl.protocol".into())]);
     }
 }

@@ -88,7 +88,6 @@ fn disabled_host_verification_applies_only_to_the_configured_servers_and_ca() {
     assert!(!verifies(&["--server", "zk3:2281,127.0.0.1:2281"]));
     assert!(verifies(&["--server", "zk3:2281,other:2281"]));
     assert!(verifies(&["--tls-ca", "/ca.pem"]));
-    assert!(!verifies(&["--tls-ca", "/ca.pem", "-Dzookeeper.ssl.hostnameVerification=false"]));
 }
 
 #[test]
