@@ -67,7 +67,10 @@ fn load(out: &Path, host: &str) -> Settings {
     let config = folder.join("moved.cfg");
     fs::write(&config, text).unwrap();
     let loaded = ConfigArgs { config: vec![config.into()], property: Vec::new() }.load();
-    assert_eq!(loaded.findings.0, []);
+    let mut findings = loaded.findings.0;
+    // An ensemble that grows passes through an even size.
+    findings.retain(|finding| !finding.message.contains("has 4 voting servers"));
+    assert_eq!(findings, []);
     loaded.settings.unwrap()
 }
 
