@@ -18,13 +18,9 @@ mod limits;
 mod names;
 mod ports;
 
-use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 
 use clap::Args;
-use rustix::process::getuid;
 use serde::Serialize;
 
 use crate::cli::output;
@@ -32,19 +28,22 @@ use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
 use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
-use crate::kerberos::{configure_library, keytab_of};
-use crate::os::secrecy::{exposed, exposed_for_server};
-use crate::server::lifecycle::{preflight, private_tmp};
+use crate::kerberos::krb5_conf::Krb5Conf;
+use crate::kerberos::{keytab_of, name_policy};
+use crate::server::lifecycle::private_tmp;
 use ensemble::{AgainstArgs, EnsembleComparison};
 
 use super::certificates;
 use super::configuration::ConfigArgs;
+use super::service::inspection::{Defect, DefectKind};
+use super::service::{Assessment, ServiceArgs};
 
 /// Check a configuration, and compare it with the running ensemble
 ///
 /// Reads zoo.cfg, java.env, JVMFLAGS and SERVER_JVMFLAGS, the dynamic configuration, the JAAS file, key
-/// stores and keytabs, and tests whether the ports can be used. Run it as the user that the server runs as,
-/// either before the server starts or while it is running. Run "oxkeeper keys" for a description of each key.
+/// stores and keytabs, and tests whether the ports can be used. Run it as root or as the server's user, either
+/// before the server starts or while it is running. Files are judged with the user and the sandbox of the
+/// systemd unit that reads the configuration. Run "oxkeeper keys" for a description of each key.
 ///
 /// Exits with status 0 if a server would start, 2 if it would not, and 1 if --against finds that the
 /// configuration does not match the running ensemble.
@@ -57,6 +56,8 @@ pub(crate) struct CheckArgs {
     /// The configuration to check.
     #[command(flatten)]
     pub config: ConfigArgs,
+    #[command(flatten)]
+    service: ServiceArgs,
     /// The ensemble to compare with.
     #[command(flatten)]
     pub against: AgainstArgs,
@@ -70,15 +71,16 @@ pub(crate) struct CheckArgs {
 
 /// Runs `oxkeeper check` and returns the exit status.
 pub(crate) fn run(args: &CheckArgs) -> i32 {
-    let mut loaded = args.config.load();
     if args.directories {
-        return print_directories(&loaded);
+        return print_directories(&args.config.load());
     }
-    // `check_startup` discards the settings if it finds an error. The settings are still needed to connect to
+    let Assessment { mut loaded, defects, checked_as } = args.service.assess(&args.config);
+    // `report_defects` discards the settings if it finds an error. The settings are still needed to connect to
     // the ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
     super::setup::check_config_link(&mut loaded);
-    check_startup(&mut loaded);
+    check_temporary_directories(&mut loaded);
+    report_defects(&mut loaded, defects);
     ports::check(&mut loaded);
     addresses::check(&mut loaded);
     certificates::check(&mut loaded);
@@ -86,7 +88,7 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     kerberos::check_quorum_auth(&mut loaded);
     limits::check(&mut loaded);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
-    let report = CheckReport { against, ..CheckReport::new(loaded) };
+    let report = CheckReport { against, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
     let written = match args.json {
         true => serde_json::to_writer_pretty(&mut *out, &report)
@@ -96,6 +98,15 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     };
     output::report_write_error("check", written.and_then(|()| out.flush()));
     report.exit_code()
+}
+
+/// Adds the warnings of `check` about names and limits that can match no client, for a start or a reload.
+pub(crate) fn warn_about_names(loaded: &mut LoadedConfig) {
+    let Some(settings) = loaded.settings.clone() else { return };
+    if let Ok(policy) = name_policy(&settings, &Krb5Conf::of_process()) {
+        names::check(loaded, &settings, &policy);
+    }
+    limits::check(loaded);
 }
 
 /// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints
@@ -115,6 +126,7 @@ fn print_directories(loaded: &LoadedConfig) -> i32 {
 struct CheckReport {
     /// Whether a server would start.
     starts: bool,
+    checked_as: String,
     findings: Findings,
     keys: Vec<KeyReport>,
     ignored_flags: Vec<IgnoredFlag>,
@@ -138,11 +150,10 @@ struct JaasReport {
 }
 
 impl CheckReport {
-    fn new(mut loaded: LoadedConfig) -> Self {
-        let account = loaded.directories.as_ref().and_then(|(data, _)| ServerAccount::infer(data));
-        check_secret_permissions(&mut loaded, account);
+    fn new(loaded: LoadedConfig, checked_as: String) -> Self {
         CheckReport {
             starts: loaded.settings.is_some(),
+            checked_as,
             findings: loaded.findings,
             keys: loaded.keys,
             ignored_flags: loaded.ignored_flags,
@@ -189,6 +200,7 @@ impl CheckReport {
         for flag in &self.ignored_flags {
             writeln!(out, "       {}  ({})", flag.flag, flag.source)?;
         }
+        writeln!(out, "checked as {}", self.checked_as)?;
         self.print_findings(out)
     }
 
@@ -213,26 +225,36 @@ impl CheckReport {
     }
 }
 
-/// Finds problems that would prevent startup even though every value is valid, such as an unusable key store,
-/// keytab or data directory.
-///
-/// This must be called before any thread is started, because it selects the `krb5.conf` through an
-/// environment variable.
-fn check_startup(loaded: &mut LoadedConfig) {
-    let Some(settings) = loaded.settings.clone() else { return };
-    let chosen = configure_library(&settings.auth);
-    let failures = match chosen {
-        Ok(()) => preflight::failures(&settings),
-        Err(why) => vec![why.to_string()],
-    };
-    for text in failures {
-        let (location, key) = mark_key_for_error(&mut loaded.keys, &text);
+/// Adds a finding for each defect, at the key that names its path. Discards the settings after an error.
+fn report_defects(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
+    for Defect { kind, severity, path, what, remedy } in defects {
+        let path = path.display().to_string();
+        let (location, key) = match kind {
+            DefectKind::Startup => mark_key_for_error(&mut loaded.keys, &what),
+            DefectKind::Access
+                if loaded.keys.iter().any(|key| key.value == path && key.verdict == KeyVerdict::Works) =>
+            {
+                mark_key_for_error(&mut loaded.keys, &path)
+            }
+            _ => (ConfigLocation::whole(&path), String::new()),
+        };
         // The server's log names the source of a problem in a prefix. A finding has its location instead.
-        let text = text.strip_prefix("config: ").unwrap_or(&text);
-        loaded.findings.error(&location, &key, text, "");
-        loaded.settings = None;
+        loaded.findings.add(
+            severity,
+            &location,
+            &key,
+            what.strip_prefix("config: ").unwrap_or(&what),
+            remedy,
+        );
+        if severity == Severity::Error {
+            loaded.settings = None;
+        }
     }
-    for (key, path) in private_tmp::temporary_directories(&settings) {
+}
+
+fn check_temporary_directories(loaded: &mut LoadedConfig) {
+    let Some(settings) = &loaded.settings else { return };
+    for (key, path) in private_tmp::temporary_directories(settings) {
         loaded.findings.warn(
             &ConfigLocation::whole(&path.display().to_string()),
             key,
@@ -240,22 +262,6 @@ fn check_startup(loaded: &mut LoadedConfig) {
              can use only with PrivateTmp=no",
             "stop the server and move the data to a permanent directory, such as /var/lib/oxkeeper",
         );
-    }
-    for blocked in preflight::unusable_directories(&settings) {
-        let directory = blocked.directory.display().to_string();
-        let by = blocked.obstacle.display();
-        if blocked.affects_all_users {
-            let (location, key) = mark_key_for_error(&mut loaded.keys, &directory);
-            let remedy = "use an existing directory, or a path where one can be created";
-            loaded.findings.error(&location, &key, format!("{by} is not a directory"), remedy);
-            loaded.settings = None;
-        } else {
-            // This is only a warning, because the server may run as a different user.
-            let what = format!("the current user cannot write to {by}");
-            let remedy = "run the check as the user that the server runs as, or give that user write access to \
-                 the directory";
-            loaded.findings.warn(&ConfigLocation::whole(&directory), "", what, remedy);
-        }
     }
 }
 
@@ -266,64 +272,14 @@ fn check_startup(loaded: &mut LoadedConfig) {
 /// general.
 fn mark_key_for_error(keys: &mut [KeyReport], text: &str) -> (ConfigLocation, String) {
     let named = |k: &&mut KeyReport| {
-        k.verdict == KeyVerdict::Works && k.value.starts_with('/') && text.contains(k.value.as_str())
+        k.verdict == KeyVerdict::Works
+            && (k.value == text || k.value.starts_with('/') && text.contains(k.value.as_str()))
     };
     let Some(key) = keys.iter_mut().filter(named).max_by_key(|k| k.value.len()) else {
         return (ConfigLocation::whole("start"), String::new());
     };
     key.verdict = KeyVerdict::Wrong { why: "see below".to_owned() };
     (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone())
-}
-
-/// The user and group that the server runs as, if that is not the user who runs the check.
-#[derive(Debug, Clone, Copy)]
-struct ServerAccount {
-    uid: u32,
-    gid: u32,
-}
-
-impl ServerAccount {
-    /// Returns the owner of `data_dir` if root runs the check and another user owns that directory.
-    fn infer(data_dir: &Path) -> Option<ServerAccount> {
-        let owner = fs::metadata(data_dir).ok()?;
-        (getuid().is_root() && owner.uid() != 0).then(|| ServerAccount { uid: owner.uid(), gid: owner.gid() })
-    }
-
-    /// Returns whether a group other than the server's can read the file at `path`.
-    fn is_readable_by_other_group(self, path: &Path) -> bool {
-        fs::metadata(path).is_ok_and(|file| file.mode() & 0o040 != 0 && file.gid() != self.gid)
-    }
-}
-
-/// Adds a finding for each file that contains secrets and is readable by other users.
-///
-/// The server's rule depends on who owns the file, so it is applied for `account` if there is one. Otherwise
-/// root would be told to remove the group access through which the server reads a file that root owns.
-fn check_secret_permissions(loaded: &mut LoadedConfig, account: Option<ServerAccount>) {
-    let Some(settings) = &loaded.settings else { return };
-    let strict = settings.safety.strict_permissions;
-    let mut is_refused = false;
-    for file in &settings.secret_files {
-        let location = ConfigLocation::whole(&file.path.display().to_string());
-        let open = match account {
-            Some(account) => exposed_for_server(&file.path, account.uid),
-            None => exposed(&file.path),
-        };
-        if let Some(open) = open {
-            let what = format!("{} is readable by other users (mode {:04o})", file.description, open.mode);
-            let severity = if strict { Severity::Error } else { Severity::Warning };
-            loaded.findings.add(severity, &location, "", what, format!("run {}", open.remedy));
-            is_refused |= strict;
-        } else if account.is_some_and(|account| account.is_readable_by_other_group(&file.path)) {
-            // This is only a warning, because the server accepts the file and may be a member of that group.
-            let what = format!("{} is readable by a group other than that of dataDir", file.description);
-            let remedy = "check who is in that group, or change the file's group to the server's (chgrp)";
-            loaded.findings.add(Severity::Warning, &location, "", what, remedy);
-        }
-    }
-    if is_refused {
-        loaded.settings = None;
-    }
 }
 
 /// Formats the verdict on a key for the text report.
@@ -368,8 +324,9 @@ fn describe_module(section: &str, module: &LoginModule) -> JaasReport {
 #[cfg(test)]
 mod tests {
     use std::ffi::OsString;
-    use std::fs::Permissions;
+    use std::fs::{self, Permissions};
     use std::os::unix::fs::PermissionsExt as _;
+    use std::path::Path;
 
     use super::*;
 
@@ -378,7 +335,9 @@ mod tests {
             config: vec![OsString::from(folder.join("zoo.cfg"))],
             property: vec!["zookeeper.snapCount=9".to_owned()],
         };
-        CheckReport::new(config.load())
+        let Assessment { mut loaded, defects, checked_as } = ServiceArgs::default().assess(&config);
+        report_defects(&mut loaded, defects);
+        CheckReport::new(loaded, checked_as)
     }
 
     fn text(report: &CheckReport, folder: &Path) -> String {
@@ -391,7 +350,7 @@ mod tests {
     fn report_lists_every_key_flag_and_jaas_section() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
-        let zoo = "dataDir=/var/lib/zk\nclientPort=2181\nnio.numWorkerThreads=4\nsnapCount=7\ntickTme=5\n\
+        let zoo = "dataDir=not-created\nclientPort=2181\nnio.numWorkerThreads=4\nsnapCount=7\ntickTme=5\n\
                    DigestAuthenticationProvider.superDigest=super:hunter2\n";
         fs::write(dir.join("zoo.cfg"), zoo).unwrap();
         let flags =
@@ -407,7 +366,7 @@ mod tests {
         let said = text(&report, dir);
         for line in [
             "DIR/zoo.cfg:\n",
-            "    1  dataDir=/var/lib/zk                         works\n",
+            "    1  dataDir=not-created                         works\n",
             "    3  nio.numWorkerThreads=4                      has no effect: connections run as tasks",
             "    4  snapCount=7                                 overridden by command line\n",
             "    5  tickTme=***                                 unknown; did you mean tickTime?\n",
@@ -441,39 +400,12 @@ mod tests {
              ssl.keyStore.location={dir}/key.pem\nssl.trustStore.location={dir}/ca.pem\n"
         );
         fs::write(folder.path().join("zoo.cfg"), zoo).unwrap();
-        let config = ConfigArgs { config: vec![folder.path().join("zoo.cfg").into()], property: Vec::new() };
-        let mut loaded = config.load();
-        assert!(loaded.settings.is_some(), "its values are right: {:?}", loaded.findings);
-        check_startup(&mut loaded);
-        let report = CheckReport::new(loaded);
+        let report = report(folder.path());
         let said = text(&report, folder.path());
         assert!(said.contains("error: DIR/zoo.cfg:4: ssl.keyStore.location: tls: DIR/key.pem: "), "{said}");
         assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is not a directory"), "{said}");
         assert!(said.contains("a server cannot start with this configuration (errors: 2"), "{said}");
         assert_eq!(report.exit_code(), 2);
-    }
-
-    #[test]
-    fn secret_files_are_judged_for_the_account_of_the_server() {
-        let folder = tempfile::tempdir().unwrap();
-        let zoo = folder.path().join("zoo.cfg");
-        let keys = "dataDir=/d\nclientPort=2181\nsecrets.strictPermissions=true\n\
-                    DigestAuthenticationProvider.superDigest=super:hunter2\n";
-        fs::write(&zoo, keys).unwrap();
-        let severity = |mode, uid, gid| {
-            fs::set_permissions(&zoo, Permissions::from_mode(mode)).unwrap();
-            let mut loaded = ConfigArgs { config: vec![zoo.clone().into()], property: Vec::new() }.load();
-            check_secret_permissions(&mut loaded, Some(ServerAccount { uid, gid }));
-            assert_eq!(loaded.settings.is_none(), loaded.findings.has_errors());
-            let finding = loaded.findings.iter().find(|f| f.to_string().contains("is readable by"));
-            finding.map(|f| f.severity)
-        };
-        let owner = fs::metadata(&zoo).unwrap();
-        let other_user = owner.uid() + 1;
-        assert_eq!(severity(0o640, other_user, owner.gid()), None);
-        assert_eq!(severity(0o640, other_user, owner.gid() + 1), Some(Severity::Warning));
-        assert_eq!(severity(0o644, other_user, owner.gid()), Some(Severity::Error));
-        assert_eq!(severity(0o640, owner.uid(), owner.gid()), Some(Severity::Error));
     }
 
     #[test]

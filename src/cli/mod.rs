@@ -44,6 +44,7 @@ pub(crate) mod rescue;
 mod resolve;
 pub(crate) mod restore;
 pub(crate) mod serve;
+mod service;
 pub(crate) mod setup;
 pub mod shell;
 pub(crate) mod status;

@@ -18,6 +18,7 @@ use std::path::PathBuf;
 use clap::Args;
 use tracing::{Level, error, info, warn};
 
+use super::check::warn_about_names;
 use super::configuration::{ConfigArgs, OnDisk};
 use super::logging::{self, Logging};
 use crate::config::report::{KeyReport, changed_keys};
@@ -118,7 +119,8 @@ impl ServeArgs {
         before: &mut Vec<KeyReport>,
         log: &LogGuard,
     ) -> ReloadedConfig {
-        let loaded = self.load(additions);
+        let mut loaded = self.load(additions);
+        warn_about_names(&mut loaded);
         let level = self.logging().map(|file| self.level(&file, &loaded));
         match level.and_then(|level| log.set_level(&level).map_err(|e| e.to_string())) {
             Ok(()) => {}
@@ -169,7 +171,8 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
     code
 }
 
-fn serve(args: &ServeArgs, additions: &ContainerOverrides, loaded: LoadedConfig, log: &LogGuard) -> i32 {
+fn serve(args: &ServeArgs, additions: &ContainerOverrides, mut loaded: LoadedConfig, log: &LogGuard) -> i32 {
+    warn_about_names(&mut loaded);
     log_findings(&loaded.findings);
     let Some(settings) = loaded.settings else {
         report_error(

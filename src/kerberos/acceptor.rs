@@ -29,8 +29,9 @@ use tracing::info;
 use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
 use super::errors::{KerberosError, RejectedApReq, wrong_service};
-use super::keytab::Keytab;
+use super::krb5_ffi;
 use super::names;
+use super::outdated::{KeyHealth, OutdatedKeyDetector};
 use super::server::{KerberosMetrics, NameMapper};
 use super::skew::{self, DecryptedTicket};
 use super::store::KeytabFile;
@@ -70,7 +71,8 @@ impl fmt::Debug for GssapiConfig {
 /// Accepts Kerberos tickets for one service. It is shared by all connections.
 pub(super) struct Acceptor {
     creds: AcceptorCredentials,
-    keytab: KeytabFile,
+    keytab: Arc<KeytabFile>,
+    detector: OutdatedKeyDetector,
     /// The service name, such as `zookeeper`, spelled as in the keytab.
     service: String,
     names: NameMapper,
@@ -85,18 +87,17 @@ impl Acceptor {
         names: NameMapper,
         meters: Arc<dyn KerberosMetrics>,
     ) -> Result<Acceptor, KerberosError> {
-        let keytab = KeytabFile::open(&config.keytab)?;
-        let held =
-            keytab.current().map_err(|why| KerberosError::config(why, "replace it with a valid keytab"))?;
-        let service = resolve_service_name(&held, config)?;
+        let keytab = KeytabFile::open(&config.keytab, &config.principal)?;
+        let held = keytab.current();
+        let service = keytab.own_key(&held).primary().to_owned();
         let creds = AcceptorCredentials::acquire(config, &service, &held)?;
-        Ok(Acceptor { creds, keytab, service, names, meters })
+        Ok(Acceptor { creds, keytab, detector: OutdatedKeyDetector::default(), service, names, meters })
     }
 
     /// Lists the principals and key version numbers that the keytab currently holds for the service, as text
-    /// for the log. Fails if the keytab is unreadable or has no key for the service.
+    /// for the log. Fails if the file is refused or has no key for the service.
     pub(crate) fn describe_keys(&self) -> Result<String, String> {
-        let keytab = self.keytab.current()?;
+        let keytab = self.keytab.refresh().map_err(|why| why.to_string())?;
         let mut keys: Vec<String> =
             keytab.of_service(&self.service).map(|e| format!("{} kvno {}", e.principal(), e.kvno)).collect();
         keys.dedup();
@@ -108,30 +109,15 @@ impl Acceptor {
             false => Ok(keys.join(", ")),
         }
     }
-}
 
-/// Returns the service name of the configured principal, spelled as in the keytab. Fails if the keytab has no
-/// key for that principal.
-fn resolve_service_name(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosError> {
-    let path = config.keytab.display();
-    let principal = &config.principal;
-    let of_service = || {
-        let alone = !principal.contains(['/', '@']);
-        keytab.entries.iter().find(|e| alone && e.primary().eq_ignore_ascii_case(principal))
-    };
-    // The setting is either a service name or a principal. An exact match is preferred to one that differs in
-    // case.
-    let exact = keytab.of_service(principal).next();
-    if let Some(entry) = exact.or_else(|| keytab.find_principal(principal)).or_else(of_service) {
-        return Ok(entry.primary().to_owned());
+    /// Returns whether the KDC still issues tickets that the keytab decrypts. May block on the KDC.
+    pub(super) fn key_health(&self) -> KeyHealth {
+        let keys = self.keytab.current();
+        self.detector.assess(&keys, clock::mono(), || {
+            let principal = self.keytab.own_key(&keys).principal();
+            krb5_ffi::login_with_keys(&principal, &keys).is_err_and(|error| error.is_wrong_key())
+        })
     }
-    let held = keytab.principals().join(", ");
-    let held = if held.is_empty() { "no keys" } else { &held };
-    let what = format!("the keytab {path} has no key for {principal}; it contains {held}");
-    Err(KerberosError::config(
-        what,
-        "export that principal to the keytab, or correct the configured principal",
-    ))
 }
 
 /// The progress of a GSSAPI exchange.
@@ -208,20 +194,23 @@ impl GssapiExchange {
         request: &ApReq<'_>,
         token: &[u8],
     ) -> Result<(SaslLogin, Option<Vec<u8>>), AuthError> {
-        let Acceptor { creds, service, .. } = &*self.acceptor;
-        let keytab = self.acceptor.keytab.current();
-        let held = keytab.as_deref().ok();
+        let Acceptor { creds, service, detector, .. } = &*self.acceptor;
+        let in_use = creds.use_keys(&self.acceptor.keytab.current());
+        let keytab = in_use.keys();
         let context =
-            self.context.insert(ServerCtx::new(Some(creds.for_ticket(service, &request.service, held))));
+            self.context.insert(ServerCtx::new(Some(creds.for_ticket(service, &request.service, keytab))));
         let accepted = context.step(token, None);
         // The library does not expose the details of a ticket, so decrypt it here as well. The result is used
         // for error messages, metrics and the expiry time, but not to decide whether the ticket is valid.
-        let opened = held.and_then(|keytab| skew::decrypt_ap_req(request, keytab, service));
+        let opened = skew::decrypt_ap_req(request, keytab, service);
         let reply = accepted.map_err(|error| {
-            let keytab = keytab.as_deref().map_err(String::as_str);
+            if opened.is_none() {
+                detector.ticket_undecryptable(clock::mono());
+            }
             let now_ms = clock::wall_ms();
             RejectedApReq { error, request, keytab, decrypted: opened.as_ref(), service, now_ms }.explain()
         })?;
+        detector.ticket_accepted(clock::mono());
         // The server never acts on behalf of a client, so it discards any credential that the client has
         // delegated.
         drop(context.take_delegated_cred());

@@ -5,10 +5,10 @@ use std::fs::OpenOptions;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use libgssapi::credential::Cred;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use super::acceptor::GssapiConfig;
 use super::auth_error::AuthError;
@@ -16,6 +16,7 @@ use super::errors::KerberosError;
 use super::ffi::{self, CredentialUsage};
 use super::keytab::Keytab;
 use super::krb5_conf::{DEFAULT_CLOCK_SKEW, Krb5Conf};
+use super::krb5_ffi::memory_keytab::MemoryKeytab;
 use super::replay::{Freshness, ReplayCache};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
@@ -35,6 +36,8 @@ enum ReplayProtection {
 
 pub(super) struct AcceptorCredentials {
     store: CredentialStore,
+    /// The keys behind the credentials. They are replaced in place, because acquiring a credential may need DNS.
+    keys: RwLock<MemoryKeytab>,
     /// A credential for the keys of `service/<host>`, for any host. It is unset until the keytab has such a
     /// principal.
     hosts: OnceLock<Cred>,
@@ -47,9 +50,15 @@ impl AcceptorCredentials {
     pub(crate) fn acquire(
         config: &GssapiConfig,
         service: &str,
-        keytab: &Keytab,
+        keytab: &Arc<Keytab>,
     ) -> Result<AcceptorCredentials, KerberosError> {
-        let mut store = vec![(c"keytab", format!("FILE:{}", config.keytab.display()))];
+        let unusable = |error: &dyn std::fmt::Display| {
+            let what =
+                format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
+            KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
+        };
+        let keys = MemoryKeytab::new(keytab).map_err(|error| unusable(&error))?;
+        let mut store = vec![(c"keytab", keys.name().to_owned())];
         let replays = match &config.replay_cache {
             None => ReplayProtection::Library,
             Some(path) => {
@@ -57,16 +66,24 @@ impl AcceptorCredentials {
                 ReplayProtection::Oxkeeper(Box::new(Mutex::new(load_replay_cache(path)?)))
             }
         };
-        let all = ffi::acquire_credential(CredentialUsage::Accept, &store).map_err(|error| {
-            let what =
-                format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
-            KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
-        })?;
-        let credentials = AcceptorCredentials { store, hosts: OnceLock::new(), all, replays };
+        let all =
+            ffi::acquire_credential(CredentialUsage::Accept, &store).map_err(|error| unusable(&error))?;
+        let credentials =
+            AcceptorCredentials { store, keys: RwLock::new(keys), hosts: OnceLock::new(), all, replays };
         // The library may look up this host's name in DNS here. Do it now, so that the first client does not
         // wait.
-        credentials.host_based(service, Some(keytab));
+        credentials.host_based(service, keytab);
         Ok(credentials)
+    }
+
+    /// Gives the library the keys of `keytab`. The guard must be held while a ticket is being accepted.
+    pub(super) fn use_keys(&self, keytab: &Arc<Keytab>) -> RwLockReadGuard<'_, MemoryKeytab> {
+        let is_current = Arc::ptr_eq(self.keys.read().keys(), keytab);
+        if !is_current {
+            // This fails only if the library cannot be initialized, which accepting the ticket then reports.
+            let _ = self.keys.write().replace(keytab);
+        }
+        self.keys.read()
     }
 
     /// Returns the credential for accepting a ticket that was issued for the principal `ticket` (without
@@ -76,8 +93,8 @@ impl AcceptorCredentials {
     /// the ticket as the ticket's target. If keys are shared, that may be Active Directory's `HOST$` instead
     /// of the service. The credential for `service/<host>` is therefore preferred. The one for all keys is
     /// needed for a principal without a host, which GSSAPI cannot select in any other way.
-    pub(crate) fn for_ticket(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
-        let without_host = keytab.is_some_and(|keytab| keytab.entries.iter().any(|e| e.name == service));
+    pub(crate) fn for_ticket(&self, service: &str, ticket: &str, keytab: &Keytab) -> Cred {
+        let without_host = keytab.entries.iter().any(|e| e.name == service);
         if ticket == service && without_host {
             return self.all.clone();
         }
@@ -86,11 +103,11 @@ impl AcceptorCredentials {
 
     /// Returns the credential for `service/<host>`. It is acquired by the first call that finds such a
     /// principal in the keytab.
-    fn host_based(&self, service: &str, keytab: Option<&Keytab>) -> Option<&Cred> {
+    fn host_based(&self, service: &str, keytab: &Keytab) -> Option<&Cred> {
         if let Some(hosts) = self.hosts.get() {
             return Some(hosts);
         }
-        keytab?.of_service(service).find(|entry| entry.name != service)?;
+        keytab.of_service(service).find(|entry| entry.name != service)?;
         let hosts = ffi::acquire_credential(CredentialUsage::AcceptAs(service), &self.store).ok()?;
         Some(self.hosts.get_or_init(|| hosts))
     }

@@ -101,8 +101,8 @@ pub(super) struct RejectedApReq<'a> {
     pub error: Error,
     /// The unencrypted fields of the request.
     pub request: &'a ApReq<'a>,
-    /// The current contents of the keytab, or the reason why it cannot be read.
-    pub keytab: Result<&'a Keytab, &'a str>,
+    /// The keys that the library was given.
+    pub keytab: &'a Keytab,
     /// The contents of the ticket, if any key in the keytab decrypts it. Keys of this server's service are
     /// tried first.
     pub decrypted: Option<&'a DecryptedTicket>,
@@ -149,10 +149,7 @@ impl RejectedApReq<'_> {
             }
             // Small positive codes are `errno` values: the library could not open, read or write a file.
             (1..=200, _) => AuthError::Broken(self.file_refusal()),
-            _ => match self.keytab {
-                Err(_) => AuthError::Broken(self.file_refusal()),
-                Ok(_) => self.library_refusal(Reason::KrbOther).into(),
-            },
+            _ => self.library_refusal(Reason::KrbOther).into(),
         };
         // If the ticket could be decrypted, name the client in the refusal.
         match (no, self.decrypted) {
@@ -174,14 +171,10 @@ impl RejectedApReq<'_> {
 
     /// Builds the refusal for an I/O error in the library.
     fn file_refusal(&self) -> AuthRefusal {
-        match self.keytab {
-            Err(why) => AuthRefusal::new(Reason::KrbKeytab, why),
-            // The keytab is readable, and the only other file that the library needs is the replay cache.
-            Ok(_) => {
-                let detail = format!("the replay cache cannot be used: {}", self.error);
-                AuthRefusal::new(Reason::KrbOther, detail)
-            }
-        }
+        AuthRefusal::new(
+            Reason::KrbOther,
+            format!("krb5.conf or the replay cache cannot be used: {}", self.error),
+        )
     }
 
     fn skew_refusal(&self) -> AuthRefusal {
@@ -217,10 +210,7 @@ impl RejectedApReq<'_> {
     /// Explains why the library found no key for the ticket. The mismatch may be in the principal, the
     /// encryption type, the key version or the key itself.
     fn explain_missing_key(&self) -> AuthError {
-        let keytab = match self.keytab {
-            Ok(keytab) => keytab,
-            Err(why) => return AuthError::Broken(AuthRefusal::new(Reason::KrbKeytab, why)),
-        };
+        let keytab = self.keytab;
         match self.decrypted {
             // A key in the keytab decrypts the ticket, but it belongs to another service.
             Some(opened) if names::primary(&opened.service) != self.service => {

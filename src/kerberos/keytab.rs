@@ -1,7 +1,7 @@
 //! A parser for keytab files.
 //!
-//! libkrb5 reads the keytab itself when it authenticates a client. This parser is used to explain refusals,
-//! to export key versions as metrics, and by `oxkeeper doctor keytab`.
+//! The server passes the parsed keys to libkrb5. They are also used to explain refusals, to export key versions
+//! as metrics, and by `oxkeeper doctor keytab`.
 //!
 //! # Invariants
 //!

@@ -25,10 +25,12 @@ use super::digest_md5::DigestConfig;
 use super::digest_md5::mechanism::{self as digest, DIGEST_MD5, DigestUsers};
 use super::errors::KerberosError;
 use super::mechanism::{self, AcceptorProperty, LoginProperty};
-use super::{auth_error, token};
+use super::outdated::KeyHealth;
+use super::{auth_error, krb5_ffi, token};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 use crate::limits::SASL_TOKEN;
+use crate::types::problem::{Problem, ProblemKind};
 
 /// Maps an authenticated name to the id that ACLs use, or refuses it. The name is a full Kerberos principal
 /// or a DIGEST-MD5 user name.
@@ -181,6 +183,23 @@ impl SaslServer {
     /// Fails if the keytab is unreadable or has no key for the service.
     pub(crate) fn describe_keys(&self) -> Option<Result<String, String>> {
         self.gssapi.as_ref().map(|acceptor| acceptor.describe_keys())
+    }
+
+    /// Returns the problems that keep clients from authenticating with Kerberos. May block on the KDC.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let Some(acceptor) = &self.gssapi else { return Vec::new() };
+        let unavailable = ProblemKind::AuthenticationUnavailable;
+        if let Err(error) = krb5_ffi::check_profile() {
+            return vec![Problem::caused_by(unavailable, format!("krb5.conf cannot be used: {error}"))];
+        }
+        let has_passwords = matches!(self.digest, Some(DigestMode::Users(_)));
+        match acceptor.key_health() {
+            KeyHealth::Working => Vec::new(),
+            KeyHealth::Unusable if !has_passwords => {
+                vec![unavailable.into(), ProblemKind::KeytabOutdated.into()]
+            }
+            KeyHealth::Unusable | KeyHealth::Outdated => vec![ProblemKind::KeytabOutdated.into()],
+        }
     }
 
     /// Creates the SASL state for a new connection.

@@ -195,8 +195,8 @@ own_rows! {
     "oxkeeper_sessions_without_login" "gauge" "" "Number of sessions that have not authenticated. It is exported only if the server requires \
          authentication.";
     "oxkeeper_tls_refused" "counter" "reason" "Number of refused TLS handshakes on the client and HTTP ports, by reason.";
-    "oxkeeper_tls_reloads" "counter" "" "Number of successful reloads of the TLS files for the client and HTTP ports.";
-    "oxkeeper_tls_reload_failures" "counter" "" "Number of failed reloads of the TLS files for the client and HTTP ports.";
+    "oxkeeper_tls_reloads" "counter" "" "Number of successful reloads of the TLS files, counted for each port.";
+    "oxkeeper_tls_reload_failures" "counter" "" "Number of failed reloads of the TLS files, counted for each port.";
 }
 
 /// Builds all metric families of this module. Families without samples are omitted.

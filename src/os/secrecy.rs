@@ -7,7 +7,9 @@ use std::any::Any;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use rustix::process::{DumpableBehavior, Resource, Rlimit, getuid, set_dumpable_behavior, setrlimit};
+use rustix::process::{
+    DumpableBehavior, Resource, Rlimit, getgid, getgroups, getuid, set_dumpable_behavior, setrlimit,
+};
 use tracing::error;
 
 use super::log;
@@ -53,7 +55,7 @@ fn panic_text(payload: &(dyn Any + Send), show_message: bool) -> &str {
 pub(crate) struct ExposedFile {
     /// The file's permission bits.
     pub mode: u32,
-    /// A `chmod` command that removes the other users' access.
+    /// A command that removes the other users' access, and keeps that of the current user.
     pub remedy: String,
 }
 
@@ -64,20 +66,41 @@ pub(crate) struct ExposedFile {
 ///
 /// Returns `None` for a missing file, which is reported by the code that tries to open it.
 pub(crate) fn exposed(path: &Path) -> Option<ExposedFile> {
-    exposed_for_server(path, getuid().as_raw())
-}
-
-/// Like [`exposed`], for a server that runs as the user `server_uid` instead of the current user.
-pub(crate) fn exposed_for_server(path: &Path, server_uid: u32) -> Option<ExposedFile> {
     let meta = std::fs::metadata(path).ok()?;
     let mode = meta.mode() & 0o7777;
-    let own = meta.uid() == server_uid;
-    let everybody = mode & 0o004 != 0;
-    let group = own && mode & 0o040 != 0;
-    let bits = if own { "go-rwx" } else { "o-rwx" };
-    // Escape single quotes so that the command can be pasted into a shell.
-    let quoted = path.display().to_string().replace('\'', "'\\''");
-    (everybody || group).then(|| ExposedFile { mode, remedy: format!("chmod {bits} '{quoted}'") })
+    // A tool that root runs must not take root's ownership for that of the server.
+    let is_for_group = meta.uid() == 0 && meta.gid() != 0;
+    let own = meta.uid() == getuid().as_raw() && !is_for_group;
+    if mode & 0o004 == 0 && !(own && mode & 0o040 != 0) {
+        return None;
+    }
+    let quoted = shell_quoted(path);
+    let remedy = if own {
+        format!("chmod go-rwx {quoted}")
+    } else if getuid().is_root() || is_own_group(meta.gid()) {
+        format!("chmod {}o-rwx {quoted}", if mode & 0o040 == 0 { "g+r," } else { "" })
+    } else if meta.gid() == 0 {
+        format!("chgrp {} {quoted} && chmod g=r,o-rwx {quoted}", getgid().as_raw())
+    } else {
+        format!("setfacl -m u:{}:r,o::- {quoted}", getuid().as_raw())
+    };
+    Some(ExposedFile { mode, remedy })
+}
+
+/// Returns whether a group other than root's and the current user's can read the file. For root, which has no
+/// need of a group, the result is false.
+pub(crate) fn is_readable_by_other_group(path: &Path) -> bool {
+    let is_foreign = |gid| gid != 0 && !getuid().is_root() && !is_own_group(gid);
+    path.metadata().is_ok_and(|file| file.mode() & 0o040 != 0 && is_foreign(file.gid()))
+}
+
+fn is_own_group(gid: u32) -> bool {
+    getgroups().unwrap_or_default().into_iter().chain([getgid()]).any(|own| own.as_raw() == gid)
+}
+
+/// Quotes a path for a command that an operator pastes into a shell.
+pub(crate) fn shell_quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 
 #[cfg(test)]

@@ -168,7 +168,14 @@ fn reload(
     if let Some(notify) = notify {
         notify.reloading();
     }
-    running.reloader.apply(running.auth.as_deref(), again);
+    running.reloader.apply(&mut || {
+        let fresh = again();
+        if let Some(settings) = fresh.settings.clone() {
+            // This may wait for DNS, and the main thread must stay free for signals.
+            tokio::task::spawn_blocking(move || lifecycle::preflight::warn_about_next_start(&settings));
+        }
+        fresh
+    });
     if let Some(notify) = notify {
         notify.ready(&systemd::status(&running.state));
     }

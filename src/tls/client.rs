@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -19,12 +18,11 @@ use tokio_rustls::client::TlsStream;
 use super::error::TlsError;
 use super::fips::FIPS;
 use super::hosts::server_name;
-use super::material::{Material, files};
+use super::material::Material;
 use super::peers::ServerVerifier;
 use super::refusal;
-use super::server::{ReloadOutcome, TlsRole};
+use super::server::TlsRole;
 use super::trust::Trust;
-use super::watch::FileStamps;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::TlsSide;
@@ -35,8 +33,6 @@ pub(crate) struct ClientTls {
     side: TlsSide,
     role: TlsRole,
     current: ArcSwap<ClientConfig>,
-    /// The state of the files at the last attempt to load them.
-    file_stamps: Mutex<FileStamps>,
 }
 
 impl std::fmt::Debug for ClientTls {
@@ -52,32 +48,16 @@ impl ClientTls {
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub(crate) fn new(side: &TlsSide, role: &TlsRole) -> Result<(ClientTls, Vec<String>), TlsError> {
-        // Record the state of the files before reading them, so that the next poll notices a change made
-        // while they are being read.
-        let looked = FileStamps::read(&files(side));
         let material = Material::load(side, role.prefix())?;
         let current = ArcSwap::from_pointee(configure(side, role, &material)?);
-        let tls =
-            ClientTls { side: side.clone(), role: role.clone(), current, file_stamps: Mutex::new(looked) };
+        let tls = ClientTls { side: side.clone(), role: role.clone(), current };
         Ok((tls, material.notices))
     }
 
-    /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub(crate) fn poll(&self) -> ReloadOutcome {
-        let look = FileStamps::read(&files(&self.side));
-        // The new state is stored even if the reload fails, so that a broken file is reported only once.
-        if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
-            return ReloadOutcome::Unchanged;
-        }
-        let loaded = Material::load(&self.side, self.role.prefix())
-            .and_then(|material| Ok((configure(&self.side, &self.role, &material)?, material.notices)));
-        match loaded {
-            Ok((config, notices)) => {
-                self.current.store(Arc::new(config));
-                ReloadOutcome::Reloaded(notices)
-            }
-            Err(e) => ReloadOutcome::Failed(e),
-        }
+    /// Uses `material` for new connections.
+    pub(super) fn install(&self, material: &Material) -> Result<(), TlsError> {
+        self.current.store(Arc::new(configure(&self.side, &self.role, material)?));
+        Ok(())
     }
 
     /// Performs the client side of the handshake. `host` is the server's name or address as it was

@@ -22,6 +22,7 @@ use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::os::clock;
 
 /// The key, trusted certificates and revocation lists for one group of TLS settings.
+#[derive(Clone)]
 pub(crate) struct Material {
     /// The enabled cipher suites and protocol versions.
     pub engine: Engine,

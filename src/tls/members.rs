@@ -5,6 +5,7 @@
 //! available, and the other members may be configured differently, so a finding is a warning and never
 //! prevents startup.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -16,7 +17,7 @@ use super::material::Material;
 use super::refusal;
 use super::trust::{Purpose, Trust};
 use crate::config::quorum::Ensemble;
-use crate::config::settings::TlsSide;
+use crate::config::settings::{ClientAuth, TlsSide};
 use crate::os::clock;
 
 /// Returns warnings about certificates that ensemble members are likely to reject, one line each. `me` is
@@ -36,7 +37,7 @@ pub(crate) fn certificate_warnings(
     };
     let trust = Trust::new(&material)?;
     let file = side.key_store.location.as_ref().map_or_else(String::new, |file| file.display().to_string());
-    if let Some(why) = rejection_reason(&own.cert, &trust) {
+    if let Some(why) = rejection_reason(&material, &trust, purposes(side), clock::wall_ms() / 1000) {
         return Ok(vec![format!(
             "{file}: {why}: members that use the same trust store will reject this server's \
              certificate, so no quorum can form"
@@ -50,15 +51,62 @@ pub(crate) fn certificate_warnings(
     Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
 }
 
-/// Returns the reason why a member with the same trust store would reject `chain`, or `None` if the chain
-/// would be accepted.
-fn rejection_reason(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
-    let [own, issuers @ ..] = chain else { return None };
-    let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall_ms().unsigned_abs()));
-    // A member both accepts and opens connections, so its certificate must be valid for both purposes.
-    let mut verdicts = [Purpose::SERVER, Purpose::CLIENT]
-        .into_iter()
-        .map(|purpose| trust.verify(own, issuers, now, purpose));
+/// Returns the purposes for which members verify a certificate. A member both accepts and opens connections.
+pub(super) fn purposes(side: &TlsSide) -> &'static [Purpose] {
+    if side.client_auth == ClientAuth::None {
+        &[Purpose::SERVER]
+    } else {
+        &[Purpose::SERVER, Purpose::CLIENT]
+    }
+}
+
+/// Notices that a certificate that used to pass no longer does, for example because its issuer or a revocation
+/// list has expired. One that has never passed may be trusted by the other members all the same.
+pub(super) struct LapseDetector {
+    purposes: &'static [Purpose],
+    has_passed: bool,
+    /// The verifier for the stores that were last checked, because revocation lists are expensive to parse.
+    verifier: Option<(Arc<Material>, Arc<Trust>)>,
+}
+
+impl std::fmt::Debug for LapseDetector {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LapseDetector")
+    }
+}
+
+impl LapseDetector {
+    pub(super) fn new(purposes: &'static [Purpose]) -> LapseDetector {
+        LapseDetector { purposes, has_passed: false, verifier: None }
+    }
+
+    pub(super) fn check(&mut self, material: Arc<Material>) -> Option<String> {
+        let trust = match self.verifier.take() {
+            Some((checked, trust)) if Arc::ptr_eq(&checked, &material) => trust,
+            _ => Trust::new(&material).ok()?,
+        };
+        let reason = rejection_reason(&material, &trust, self.purposes, clock::wall_ms() / 1000);
+        self.verifier = Some((material, trust));
+        self.has_passed |= reason.is_none();
+        reason.filter(|_| self.has_passed)
+    }
+}
+
+/// Returns why a peer with the same trust store would reject the certificate of `material` at `now`, which is
+/// in seconds since the Unix epoch.
+pub(super) fn chain_defect(material: &Material, purposes: &[Purpose], now: i64) -> Option<String> {
+    match Trust::new(material) {
+        Ok(trust) => rejection_reason(material, &trust, purposes, now),
+        Err(error) => Some(error.problem),
+    }
+}
+
+fn rejection_reason(material: &Material, trust: &Trust, purposes: &[Purpose], now: i64) -> Option<String> {
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
+    let mut verdicts = purposes.iter().filter_map(|purpose| {
+        let (own, issuers) = material.chain_for(*purpose).split_first()?;
+        Some(trust.verify(own, issuers, now, *purpose))
+    });
     verdicts.find_map(Result::err).map(|error| {
         let refusal = refusal::from_tls_error(&error);
         let detail = match error {

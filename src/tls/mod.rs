@@ -2,7 +2,7 @@
 //!
 //! ZooKeeper has one group of TLS settings for each use, such as `ssl.*` for clients and `ssl.quorum.*` for
 //! connections between servers. Such a group is called a *side* here. [`ServerTls`] accepts connections with
-//! the settings of one side, and [`ClientTls`] opens them. Both reload their key stores, trust stores and
+//! the settings of one side, and [`ClientTls`] opens them. A server reloads its key stores, trust stores and
 //! revocation lists when the files change.
 //!
 //! | module | purpose |
@@ -15,6 +15,7 @@
 //! | [`store`], [`crl`] | read key stores, certificate files and revocation lists |
 //! | [`keys`] | chooses among the keys of a key store |
 //! | [`watch`] | detects changes to those files |
+//! | [`renewal`] | decides whether changed files may replace the ones in use |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
 //! | [`trust`], [`hosts`] | verify certificate chains and host names |
 //! | [`peers`] | provides the certificate verifiers that rustls calls |
@@ -51,6 +52,7 @@ mod policies;
 mod pss;
 pub mod quorum;
 pub(crate) mod refusal;
+pub(crate) mod renewal;
 mod revocation;
 pub mod server;
 mod signature;
@@ -64,4 +66,5 @@ pub(crate) mod weak;
 
 pub(crate) use client::ClientTls;
 pub(crate) use error::TlsError;
-pub(crate) use server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};
+pub(crate) use renewal::{Audience, ReloadOutcome};
+pub(crate) use server::{ServerTls, TlsRole, X509Identity};

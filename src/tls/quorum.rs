@@ -21,17 +21,20 @@
 
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
 use super::client::ClientTls;
 use super::error::TlsError;
-use super::members;
-use super::server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};
+use super::members::{self, LapseDetector};
+use super::renewal::{Audience, ReloadOutcome};
+use super::server::{ServerTls, TlsRole, X509Identity};
 use super::unify::{DetectedProtocol, detect_within};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
@@ -40,7 +43,9 @@ use crate::config::settings::Settings;
 /// The TLS acceptor and connector for connections between servers.
 #[derive(Debug)]
 pub struct QuorumTls {
-    acceptor: ServerTls,
+    acceptor: Arc<ServerTls>,
+    audience: Mutex<Audience>,
+    lapse: Mutex<LapseDetector>,
     /// `None` if outgoing connections use plaintext.
     connector: Option<ClientTls>,
     accepts_plaintext: bool,
@@ -70,8 +75,16 @@ impl QuorumTls {
             notices.extend(members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?);
         }
         // The connector's warnings are dropped because it reads the same files as the acceptor.
+        let own = quorum
+            .my_id
+            .and_then(|id| quorum.ensemble.members.get(&id))
+            .filter(|_| side.hostname_verification);
+        let hosts = own.iter().flat_map(|own| &own.addresses).map(|address| address.host.clone()).collect();
+        let purposes = members::purposes(side);
         let tls = QuorumTls {
-            acceptor,
+            audience: Mutex::new(Audience::Members { purposes, hosts }),
+            lapse: Mutex::new(LapseDetector::new(purposes)),
+            acceptor: Arc::new(acceptor),
             connector: connector.map(|(connector, _)| connector),
             accepts_plaintext: quorum.port_unification,
             detection_timeout: Duration::from_millis(u64::from(side.handshake_detection_timeout_millis)),
@@ -127,19 +140,32 @@ impl QuorumTls {
     ///
     /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
     pub(crate) fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
+        // A renewed certificate need not name a host that this member no longer has.
+        if let Audience::Members { hosts: own, .. } = &mut *self.audience.lock() {
+            own.retain(|host| hosts.contains(host));
+        }
         self.acceptor.set_hosts(hosts)
     }
 
-    /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
-    pub(crate) fn own_not_after(&self) -> Option<i64> {
-        self.acceptor.own_not_after()
+    pub(crate) fn acceptor(&self) -> &Arc<ServerTls> {
+        &self.acceptor
     }
 
-    /// Reloads the files if they have changed, and returns the outcomes for the acceptor and the connector,
-    /// in that order. Performs blocking I/O.
-    pub(crate) fn poll(&self) -> [ReloadOutcome; 2] {
-        let connector = self.connector.as_ref().map_or(ReloadOutcome::Unchanged, ClientTls::poll);
-        [self.acceptor.poll(), connector]
+    pub(crate) fn audience(&self) -> Audience {
+        self.audience.lock().clone()
+    }
+
+    /// Returns why the other members would no longer accept the certificate in use.
+    pub(crate) fn lapse(&self) -> Option<String> {
+        self.connector.as_ref()?;
+        self.lapse.lock().check(self.acceptor.material())
+    }
+
+    /// Uses changed files in both directions, unless the other members would reject them. Performs blocking I/O.
+    pub(crate) fn poll(&self) -> ReloadOutcome {
+        let connector = self.connector.as_ref();
+        self.acceptor
+            .poll_with(&self.audience(), |material| connector.map_or(Ok(()), |tls| tls.install(material)))
     }
 }
 

@@ -29,11 +29,11 @@ use super::certificate::Certificate;
 use super::error::TlsError;
 use super::fips::FIPS;
 use super::hosts::{self, AllowedHosts};
-use super::material::{Material, files};
+use super::material::Material;
 use super::peers::{ClientVerifier, MemberIdentities};
 use super::refusal;
+use super::renewal::{Audience, ReloadOutcome, Renewal};
 use super::trust::{Purpose, Trust};
-use super::watch::FileStamps;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::{ClientAuth, TlsSide};
@@ -120,17 +120,6 @@ pub struct X509Identity {
     pub not_after: i64,
 }
 
-/// The outcome of checking the TLS files for changes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ReloadOutcome {
-    /// No file has changed.
-    Unchanged,
-    /// The changed files were loaded and are now in use. Contains warnings for the operator.
-    Reloaded(Vec<String>),
-    /// The changed files could not be loaded. The previous keys and certificates remain in use.
-    Failed(TlsError),
-}
-
 /// The state that is built from the files, and replaced as a whole on reload.
 struct LoadedTlsConfig {
     config: Arc<ServerConfig>,
@@ -146,9 +135,9 @@ pub(crate) struct ServerTls {
     role: TlsRole,
     hosts: ArcSwap<AllowedHosts>,
     current: ArcSwap<LoadedTlsConfig>,
-    own_not_after: Mutex<Option<i64>>,
-    /// The state of the files at the last attempt to load them.
-    file_stamps: Mutex<FileStamps>,
+    /// A copy of what `renewal` has in use, which can be read while that is locked for file I/O.
+    material: ArcSwap<Material>,
+    renewal: Mutex<Renewal>,
     /// Each handshake in progress holds one of `limit` permits.
     permits: Semaphore,
     limit: usize,
@@ -167,23 +156,21 @@ impl ServerTls {
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub(crate) fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<String>), TlsError> {
-        // Record the state of the files before reading them, so that the next poll notices a change made
-        // while they are being read.
-        let looked = FileStamps::read(&files(side));
         let hosts = ArcSwap::from_pointee(role.hosts(side)?);
-        let material = Material::load(side, role.prefix())?;
+        let renewal = Renewal::load(side, role.prefix())?;
+        let material = Arc::clone(renewal.in_use());
         let config = configure(side, &role, &material)?;
         let tls = ServerTls {
             side: side.clone(),
             role,
             hosts,
             current: ArcSwap::from_pointee(config),
-            own_not_after: Mutex::new(material.own_not_after),
-            file_stamps: Mutex::new(looked),
+            material: ArcSwap::new(Arc::clone(&material)),
+            renewal: Mutex::new(renewal),
             permits: Semaphore::new(TLS_HANDSHAKES),
             limit: TLS_HANDSHAKES,
         };
-        Ok((tls, material.notices))
+        Ok((tls, material.notices.clone()))
     }
 
     /// Sets the maximum number of concurrent handshakes (`netty.server.outstandingHandshake.limit`).
@@ -209,36 +196,42 @@ impl ServerTls {
         self.limit.saturating_sub(self.permits.available_permits())
     }
 
-    /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
-    pub(crate) fn own_not_after(&self) -> Option<i64> {
-        *self.own_not_after.lock()
+    /// Returns the keys and certificates in use.
+    pub(crate) fn material(&self) -> Arc<Material> {
+        self.material.load_full()
     }
 
-    /// Reloads all files and uses them for new connections. Returns warnings for the operator. Performs
-    /// blocking I/O.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a file cannot be used. The previous keys and certificates then remain in use.
-    pub(crate) fn reload(&self) -> Result<Vec<String>, TlsError> {
-        let material = Material::load(&self.side, self.role.prefix())?;
-        let config = configure(&self.side, &self.role, &material)?;
-        self.current.store(Arc::new(config));
-        *self.own_not_after.lock() = material.own_not_after;
-        Ok(material.notices)
+    /// Returns whether `other` reads the same key store and the same trust store.
+    pub(crate) fn has_same_stores(&self, other: &ServerTls) -> bool {
+        self.side.key_store.location == other.side.key_store.location
+            && self.side.trust_store.location == other.side.trust_store.location
     }
 
-    /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub(crate) fn poll(&self) -> ReloadOutcome {
-        let look = FileStamps::read(&files(&self.side));
-        // The new state is stored even if the reload fails, so that a broken file is reported only once.
-        if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
-            return ReloadOutcome::Unchanged;
-        }
-        match self.reload() {
-            Ok(notices) => ReloadOutcome::Reloaded(notices),
-            Err(e) => ReloadOutcome::Failed(e),
-        }
+    /// Returns why the current files are not in use, if that is the case. Waits for a reload in progress.
+    pub(crate) fn refusal(&self) -> Option<TlsError> {
+        self.renewal.lock().refusal().cloned()
+    }
+
+    /// Uses changed files for new connections, unless `audience` would reject them. Performs blocking I/O.
+    pub(crate) fn poll(&self, audience: &Audience) -> ReloadOutcome {
+        self.poll_with(audience, |_| Ok(()))
+    }
+
+    /// Like [`ServerTls::poll`], and passes what is about to be used to `share`.
+    pub(super) fn poll_with(
+        &self,
+        audience: &Audience,
+        share: impl FnOnce(&Material) -> Result<(), TlsError>,
+    ) -> ReloadOutcome {
+        let mut renewal = self.renewal.lock();
+        let outcome = renewal.poll(audience, clock::wall_ms().div_euclid(1000), |material| {
+            let config = configure(&self.side, &self.role, material)?;
+            share(material)?;
+            self.current.store(Arc::new(config));
+            Ok(())
+        });
+        self.material.store(Arc::clone(renewal.in_use()));
+        outcome
     }
 
     /// Performs the server side of the handshake with a peer at address `from`. Returns the stream and, if

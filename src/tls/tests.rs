@@ -454,14 +454,16 @@ async fn changed_files_are_reloaded_unless_they_are_broken() {
     let bench = TlsFixture::new();
     let client = ClientTls::new(&bench.client(), &TlsRole::Client).unwrap().0;
     let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
-    assert_eq!(server.poll(), ReloadOutcome::Unchanged);
+    assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Unchanged);
     bench.write("server.pem", "no PEM at all");
-    let ReloadOutcome::Failed(why) = server.poll() else { panic!("a broken file was not rejected") };
+    let ReloadOutcome::Failed(why) = server.poll(&Audience::Clients) else {
+        panic!("a broken file was not rejected")
+    };
     assert!(why.to_string().contains("server.pem"), "{why}");
-    assert_eq!(server.poll(), ReloadOutcome::Unchanged);
+    assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Unchanged);
     assert!(handshake_with_host(&server, &client, "localhost").await.1.is_ok(), "the old key stays in use");
     bench.write("server.pem", &bench.ca.issue("server", &["new.example"], |_| ()));
-    assert_eq!(server.poll(), ReloadOutcome::Reloaded(Vec::new()));
+    assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Reloaded(Vec::new()));
     assert_eq!(reason(handshake_with_host(&server, &client, "localhost").await.1), Reason::TlsHost);
     assert!(handshake_with_host(&server, &client, "new.example").await.1.is_ok());
     assert!(Path::new(&bench.path("server.pem")).exists());
@@ -498,7 +500,8 @@ async fn sessions_are_resumed_with_their_identity_until_a_reload() {
     let mut kinds = Vec::new();
     for round in 0..3 {
         if round == 2 {
-            server.reload().unwrap();
+            bench.write("ca.pem", &format!("{}\n", bench.ca.pem));
+            assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Reloaded(Vec::new()));
         }
         let (ours, theirs) = tokio::io::duplex(64 << 10);
         let accept = async {

@@ -181,6 +181,11 @@ impl Problem {
     pub(crate) fn new(kind: ProblemKind, what: String) -> Problem {
         Problem { kind, what }
     }
+
+    /// Describes the problem by its kind, followed by the cause.
+    pub(crate) fn caused_by(kind: ProblemKind, cause: impl std::fmt::Display) -> Problem {
+        Problem::new(kind, format!("{}: {cause}", kind.description()))
+    }
 }
 
 impl From<ProblemKind> for Problem {

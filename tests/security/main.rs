@@ -7,6 +7,7 @@ mod cves;
 mod dns_outage;
 mod doctor;
 mod forged_identities;
+mod health;
 mod kerberos;
 mod login;
 mod outgoing_login;

@@ -118,7 +118,7 @@ fn switch_to(owner: &Metadata, directories: [&Path; 2]) -> io::Result<OwnerGuard
 
 /// Returns the groups of a user with the primary one first, or none if the user has no account. They may be
 /// needed to reach the directories. Unlike `/etc/group`, `id` also knows the accounts of a directory service.
-fn groups_of(uid: u32) -> Vec<Gid> {
+pub(crate) fn groups_of(uid: u32) -> Vec<Gid> {
     let Ok(output) = Command::new("/usr/bin/id").args(["-G", &uid.to_string()]).output() else {
         return Vec::new();
     };

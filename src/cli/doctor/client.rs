@@ -57,7 +57,7 @@ pub(crate) fn run(
     let held = held.map(|keytab: keytab::Keytab| keytab.principals());
     let kdc = kdcs::find(here, realm);
     if kdc.is_none() && kdcs::located_by_dns(here, realm) {
-        report.add_fact("names at the KDC", "not checked: the KDCs are located through DNS");
+        report.add_skipped("names at the KDC", "not checked: the KDCs are located through DNS");
     } else if kdc.is_none() {
         let what =
             format!("the principals were not checked against the KDC, because no KDC of {realm} answers");

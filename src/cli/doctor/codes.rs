@@ -87,7 +87,19 @@ codes! {
         "create AES keys (Active Directory: msDS-SupportedEncryptionTypes) and export the keytab again";
     FileOpen "DOC_FILE_OPEN"
         "other users can read a file that contains keys",
-        "chmod 600 <file>";
+        "run the command that oxkeeper check <zoo.cfg> prints, which keeps the server's own access";
+    FileAccess "DOC_FILE_ACCESS"
+        "the server's user or the sandbox of its unit does not allow a file or directory to be used",
+        "oxkeeper check <zoo.cfg>";
+    OtherConfig "DOC_OTHER_CONFIG"
+        "the service reads another configuration file, so changes to this one have no effect",
+        "use the file in the ExecStart line of systemctl cat oxkeeper";
+    NotChecked "DOC_NOT_CHECKED"
+        "a check could not be made, so its result is unknown",
+        "remove the obstacle, and run the command again";
+    TlsMembers "DOC_TLS_MEMBERS"
+        "the members are likely to refuse each other's certificates at the next election",
+        "install a certificate for this host, for serverAuth and clientAuth, with its intermediate certificates";
     HostName "DOC_HOST_NAME"
         "the host name in the principal differs from the host name that clients request a ticket for",
         "use the fully qualified host name in lower case";

@@ -53,7 +53,15 @@ impl DoctorContext {
             Some(path) => vec![path.clone().into_os_string()],
             None => ["1", "/nonexistent"].map(OsString::from).to_vec(),
         };
-        let mut loaded = ConfigArgs { config: words, property: property.to_vec() }.load();
+        let loaded = ConfigArgs { config: words, property: property.to_vec() }.load();
+        DoctorContext::with_loaded(config, loaded, krb5_conf)
+    }
+
+    pub(super) fn with_loaded(
+        config: Option<PathBuf>,
+        mut loaded: LoadedConfig,
+        krb5_conf: Option<PathBuf>,
+    ) -> DoctorContext {
         let refused = loaded.settings.is_none().then(|| first_error(&loaded));
         let jaas = loaded.jaas.take();
         let settings = loaded.settings.unwrap_or_else(|| Settings { jaas, ..Settings::default() });

@@ -51,7 +51,7 @@ pub(crate) fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorRepo
     if named.is_empty() && located_by_dns(here, realm) {
         let record =
             format!("located through the DNS record _kerberos._udp.{realm}, which libkrb5 and Java look up");
-        report.add_fact(format!("KDCs of {realm}"), record);
+        report.add_skipped(format!("KDCs of {realm}"), record);
         return None;
     }
     if named.is_empty() {

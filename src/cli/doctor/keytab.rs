@@ -10,8 +10,6 @@
 //! * Pre-authentication is attempted at most once per principal, because the KDC may count a wrong key as a
 //!   failed login.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -28,6 +26,8 @@ use crate::cli::output::counted;
 use crate::config::suggest::nearest;
 use crate::kerberos::kdc::{AsReply, AsRequest, KdcError, KdcResponse, TicketTimes, error_text};
 use crate::kerberos::keytab::{self, Keytab, KeytabEntry, enctype_name};
+use crate::kerberos::krb5_ffi;
+use crate::os::secrecy::exposed;
 
 /// A warning is reported if a key expires within this many days.
 const WARN_DAYS: i64 = 30;
@@ -115,14 +115,12 @@ pub(crate) fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
     report.add_fact("keytab", file.display().to_string());
     match keytab::read(file) {
         Ok(keytab) => {
-            if let Ok(data) = fs::metadata(file)
-                && data.mode() & 0o077 != 0
-            {
-                let what = format!("{} has mode {:o}", file.display(), data.mode() & 0o777);
-                report.add_finding(
-                    Finding::warning(Doc::FileOpen, what)
-                        .with_remedy(format!("chmod 600 {}", file.display())),
-                );
+            // No command is offered, because it is unknown which user needs this file.
+            if let Some(open) = exposed(file).filter(|_| !report.is_assessed(file)) {
+                let what = format!("{} has mode {:o}", file.display(), open.mode);
+                let remedy = "let only the user who authenticates with it read it; for a server's keytab, \
+                              oxkeeper check <zoo.cfg> prints the command";
+                report.add_finding(Finding::warning(Doc::FileOpen, what).with_remedy(remedy));
             }
             if keytab.entries.is_empty() {
                 let what = format!("{} contains no keys", file.display());
@@ -210,8 +208,7 @@ fn check_against_kdc(
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let Some(kdc) = kdcs::find(here, realm) else {
         if kdcs::located_by_dns(here, realm) {
-            return report
-                .add_fact(format!("{name} at the KDC"), "not checked: the KDCs are located through DNS");
+            return check_with_library(name, file, report);
         }
         let what = format!("{name}: the keys were not compared, because no KDC of {realm} answers");
         return report.add_finding(
@@ -229,6 +226,20 @@ fn check_against_kdc(
         Ok(KdcResponse::Error(error)) => look.report_kdc_error(&error, report),
         Ok(KdcResponse::Reply(reply)) => look.compare_keys(&reply, report),
         Err(why) => report.add_finding(Finding::warning(Doc::KdcUnreachable, format!("{name}: {why}"))),
+    }
+}
+
+/// Tries a key through libkrb5, which gives fewer details but can locate KDCs through DNS.
+fn check_with_library(name: &str, file: &Path, report: &mut DoctorReport) {
+    match krb5_ffi::login(name, file) {
+        Ok(_) => report.add_fact(format!("{name} key"), "matches the KDC's key"),
+        Err(why) if why.is_wrong_key() => {
+            report.add_finding(Finding::error(Doc::KeytabStale, format!("{name}: {why}")))
+        }
+        Err(why) => report.add_finding(
+            Finding::warning(Doc::NotChecked, format!("{name}: the keys were not compared: {why}"))
+                .with_remedy("pass a --krb5-conf that lists a KDC of the realm"),
+        ),
     }
 }
 

@@ -31,6 +31,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::configuration::ConfigArgs;
+use super::service::{Assessment, ServiceArgs};
 use context::DoctorContext;
 use report::DoctorReport;
 
@@ -59,6 +61,8 @@ pub(crate) struct DoctorArgs {
     /// Print the report as JSON
     #[arg(long, global = true)]
     json: bool,
+    #[command(flatten)]
+    service: ServiceArgs,
     #[command(subcommand)]
     what: DoctorCommand,
 }
@@ -76,12 +80,36 @@ enum DoctorCommand {
     Sessions(sessions::SessionsArgs),
 }
 
+impl DoctorArgs {
+    /// Judges the configuration as `oxkeeper check` does, if the subcommand examines the server's own files.
+    fn assess(&self) -> Option<Assessment> {
+        let is_about_files = matches!(
+            self.what,
+            DoctorCommand::Kerberos(_)
+                | DoctorCommand::Keytab(_)
+                | DoctorCommand::Jaas(_)
+                | DoctorCommand::Tls(_)
+        );
+        let file = self.config.clone().filter(|_| is_about_files)?;
+        let mut property = self.property.clone();
+        property
+            .extend(self.krb5_conf.iter().map(|file| format!("java.security.krb5.conf={}", file.display())));
+        Some(self.service.assess(&ConfigArgs { config: vec![file.into()], property }))
+    }
+}
+
 /// Runs `oxkeeper doctor` and returns the exit status.
 pub(crate) fn run(args: &DoctorArgs) -> i32 {
-    let here = DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone());
+    let mut report = DoctorReport::default();
+    let here = match args.assess() {
+        Some(assessment) => {
+            report.add_assessment(&assessment);
+            DoctorContext::with_loaded(args.config.clone(), assessment.loaded, args.krb5_conf.clone())
+        }
+        None => DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone()),
+    };
     // This changes the environment, so it must happen before any check starts a thread.
     here.adopt_krb5_conf();
-    let mut report = DoctorReport::default();
     here.check_config(&mut report);
     let properties = &args.property;
     let looked = match &args.what {

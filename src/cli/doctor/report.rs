@@ -9,10 +9,13 @@
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::codes::FindingCode;
+use super::codes::{Doc, FindingCode};
+use crate::cli::service::Assessment;
+use crate::cli::service::inspection::{Defect, DefectKind};
 use crate::config::Severity;
 
 /// Exit status if at least one problem was found.
@@ -72,12 +75,49 @@ pub(crate) struct DoctorReport {
     /// Lines for the operator to copy verbatim, such as commands or a JAAS section.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     paste: Vec<String>,
+    /// The names of the facts that describe a check that was left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    skipped: Vec<String>,
+    /// The files whose permissions were judged for the service, which the caller's own view must not contradict.
+    #[serde(skip)]
+    assessed: Vec<PathBuf>,
 }
 
 impl DoctorReport {
     /// Adds a problem.
     pub(crate) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
+    }
+
+    /// Adds what `oxkeeper check` finds about the service's files.
+    pub(super) fn add_assessment(&mut self, assessment: &Assessment) {
+        self.add_fact("checked as", &assessment.checked_as);
+        let secrets = assessment.loaded.settings.iter().flat_map(|settings| &settings.secret_files);
+        self.assessed.extend(secrets.map(|file| file.path.clone()));
+        for Defect { kind, severity, path, what, remedy } in &assessment.defects {
+            let about_path = |code: Doc| {
+                Finding::new(*severity, code.into(), format!("{}: {what}", path.display()))
+                    .with_remedy(remedy)
+            };
+            self.add_finding(match kind {
+                DefectKind::Startup => Finding::error(Doc::Config, what),
+                DefectKind::Access => about_path(Doc::FileAccess),
+                DefectKind::Exposure => about_path(Doc::FileOpen),
+                DefectKind::OtherFile => about_path(Doc::OtherConfig),
+                DefectKind::NotChecked => about_path(Doc::NotChecked),
+            });
+        }
+    }
+
+    pub(super) fn is_assessed(&self, file: &Path) -> bool {
+        self.assessed.iter().any(|assessed| assessed == file)
+    }
+
+    /// Records a check that this program cannot make, after which the report does not say "healthy".
+    pub(super) fn add_skipped(&mut self, name: impl Into<String>, why: impl Into<String>) {
+        let name = name.into();
+        self.skipped.push(name.clone());
+        self.add_fact(name, why);
     }
 
     /// Adds an observation.
@@ -91,7 +131,7 @@ impl DoctorReport {
         let (kept, skipped) = items.split_at(limit.min(items.len()));
         if !skipped.is_empty() {
             let value = format!("{}; only the first {limit} were checked", skipped.len());
-            self.add_fact(format!("{what} not checked"), value);
+            self.add_skipped(format!("{what} not checked"), value);
         }
         kept
     }
@@ -108,7 +148,8 @@ impl DoctorReport {
 
     /// Prints the report and returns the exit status: 0 if no problem was found, and 1 otherwise.
     pub(crate) fn finish(mut self, json: bool) -> i32 {
-        self.findings.sort_by_key(|f| Reverse(f.severity));
+        // A specific diagnosis comes before the failed start that it explains.
+        self.findings.sort_by_key(|f| (Reverse(f.severity), f.code == Doc::Config.text().0));
         let out = &mut crate::cli::output::stdout();
         let written = match json {
             true => serde_json::to_writer_pretty(&mut *out, &self)
@@ -138,7 +179,8 @@ impl DoctorReport {
             writeln!(out, "         remedy: {}", replace_control_chars(&finding.remedy))?;
         }
         if self.is_healthy() {
-            writeln!(out, "healthy")?;
+            let partly = "no problem found, but not everything was checked";
+            writeln!(out, "{}", if self.skipped.is_empty() { "healthy" } else { partly })?;
         }
         let width = self.facts.iter().map(|f| f.name.chars().count()).max().unwrap_or(0);
         for fact in &self.facts {
@@ -160,7 +202,6 @@ fn replace_control_chars(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::codes::Doc;
     use super::*;
     use crate::auth::reason::Reason;
 

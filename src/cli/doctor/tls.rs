@@ -28,6 +28,7 @@ use crate::kerberos::kdc::addresses;
 use crate::tls::certificate::Certificate;
 use crate::tls::hosts::{describe_hosts, is_valid_for_host, server_name};
 use crate::tls::material::Material;
+use crate::tls::members::certificate_warnings;
 use crate::tls::store;
 
 /// Timeout for a DNS lookup, a connection attempt or one step of a handshake.
@@ -70,6 +71,7 @@ pub(crate) fn run(
         for (side, prefix) in others.into_iter().filter(|(side, _)| side.key_store.location.is_some()) {
             check_stores(side, prefix, report);
         }
+        check_members(settings, report);
         if ports.is_empty() && args.server.is_none() {
             report.add_finding(Finding::warning(
                 Doc::TlsOff,
@@ -84,6 +86,18 @@ pub(crate) fn run(
         check_port(&port.to_string(), &host_aliases(settings, port), report);
     }
     Ok(())
+}
+
+/// Verifies the member's certificate as its peers will. A store that cannot be loaded is reported elsewhere.
+fn check_members(settings: &Settings, report: &mut DoctorReport) {
+    let quorum = &settings.quorum;
+    if quorum.ssl_quorum {
+        for warning in
+            certificate_warnings(&quorum.ensemble, quorum.my_id, &settings.tls.quorum).unwrap_or_default()
+        {
+            report.add_finding(Finding::warning(Doc::TlsMembers, warning));
+        }
+    }
 }
 
 /// Returns the addresses at which this machine reaches the server's TLS ports.

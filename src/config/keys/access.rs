@@ -77,8 +77,8 @@ table! {
             "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules that map a Kerberos principal to a short name, in the syntax used by MIT Kerberos \
                  and Hadoop. A principal that matches no rule keeps its full name.";
         KERBEROS_KEYTAB: PathBuf =
-            "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "The server's Kerberos keytab, as an alternative to a JAAS file. It is read each time a \
-                 client authenticates, so you can replace it without a restart.";
+            "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "The server's Kerberos keytab, as an alternative to a JAAS file. It is reloaded when it \
+                 changes, so you can replace it without a restart.";
         KERBEROS_PRINCIPAL: String =
             "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, "The server's principal in kerberos.keytab. Give either a full principal, or only the \
                  service name to accept any key of that service.";

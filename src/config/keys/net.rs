@@ -36,7 +36,7 @@ table! {
         "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getData replies.";
         "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getChildren replies.";
         FOUR_LETTER_WHITELIST: Vec<String> =
-            "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter commands to enable, or * for all of them. srvr is always enabled, and so is \
+            "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter commands to enable, or * for all of them. srvr and hlth are always enabled, and so is \
                  isro if readonlymode.enabled is true.";
         JUTE_MAXBUFFER_EXTRASIZE: i64 =
             "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "Amount by which a transaction may exceed jute.maxbuffer. Larger writes are rejected, \

@@ -36,7 +36,7 @@ struct Given<'a> {
     major: u32,
     minor: i32,
     request: ApReq<'static>,
-    keytab: Result<&'a Keytab, &'a str>,
+    keytab: &'a Keytab,
     opened: Option<DecryptedTicket>,
 }
 
@@ -70,7 +70,7 @@ fn codes_have_their_reasons() {
         major,
         minor,
         request: request(SERVICE, 4, 18),
-        keytab: Ok(&keytab),
+        keytab: &keytab,
         opened,
     };
     let reason = |major, minor| refused(explain(&given(major, minor, None))).0;
@@ -109,7 +109,7 @@ fn a_missing_key_is_reported_with_the_keys_in_the_keytab() {
     let keytab = keytab();
     let case = |service: &str, kvno, enctype, opened| {
         let request = request(service, kvno, enctype);
-        explain(&Given { major: FAILURE, minor: krb5::BADKEYVER, request, keytab: Ok(&keytab), opened })
+        explain(&Given { major: FAILURE, minor: krb5::BADKEYVER, request, keytab: &keytab, opened })
     };
     let (reason, text) = refused(case("zookeeper/zk2", 4, 18, None));
     assert_eq!(reason, Reason::KrbWrongService);
@@ -129,7 +129,4 @@ fn a_missing_key_is_reported_with_the_keys_in_the_keytab() {
     assert_eq!(refused(case(SERVICE, 4, 18, None)).0, Reason::KrbWrongKey);
     assert_eq!(refused(case(SERVICE, 4, 18, Some(opened(None)))).0, Reason::KrbBadToken);
     assert_eq!(refused(case(SERVICE, 4, 18, Some(opened(Some(0))))).0, Reason::KrbEnctype);
-    let request = request(SERVICE, 4, 18);
-    let gone = Given { major: FAILURE, minor: krb5::NOKEY, request, keytab: Err("gone"), opened: None };
-    assert_eq!(broken(explain(&gone)), (Reason::KrbKeytab, "gone".to_owned()));
 }

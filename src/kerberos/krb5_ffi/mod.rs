@@ -16,6 +16,7 @@
 
 #![allow(unsafe_code)]
 
+pub(super) mod memory_keytab;
 pub(super) mod raw;
 
 use libgssapi::credential::Cred;
@@ -25,8 +26,10 @@ use std::ffi::{CStr, CString, c_char, c_void};
 use std::fmt;
 use std::path::Path;
 use std::ptr::{null, null_mut};
+use std::sync::Arc;
 
 use super::ffi::{CredentialUsage, acquire_credential};
+use super::keytab::Keytab;
 
 /// An error from libkrb5.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,6 +37,15 @@ pub(crate) struct KrbError {
     /// The error code: a `KRB5_*` constant from `krb5.h`, or an `errno` value.
     pub code: i32,
     pub text: String,
+}
+
+impl KrbError {
+    /// Returns whether a [`login`] failed because the KDC has another key.
+    pub(crate) fn is_wrong_key(&self) -> bool {
+        const PREAUTH_FAILED: i32 = -1_765_328_360;
+        const BAD_INTEGRITY: i32 = -1_765_328_353;
+        matches!(self.code, PREAUTH_FAILED | BAD_INTEGRITY)
+    }
 }
 
 impl fmt::Display for KrbError {
@@ -453,6 +465,11 @@ pub(crate) fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt)
     };
     context.check(code)?;
     context.store_in_memory(&mut creds)
+}
+
+/// Like [`login`], with keys that are no longer, or not only, in a file.
+pub(super) fn login_with_keys(principal: &str, keys: &Arc<Keytab>) -> Result<(MemoryCache, Tgt), KrbError> {
+    login(principal, Path::new(memory_keytab::MemoryKeytab::new(keys)?.name()))
 }
 
 /// Renews the ticket-granting ticket in a cache, and stores the result in a new in-memory cache. The source

@@ -26,6 +26,16 @@ pub(crate) struct Keyblock {
     pub contents: *mut u8,
 }
 
+/// `krb5_keytab_entry`.
+#[repr(C)]
+pub(crate) struct RawKeytabEntry {
+    pub magic: i32,
+    pub principal: *mut c_void,
+    pub timestamp: i32,
+    pub vno: c_uint,
+    pub key: Keyblock,
+}
+
 /// `krb5_enc_data`.
 #[repr(C)]
 pub(crate) struct EncData {
@@ -96,6 +106,16 @@ unsafe extern "C" {
     ) -> i32;
     pub(crate) fn krb5_free_string(context: *mut c_void, text: *mut c_char);
     pub(crate) fn krb5_kt_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_kt_add_entry(
+        context: *mut c_void,
+        keytab: *mut c_void,
+        entry: *mut RawKeytabEntry,
+    ) -> i32;
+    pub(crate) fn krb5_kt_remove_entry(
+        context: *mut c_void,
+        keytab: *mut c_void,
+        entry: *mut RawKeytabEntry,
+    ) -> i32;
     pub(crate) fn krb5_kt_close(context: *mut c_void, keytab: *mut c_void) -> i32;
     pub(crate) fn krb5_cc_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
     pub(crate) fn krb5_cc_default(context: *mut c_void, out: *mut *mut c_void) -> i32;

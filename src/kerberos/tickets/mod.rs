@@ -18,15 +18,15 @@ mod plan;
 pub(crate) use failure::failure;
 pub(crate) use plan::{TicketAction, TicketLifetime};
 
-use super::keytab;
 use super::krb5_ffi::{self, MemoryCache, Tgt};
+use super::store::KeytabFile;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::limits::{TICKET_CHECK_MIN_S, TICKET_REPLACE_PAUSE_S};
 use crate::os::clock;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 /// Where the tickets come from.
@@ -110,6 +110,8 @@ pub struct Tickets {
 #[derive(Debug)]
 struct SharedTickets {
     source: TicketSource,
+    /// The keytab of the source, once it has been usable.
+    keytab: OnceLock<Arc<KeytabFile>>,
     state: Mutex<TicketState>,
 }
 
@@ -124,7 +126,7 @@ impl Tickets {
     pub fn new(source: TicketSource) -> Tickets {
         let (sender, receiver) = sync_channel(1);
         Tickets {
-            inner: Arc::new(SharedTickets { source, state: Mutex::default() }),
+            inner: Arc::new(SharedTickets { source, keytab: OnceLock::new(), state: Mutex::default() }),
             refusals: Arc::new(sender),
             unstarted: Mutex::new(Some(receiver)),
         }
@@ -307,33 +309,41 @@ impl SharedTickets {
     /// Obtains a new ticket-granting ticket from the KDC. This is possible only with a keytab.
     fn login(&self) -> Result<(Arc<MemoryCache>, Tgt), AuthRefusal> {
         match &self.source {
-            TicketSource::Keytab { path, principal } => {
-                // Check the keytab first. If the KDC is unreachable too, libkrb5 would report only that.
-                std::fs::File::open(path).map_err(|e| {
-                    let remedy = "check that the file exists and that this user can read it";
-                    AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {remedy}", path.display()))
-                        .with_peer_name(principal)
-                })?;
-                // libkrb5 matches the principal case-sensitively, so use the spelling from the keytab.
-                let held = keytab::read(path).unwrap_or_default();
-                let spelled = held.find_principal(principal).map(|e| match principal.contains('@') {
-                    true => e.principal(),
-                    false => e.name.clone(),
-                });
-                krb5_ffi::login(spelled.as_ref().unwrap_or(principal), path)
-                    .map(|(cache, tgt)| (Arc::new(cache), tgt))
-                    .map_err(|e| {
-                        failure(
-                            &e,
-                            &format!("authenticating as {principal} with the keytab {}", path.display()),
-                        )
-                    })
-            }
+            TicketSource::Keytab { path, principal } => self.login_with_keytab(path, principal),
             TicketSource::Cache { name, .. } => {
                 let text = format!("{} holds no ticket; run kinit", cache_name(name.as_deref()));
                 Err(AuthRefusal::new(Reason::KrbTicketExpired, text))
             }
         }
+    }
+
+    fn login_with_keytab(
+        &self,
+        path: &Path,
+        principal: &str,
+    ) -> Result<(Arc<MemoryCache>, Tgt), AuthRefusal> {
+        // Check the keytab first. If the KDC is unreachable too, libkrb5 would report only that.
+        if self.keytab.get().is_none() {
+            std::fs::File::open(path).map_err(|e| {
+                let remedy = "check that the file exists and that this user can read it";
+                AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {remedy}", path.display()))
+                    .with_peer_name(principal)
+            })?;
+            if let Ok(file) = KeytabFile::open(path, principal) {
+                self.keytab.get_or_init(|| file);
+            }
+        }
+        let held = self.keytab.get().map(|file| file.current()).unwrap_or_default();
+        // libkrb5 matches the principal case-sensitively, so use the spelling from the keytab.
+        let spelled = held.find_principal(principal).map_or(principal.to_owned(), |entry| {
+            if principal.contains('@') { entry.principal() } else { entry.name.clone() }
+        });
+        let result = match self.keytab.get().map(|file| file.refresh()) {
+            Some(Err(_)) => krb5_ffi::login_with_keys(&spelled, &held),
+            _ => krb5_ffi::login(&spelled, path),
+        };
+        let what = format!("authenticating as {principal} with the keytab {}", path.display());
+        result.map(|(cache, tgt)| (Arc::new(cache), tgt)).map_err(|e| failure(&e, &what))
     }
 
     /// Replaces the in-memory ticket with a new one from the KDC. The KDC may be down temporarily, so a
@@ -469,7 +479,7 @@ mod tests {
     fn a_ticket_that_cannot_be_replaced_is_used_until_it_expires() {
         let source =
             TicketSource::Keytab { path: "/nonexistent/keytab".into(), principal: "a@NOWHERE".into() };
-        let tickets = SharedTickets { source, state: Mutex::default() };
+        let tickets = SharedTickets { source, keytab: OnceLock::new(), state: Mutex::default() };
         let tgt = Tgt { principal: "a@NOWHERE".into(), start: 1000, end: 2000, renew_till: None };
         let mut state = TicketState { own: Some((Arc::new(MemoryCache::empty()), tgt)) };
         assert_eq!(tickets.refresh(&mut state, 1999).unwrap().ends, 2000);

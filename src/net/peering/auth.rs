@@ -18,7 +18,7 @@ use bytes::Buf as _;
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::conn::{PeerConnection, describe_io_error};
 use crate::auth::reason::Reason;
@@ -31,10 +31,10 @@ use crate::kerberos::quorum::{
     SharedAllowedPrincipals, config_warning, learner_login, server_logins, token_verifier,
 };
 use crate::kerberos::server::SaslServer;
-use crate::limits::{QUORUM_AUTH_MS, TLS_RELOAD_MS};
+use crate::limits::QUORUM_AUTH_MS;
 use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
+use crate::tls::TlsError;
 use crate::tls::quorum::{PeerStream, QuorumTls};
-use crate::tls::{ReloadOutcome, TlsError};
 use crate::types::ServerId;
 
 /// Why the credentials for connections between members cannot be loaded.
@@ -69,12 +69,10 @@ struct IncomingSasl {
 /// The TLS and SASL configuration shared by the election and quorum ports.
 #[derive(Default)]
 pub struct PeerAuth {
-    tls: Option<QuorumTls>,
+    tls: Option<Arc<QuorumTls>>,
     incoming_sasl: Option<IncomingSasl>,
     /// This member's own credentials, for outgoing connections.
     learner: Option<Arc<LearnerLogin>>,
-    /// Whether to reload the TLS files when they change (`sslQuorumReloadCertFiles`).
-    reload: bool,
 }
 
 impl std::fmt::Debug for PeerAuth {
@@ -105,7 +103,7 @@ impl PeerAuth {
     pub fn new(settings: &Settings) -> Result<PeerAuth, PeerAuthError> {
         let tls = QuorumTls::new(settings)?.map(|(tls, notices)| {
             notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
-            tls
+            Arc::new(tls)
         });
         let logins = server_logins(settings)?;
         let required = settings.quorum.sasl.server_require;
@@ -114,13 +112,11 @@ impl PeerAuth {
         if let Ok(Some(doubt)) = config_warning(settings) {
             warn!("{doubt}");
         }
-        Ok(PeerAuth { tls, incoming_sasl: logins, learner, reload: settings.quorum.ssl_reload_cert_files })
+        Ok(PeerAuth { tls, incoming_sasl: logins, learner })
     }
 
-    /// Returns the last second in which this member's certificate is valid, as Unix time, or `None` without
-    /// TLS.
-    pub(crate) fn own_not_after(&self) -> Option<i64> {
-        self.tls.as_ref().and_then(QuorumTls::own_not_after)
+    pub(crate) fn tls(&self) -> Option<&Arc<QuorumTls>> {
+        self.tls.as_ref()
     }
 
     /// Updates the hosts whose principals and certificates are accepted, and for which tickets are obtained,
@@ -233,37 +229,6 @@ impl PeerAuth {
         }
         let text = format!("the host in this principal is not one of the hosts of {server}");
         Err(AuthRefusal::new(Reason::AuthRefused, text).with_peer_name(principal))
-    }
-
-    /// Periodically reloads the key store, trust store and revocation lists until the task is aborted.
-    /// Returns immediately unless TLS and `sslQuorumReloadCertFiles` are enabled.
-    pub(crate) async fn watch(self: Arc<Self>) {
-        while self.reload && self.tls.is_some() {
-            tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
-            let me = Arc::clone(&self);
-            if spawn_blocking(move || me.reload_tls()).await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Checks the key store, trust store and revocation lists now, and reloads any that have changed.
-    pub(crate) fn reload_tls(&self) {
-        for side in self.tls.iter().flat_map(QuorumTls::poll) {
-            match side {
-                ReloadOutcome::Unchanged => {}
-                ReloadOutcome::Reloaded(notices) => {
-                    notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
-                    info!(
-                        "quorum tls: reloaded the changed key or trust files; they apply to new \
-                         connections between servers"
-                    );
-                }
-                ReloadOutcome::Failed(e) => {
-                    warn!("{e}; the previously loaded keys and certificates remain in use")
-                }
-            }
-        }
     }
 }
 

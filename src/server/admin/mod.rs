@@ -49,7 +49,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-use super::clients::key_reload;
 use super::failure::ServerFailure;
 use crate::auth::Providers;
 use crate::auth::names::NamePolicy;
@@ -145,7 +144,6 @@ pub(crate) fn open(
     tasks.push(tokio::spawn(record_history(Arc::clone(context.metrics()))));
     if let Some(tls) = tls {
         context.keys().register_http_tls("admin", &tls);
-        tasks.push(tokio::spawn(key_reload::reload(Arc::clone(context.metrics()), "admin", tls)));
     }
     Ok(tasks)
 }

@@ -86,7 +86,9 @@ pub(crate) fn mechanisms(
     let threads = AuthThreadPool::start()
         .map_err(|e| ServerFailure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}")))?;
     let looking = server.clone();
+    let watched = server.clone();
     Ok(Some(Mechanisms {
+        problems: Box::new(move || watched.problems()),
         describe_keytab: Box::new(move || looking.describe_keys()),
         begin: Box::new(move || {
             let mut exchange = server.exchange();

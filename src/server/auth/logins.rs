@@ -29,6 +29,7 @@ use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::ConnId;
+use crate::types::problem::Problem;
 
 /// The SASL exchange of one connection. Each call processes one token from the client and returns the next
 /// step. A call may block.
@@ -43,6 +44,8 @@ pub(crate) struct Mechanisms {
     /// Returns a readable list of the Kerberos keys that the keytab currently holds, or the reason why there
     /// are none. Returns `None` if Kerberos is not configured.
     pub describe_keytab: Box<dyn Fn() -> Option<Result<String, String>> + Send + Sync>,
+    /// Returns the problems that keep clients from authenticating. May block on the KDC.
+    pub problems: Box<dyn Fn() -> Vec<Problem> + Send + Sync>,
 }
 
 /// A SASL token from a client, together with everything that is needed to reply to it.
@@ -165,6 +168,11 @@ impl SaslAuthenticator {
     /// Rereads the keytab and describes its keys. See [`Mechanisms::describe_keytab`].
     pub(crate) fn describe_keytab(&self) -> Option<Result<String, String>> {
         (self.mechanisms.describe_keytab)()
+    }
+
+    /// See [`Mechanisms::problems`].
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        (self.mechanisms.problems)()
     }
 
     /// Drops the exchange of a connection that has closed.

@@ -1,55 +1,28 @@
-//! Reloads the keys, certificates and revocation lists of the client and HTTP ports when their files change.
-//!
-//! # Invariants
-//!
-//! * Checking the files never blocks a thread that serves connections.
-//! * If the changed files cannot be used, the previous keys stay in use. The only effects are a metric and
-//!   one log line.
-
-use std::sync::Arc;
-use std::time::Duration;
+//! Reloads the keys, certificates and revocation lists of all ports when their files change. The functions
+//! block on file I/O.
 
 use tracing::{info, warn};
 
 use super::keys::TlsKeys;
-use super::tls::CLIENT;
-use crate::limits::TLS_RELOAD_MS;
 use crate::metrics::Metrics;
-use crate::tls::{ReloadOutcome, ServerTls};
+use crate::tls::ReloadOutcome;
 
-/// Polls the TLS files of the client ports until the task is aborted. Returns at once if the client ports
-/// have no TLS or reloading is disabled.
-pub(crate) async fn reload_loop(keys: Arc<TlsKeys>, metrics: Arc<Metrics>) {
-    if let Some(tls) = keys.clients().tls.clone().filter(|_| keys.clients().reload) {
-        reload(metrics, CLIENT, tls).await;
+/// Reloads the changed files of the ports for which automatic reloading is enabled.
+pub(crate) fn reload_watched(keys: &TlsKeys, metrics: &Metrics) {
+    for port in keys.ports().iter().filter(|port| port.is_watched) {
+        report(metrics, port.name, keys.poll(port));
     }
 }
 
-/// Polls the TLS files of one port until the task is aborted.
-pub(crate) async fn reload(metrics: Arc<Metrics>, port: &'static str, tls: Arc<ServerTls>) {
-    loop {
-        tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
-        let metrics = Arc::clone(&metrics);
-        let tls = Arc::clone(&tls);
-        if tokio::task::spawn_blocking(move || reload_if_changed(&metrics, port, &tls)).await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Checks the TLS files of all client and HTTP ports now, and reloads those that have changed. This blocks on
-/// file I/O.
+/// Reloads the changed files of all ports.
 pub(crate) fn reload_all(keys: &TlsKeys, metrics: &Metrics) {
-    if let Some(tls) = &keys.clients().tls {
-        reload_if_changed(metrics, CLIENT, tls);
-    }
-    for (port, tls) in keys.http_tls_ports() {
-        reload_if_changed(metrics, port, &tls);
+    for port in &keys.ports() {
+        report(metrics, port.name, keys.poll(port));
     }
 }
 
-fn reload_if_changed(metrics: &Metrics, port: &str, tls: &ServerTls) {
-    match tls.poll() {
+fn report(metrics: &Metrics, port: &str, outcome: ReloadOutcome) {
+    match outcome {
         ReloadOutcome::Unchanged => {}
         ReloadOutcome::Reloaded(notices) => {
             metrics.tls.reloaded();
@@ -69,6 +42,8 @@ fn reload_if_changed(metrics: &Metrics, port: &str, tls: &ServerTls) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
     use super::*;
@@ -76,7 +51,7 @@ mod tests {
     use crate::config::settings::ClientAuth;
     use crate::metrics::Provider;
     use crate::server::clients::tls::SecureClients;
-    use crate::tls::TlsRole;
+    use crate::tls::{ServerTls, TlsRole};
 
     /// Writes a private key and a certificate that expires in `year`.
     fn write(path: &std::path::Path, year: i32) {

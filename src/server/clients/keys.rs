@@ -1,28 +1,41 @@
-//! Tracks the TLS keys and certificates of all ports, so that they can be reloaded and their expiry reported.
+//! Tracks the TLS keys and certificates of all ports, so that they can be reloaded and their problems reported.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use super::tls::{self, SecureClients};
-use crate::tls::ServerTls;
+use super::tls::{CLIENT, SecureClients};
+use crate::os::clock;
+use crate::tls::certificate::Certificate;
+use crate::tls::quorum::QuorumTls;
+use crate::tls::renewal::own_certificate;
+use crate::tls::{Audience, ReloadOutcome, ServerTls};
+use crate::types::problem::{Problem, ProblemKind};
 
-/// A function that returns the expiry of a certificate as Unix time in seconds, or `None` if there is no
-/// certificate.
-type NotAfter = Box<dyn Fn() -> Option<i64> + Send>;
+/// The name of the quorum and election ports in logs and metrics.
+const QUORUM: &str = "quorum";
+/// A certificate is reported if it expires within this many seconds.
+const EXPIRY_WARNING_SECONDS: i64 = 30 * 86_400;
+
+#[derive(Clone)]
+pub(super) struct TlsPort {
+    pub name: &'static str,
+    /// Whether changed files are loaded without a SIGHUP.
+    pub is_watched: bool,
+    tls: Arc<ServerTls>,
+}
 
 /// The TLS keys and certificates in use. Ports other than the client ports register theirs when they open.
 pub(crate) struct TlsKeys {
     clients: SecureClients,
-    /// The certificate expiry of each port, other than the client ports, that has its own certificate.
-    certificates: Mutex<Vec<(&'static str, NotAfter)>>,
-    /// The HTTP ports that use TLS, each with its TLS configuration.
-    http_tls_ports: Mutex<Vec<(&'static str, Arc<ServerTls>)>>,
+    quorum: OnceLock<Arc<QuorumTls>>,
+    ports: Mutex<Vec<TlsPort>>,
 }
 
 impl TlsKeys {
     pub(crate) fn new(clients: SecureClients) -> TlsKeys {
-        TlsKeys { clients, certificates: Mutex::default(), http_tls_ports: Mutex::default() }
+        let port = clients.tls.clone().map(|tls| TlsPort { name: CLIENT, is_watched: clients.reload, tls });
+        TlsKeys { clients, quorum: OnceLock::new(), ports: Mutex::new(port.into_iter().collect()) }
     }
 
     /// Returns the TLS configuration of the client ports.
@@ -30,35 +43,69 @@ impl TlsKeys {
         &self.clients
     }
 
-    /// Registers the certificate of a port, so that its expiry is reported. `not_after` returns the expiry of
-    /// the certificate that is currently in use.
-    pub(crate) fn register_certificate(
-        &self,
-        port: &'static str,
-        not_after: impl Fn() -> Option<i64> + Send + 'static,
-    ) {
-        self.certificates.lock().push((port, Box::new(not_after)));
+    pub(crate) fn register_quorum_tls(&self, quorum: &Arc<QuorumTls>, is_watched: bool) {
+        let tls = Arc::clone(self.quorum.get_or_init(|| Arc::clone(quorum)).acceptor());
+        self.ports.lock().push(TlsPort { name: QUORUM, is_watched, tls });
     }
 
-    /// Registers the TLS configuration of an HTTP port, so that its keys are reloaded on SIGHUP and the
-    /// expiry of its certificate is reported.
-    pub(crate) fn register_http_tls(&self, port: &'static str, tls: &Arc<ServerTls>) {
-        self.http_tls_ports.lock().push((port, Arc::clone(tls)));
-        let ends = Arc::clone(tls);
-        self.register_certificate(port, move || ends.own_not_after());
+    pub(crate) fn register_http_tls(&self, name: &'static str, tls: &Arc<ServerTls>) {
+        self.ports.lock().push(TlsPort { name, is_watched: true, tls: Arc::clone(tls) });
     }
 
-    /// Returns the HTTP ports that use TLS, each with its TLS configuration.
-    pub(crate) fn http_tls_ports(&self) -> Vec<(&'static str, Arc<ServerTls>)> {
-        self.http_tls_ports.lock().clone()
+    pub(super) fn ports(&self) -> Vec<TlsPort> {
+        self.ports.lock().clone()
+    }
+
+    /// Loads the changed files of a port. Ports that share the members' files also share their stricter test.
+    pub(super) fn poll(&self, port: &TlsPort) -> ReloadOutcome {
+        match self.quorum.get() {
+            Some(quorum) if Arc::ptr_eq(quorum.acceptor(), &port.tls) => quorum.poll(),
+            Some(quorum) if quorum.acceptor().has_same_stores(&port.tls) => port.tls.poll(&quorum.audience()),
+            _ => port.tls.poll(&Audience::Clients),
+        }
     }
 
     /// Returns the name of each port that has a certificate, and that certificate's expiry as Unix time in
     /// seconds.
     pub(crate) fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
-        let client = self.clients.own_not_after().map(|end| (tls::CLIENT, end));
-        let others = self.certificates.lock();
-        let others = others.iter().filter_map(|(port, not_after)| Some((*port, not_after()?)));
-        client.into_iter().chain(others).collect()
+        self.ports().iter().filter_map(|port| Some((port.name, port.tls.material().own_not_after?))).collect()
     }
+
+    /// Returns the certificates that have expired or expire soon. This does not block.
+    pub(crate) fn expiry_problems(&self) -> Vec<Problem> {
+        let now = clock::wall_ms() / 1000;
+        let of_port =
+            |port: &TlsPort| expiry_problem(port.name, &own_certificate(&port.tls.material())?, now);
+        self.ports().iter().filter_map(of_port).collect()
+    }
+
+    /// Returns the other problems. `requires_tls` means that clients have no plaintext port.
+    pub(crate) fn problems(&self, requires_tls: bool) -> Vec<Problem> {
+        let refusals = self.ports().into_iter().filter_map(|port| port.tls.refusal());
+        let mut all: Vec<_> =
+            refusals.map(|why| Problem::caused_by(ProblemKind::CertificateRejected, why)).collect();
+        let lapse = self.quorum.get().and_then(|quorum| quorum.lapse());
+        all.extend(lapse.map(|why| Problem::caused_by(ProblemKind::MemberCertificateInvalid, why)));
+        // Java clients ignore the expiry of a certificate that is itself in their trust store.
+        let is_refused =
+            |own: Certificate<'_>| own.not_after < clock::wall_ms() / 1000 && !own.is_self_issued();
+        let only_port = self.clients.tls.as_ref().filter(|_| requires_tls).map(|tls| tls.material());
+        if only_port.as_deref().and_then(own_certificate).is_some_and(is_refused) {
+            let cause = "the certificate of the only client port has expired";
+            all.push(Problem::caused_by(ProblemKind::AuthenticationUnavailable, cause));
+        }
+        all
+    }
+}
+
+fn expiry_problem(port: &str, certificate: &Certificate<'_>, now: i64) -> Option<Problem> {
+    // Short-lived certificates are typically renewed when a third of their lifetime is left.
+    let notice = EXPIRY_WARNING_SECONDS.min((certificate.not_after - certificate.not_before) / 4);
+    let left = Some(certificate.not_after - now).filter(|left| *left < notice)?;
+    let (kind, when) = match left.div_euclid(86_400) {
+        ..0 => (ProblemKind::CertificateExpired, "has expired".to_owned()),
+        0 => (ProblemKind::CertificateExpiring, "expires in less than a day".to_owned()),
+        days => (ProblemKind::CertificateExpiring, format!("expires in {days} days")),
+    };
+    Some(Problem::new(kind, format!("the certificate of the {port} port {when}")))
 }

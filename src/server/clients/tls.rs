@@ -79,11 +79,6 @@ impl SecureClients {
         self.tls.as_ref().map_or(0, |tls| tls.handshakes())
     }
 
-    /// Returns the expiry of the server certificate, as Unix time in seconds.
-    pub(crate) fn own_not_after(&self) -> Option<i64> {
-        self.tls.as_ref().and_then(|tls| tls.own_not_after())
-    }
-
     /// Counts a failed handshake, and returns whether the rate limit for the current second allows it to be
     /// logged.
     pub(super) fn admit_log_line(&self) -> bool {

@@ -202,9 +202,9 @@ pub(crate) fn member(
     let auth =
         PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string()))?;
     let auth = Arc::new(auth);
-    let guarded = Arc::clone(&auth);
-    starting.keys.register_certificate("quorum", move || guarded.own_not_after());
-    starting.tasks.push(tokio::spawn(Arc::clone(&auth).watch()));
+    if let Some(tls) = auth.tls() {
+        starting.keys.register_quorum_tls(tls, settings.quorum.ssl_reload_cert_files);
+    }
     let net = connect(starting, me, &auth, handles)?;
     let config = config(settings, me, starting.replica.clone());
     let io = MemberIo {

@@ -4,6 +4,7 @@
 //! The server's threads are started and stopped in [`super::runtime`].
 
 pub(crate) mod audit;
+pub(crate) mod credentials;
 pub(crate) mod memory;
 pub(crate) mod ports;
 pub(crate) mod preflight;

@@ -1,4 +1,4 @@
-//! Predicts startup failures without starting the server, for `oxkeeper check`.
+//! Predicts startup failures without starting the server, for `oxkeeper check`, `oxkeeper doctor` and a reload.
 //!
 //! # Invariants
 //!
@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::fs::{Access, access as may};
+use tracing::subscriber::{NoSubscriber, with_default};
+use tracing::warn;
 
 use crate::config::Settings;
 use crate::error::ExitCode;
@@ -21,6 +23,7 @@ use crate::server::admin;
 use crate::server::auth::access;
 use crate::server::clients::tls::SecureClients;
 use crate::server::failure::ServerFailure;
+use crate::server::lifecycle::warnings;
 use crate::server::runtime::start;
 use crate::server::telemetry::scrape::port;
 use crate::storage::recover::precheck_dirs;
@@ -29,7 +32,7 @@ use crate::storage::{Dirs, StorageRules};
 /// Returns a message, including the remedy, for each problem that would make startup fail. This covers
 /// directories, addresses, key and trust stores, keytabs and name rules.
 ///
-/// Must be called after `krb5.conf` has been selected and before the process has other threads.
+/// Must be called after `krb5.conf` has been selected.
 pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
     let mut settings = settings.clone();
@@ -61,12 +64,32 @@ pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     texts
 }
 
+/// Logs why a running server could not start again with `settings`.
+pub(crate) fn warn_about_next_start(settings: &Settings) {
+    // The startup code would repeat the warnings that it logged at the real start.
+    let found = with_default(NoSubscriber::default(), || {
+        let exposed = warnings::check_secret_files(settings).err().map(|failure| failure.text);
+        failures(settings).into_iter().chain(exposed)
+    });
+    found.for_each(|why| warn!("reload: the next start would fail: {why}"));
+}
+
 /// Checks for data directories that startup would reject: missing ones that it is not allowed to create, and
 /// ones that belong to another server or hold the wrong kind of files.
 fn refused_directories(settings: &Settings) -> Option<ServerFailure> {
-    // Inaccessible directories are reported separately. If only the current user lacks access, that is just a
-    // warning, because the server may run as another user.
-    if !unusable_directories(settings).is_empty() {
+    let unusable = unusable_directories(settings);
+    if let Some(UnusableDirectory { directory, obstacle, .. }) =
+        unusable.iter().find(|one| one.affects_all_users)
+    {
+        let text = format!(
+            "config: {} is not a directory, so {} cannot be used; choose another path",
+            obstacle.display(),
+            directory.display()
+        );
+        return Some(ServerFailure::new(ExitCode::Invocation, text));
+    }
+    // Missing permissions are left to the caller, who knows whether the current user is the server's.
+    if !unusable.is_empty() {
         return None;
     }
     let storage = &settings.storage;
@@ -105,18 +128,18 @@ fn unresolved_addresses(settings: &Settings) -> impl Iterator<Item = ServerFailu
 
 /// A data directory that cannot be created or written to.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct UnusableDirectory {
+struct UnusableDirectory {
     /// The configured directory.
-    pub directory: PathBuf,
+    directory: PathBuf,
     /// The path that causes the problem: the directory itself, or its nearest existing ancestor.
-    pub obstacle: PathBuf,
+    obstacle: PathBuf,
     /// `true` if `obstacle` is not a directory, which affects every user. `false` if the current user only
     /// lacks permission.
-    pub affects_all_users: bool,
+    affects_all_users: bool,
 }
 
 /// Returns the data directories that the current user cannot use.
-pub(crate) fn unusable_directories(settings: &Settings) -> Vec<UnusableDirectory> {
+fn unusable_directories(settings: &Settings) -> Vec<UnusableDirectory> {
     let mut directories = vec![&settings.storage.data_dir, &settings.storage.data_log_dir];
     directories.dedup();
     directories.into_iter().filter_map(|directory| check_directory(directory)).collect()

@@ -21,7 +21,7 @@ pub(crate) fn temporary_directories(settings: &Settings) -> Vec<(&'static str, P
 }
 
 /// Resolves the symbolic links in the part of `path` that exists.
-fn resolve(path: &Path) -> PathBuf {
+pub(crate) fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let resolved = path.ancestors().find_map(|ancestor| {
         let mut resolved = ancestor.canonicalize().ok()?;

@@ -14,7 +14,6 @@ use tracing::{info, warn};
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
-use crate::net::peering::PeerAuth;
 use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::key_reload;
@@ -66,14 +65,14 @@ impl Reloader {
 
     /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on
     /// file I/O.
-    pub(crate) fn apply(&self, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
-        let Some(audit) = &self.audit else { return self.apply_changes(auth, &read()) };
+    pub(crate) fn apply(&self, read: &mut dyn FnMut() -> ReloadedConfig) {
+        let Some(audit) = &self.audit else { return self.apply_changes(&read()) };
         // The audit record must come first, because reading the configuration already changes the log level.
         if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
             return warn!("reload: nothing was changed, because {why}");
         }
         let fresh = read();
-        self.apply_changes(auth, &fresh);
+        self.apply_changes(&fresh);
         let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
         audit.admin(
             None,
@@ -86,7 +85,7 @@ impl Reloader {
 
     /// Applies the new settings. The key stores, the trust stores and the keytab are checked even if the
     /// configuration has errors.
-    fn apply_changes(&self, auth: Option<&PeerAuth>, fresh: &ReloadedConfig) {
+    fn apply_changes(&self, fresh: &ReloadedConfig) {
         match &fresh.settings {
             None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
             Some(settings) => {
@@ -95,9 +94,6 @@ impl Reloader {
             }
         }
         key_reload::reload_all(&self.keys, self.monitor.metrics());
-        if let Some(auth) = auth {
-            auth.reload_tls();
-        }
         match self.logins.as_ref().and_then(|logins| logins.describe_keytab()) {
             None => {}
             Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),

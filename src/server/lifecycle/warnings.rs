@@ -40,15 +40,16 @@ pub(crate) fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), Ser
         metrics.own.skip_acl_enabled.set(1);
         warn!("skipACL=yes: ACLs are not checked, so every client has full access; remove this setting");
     }
-    check_secret_files(settings, metrics)
+    metrics.own.secrets_readable_by_others.set(check_secret_files(settings)? as u64);
+    Ok(())
 }
 
-fn check_secret_files(settings: &Settings, metrics: &Metrics) -> Result<(), ServerFailure> {
+/// Returns the number of files with secrets that other users can read.
+pub(super) fn check_secret_files(settings: &Settings) -> Result<usize, ServerFailure> {
     let files = settings.secret_files.iter();
     let open: Vec<_> = files.filter_map(|file| Some((file, exposed(&file.path)?))).collect();
-    metrics.own.secrets_readable_by_others.set(open.len() as u64);
     if open.is_empty() {
-        return Ok(());
+        return Ok(0);
     }
     let named: Vec<String> = open
         .iter()
@@ -65,5 +66,5 @@ fn check_secret_files(settings: &Settings, metrics: &Metrics) -> Result<(), Serv
         return Err(ServerFailure::new(ExitCode::Invocation, text));
     }
     warn!("other users can read files with secrets: {named}: run {remedies}");
-    Ok(())
+    Ok(open.len())
 }

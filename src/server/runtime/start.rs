@@ -55,7 +55,6 @@ use crate::server::admin::rescue;
 use crate::server::auth::access;
 use crate::server::auth::logins::Mechanisms;
 use crate::server::clients::admission::AdmissionControl;
-use crate::server::clients::key_reload;
 use crate::server::clients::keys::TlsKeys;
 use crate::server::clients::ports::ClientPort;
 use crate::server::clients::service::ClientService;
@@ -63,6 +62,7 @@ use crate::server::clients::tls::SecureClients;
 use crate::server::ensemble::{self, EnsembleStatus};
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::audit;
+use crate::server::lifecycle::credentials;
 use crate::server::lifecycle::private_tmp;
 use crate::server::lifecycle::reload::Reloader;
 use crate::server::lifecycle::warnings;
@@ -232,8 +232,12 @@ impl Starting {
         let sasl = access::mechanisms(&settings, &names, &metrics)?;
         components.audit = audit::open(&settings, &replica.providers, &components.state, &metrics)?;
         let service = components.client_service(&settings, sasl);
-        let key_polling = key_reload::reload_loop(Arc::clone(&components.keys), Arc::clone(&metrics));
-        let mut tasks = vec![tokio::spawn(key_polling)];
+        let mut tasks = credentials::watch(
+            &settings,
+            Arc::clone(&components.keys),
+            service.logins().cloned(),
+            &components.monitor,
+        );
         for bound in [plain, secure].into_iter().flatten() {
             tasks.extend(bound.open(&settings, &service)?);
         }
@@ -379,11 +383,10 @@ impl Starting {
         let status = Arc::clone(&machine.io.status);
         let me = status.me;
         let members = self.settings.quorum.ensemble.members.len();
-        let auth = Arc::clone(&machine.io.auth);
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
         let running = self.spawn_threads(machine, handles, None, Some(short), Some(status))?;
         info!(server = me.0, members, "joining the ensemble");
-        Ok(RunningServer { auth: Some(auth), ..running })
+        Ok(running)
     }
 
     /// Starts the core, disk and snapshot threads for either kind of server.
@@ -463,7 +466,6 @@ impl Starting {
             shutting_down: ending,
             threads,
             audit,
-            auth: None,
             drain_limit,
         })
     }

@@ -34,7 +34,6 @@ use super::vital::VitalThread;
 use crate::error::ExitCode;
 use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
-use crate::net::peering::PeerAuth;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
 use crate::server::clients::admission::AdmissionControl;
@@ -66,8 +65,6 @@ pub(crate) struct RunningServer {
     /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
     pub audit: Option<Auditor>,
-    /// Authenticates other members. `None` on a standalone server.
-    pub auth: Option<Arc<PeerAuth>>,
     /// `shutdownDrainMs`.
     pub drain_limit: Duration,
 }

@@ -1,6 +1,10 @@
 //! The view of the running server from which gauges, four-letter words and the metrics endpoint are produced.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tracing::{error, info};
 
 use super::status::Facts;
 use crate::admin::{FourLetterWords, Whitelist};
@@ -9,6 +13,14 @@ use crate::metrics::Metrics;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::keys::TlsKeys;
 use crate::server::state::ServerState;
+use crate::types::problem::{Problem, Urgency};
+
+/// A background check whose latest result is kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ProblemSource {
+    Files,
+    Kerberos,
+}
 
 /// Everything that is needed to report on the server. It works even before the server has begun to serve.
 ///
@@ -21,6 +33,7 @@ pub(crate) struct ServerMonitor {
     metrics: Arc<Metrics>,
     facts: Facts,
     words: FourLetterWords,
+    problems: Mutex<BTreeMap<ProblemSource, Vec<Problem>>>,
 }
 
 impl ServerMonitor {
@@ -32,7 +45,15 @@ impl ServerMonitor {
         metrics: Arc<Metrics>,
     ) -> ServerMonitor {
         let words = FourLetterWords::new(whitelist(settings));
-        ServerMonitor { state, admission, keys, metrics, facts: Facts::new(settings), words }
+        ServerMonitor {
+            state,
+            admission,
+            keys,
+            metrics,
+            facts: Facts::new(settings),
+            words,
+            problems: Mutex::default(),
+        }
     }
 
     /// Applies the whitelist of four-letter words after a reload, and updates the settings that are reported.
@@ -54,6 +75,25 @@ impl ServerMonitor {
     /// limiter.
     pub(crate) fn words(&self) -> &FourLetterWords {
         &self.words
+    }
+
+    /// Replaces the result of a background check, and logs the critical problems that begin or end.
+    pub(crate) fn record_problems(&self, source: ProblemSource, now: Vec<Problem>) {
+        let before = self.problems.lock().insert(source, now.clone()).unwrap_or_default();
+        let is_news = |problem: &Problem, others: &[Problem]| {
+            problem.kind.urgency() == Urgency::Critical
+                && others.iter().all(|other| other.kind != problem.kind)
+        };
+        for problem in now.iter().filter(|problem| is_news(problem, &before)) {
+            error!("{}; {}", problem.what, problem.kind.remedy());
+        }
+        for problem in before.iter().filter(|problem| is_news(problem, &now)) {
+            info!("the problem {} has ended", problem.kind.name());
+        }
+    }
+
+    pub(super) fn recorded_problems(&self) -> Vec<Problem> {
+        self.problems.lock().values().flatten().cloned().collect()
     }
 
     pub(super) fn state(&self) -> &ServerState {

@@ -3,13 +3,10 @@
 use super::monitor::ServerMonitor;
 use crate::admin::console::units;
 use crate::disk::Disk as _;
-use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::types::problem::{Problem, ProblemKind};
 use crate::types::usage::is_near_max_buffer;
 
-/// A certificate is reported if it expires within this many seconds.
-const CERTIFICATE_WARNING_SECONDS: i64 = 30 * 86_400;
 /// A disk is reported if less than this percentage of it is free.
 const MIN_FREE_DISK_PERCENT: u64 = 10;
 /// With more outstanding requests than this, the server is reported as unable to keep up.
@@ -20,7 +17,7 @@ const SITE_LAG_WARNING_SECONDS: u64 = 10;
 /// Returns all problems, the most serious first. This may wait for the tree's lock and the file system.
 pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
     let mut all = recorded(monitor);
-    all.extend(of_certificates(monitor));
+    all.extend(monitor.keys().expiry_problems());
     all.extend(of_disks(monitor));
     all.extend(of_load(monitor));
     all.sort_by_key(|problem| problem.kind);
@@ -54,20 +51,7 @@ pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
         (ProblemKind::SecretsExposed, own.secrets_readable_by_others.get()),
     ];
     let raised = values.into_iter().filter(|(_, value)| *value > 0).map(|(kind, _)| Problem::from(kind));
-    raised.collect()
-}
-
-fn of_certificates(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {
-    let now = clock::wall_ms() / 1000;
-    let expiries = monitor.keys().certificate_expiries().into_iter();
-    expiries.filter(move |(_, end)| end - now < CERTIFICATE_WARNING_SECONDS).map(move |(port, end)| {
-        let (kind, when) = match (end - now).div_euclid(86_400) {
-            ..0 => (ProblemKind::CertificateExpired, "has expired".to_owned()),
-            0 => (ProblemKind::CertificateExpiring, "expires in less than a day".to_owned()),
-            days => (ProblemKind::CertificateExpiring, format!("expires in {days} days")),
-        };
-        Problem::new(kind, format!("the certificate of the {port} port {when}"))
-    })
+    raised.chain(monitor.recorded_problems()).collect()
 }
 
 fn of_disks(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {

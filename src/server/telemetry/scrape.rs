@@ -246,7 +246,6 @@ mod tests {
         settings.storage.data_log_dir = home.path().join("none");
         settings.metrics.jvm_aliases = true;
         let scraper = scraper(&settings);
-        scraper.monitor.keys().register_certificate("quorum", || Some(5));
         let text = scraper.text();
         for line in ["oxkeeper_serving 0", "oxkeeper_audit_enabled 0", "oxkeeper_mode{mode=\"standalone\"} 1"]
         {
@@ -257,7 +256,6 @@ mod tests {
             !text.contains("oxkeeper_disk_free_bytes{dir=\"log\"}"),
             "a directory that does not exist is omitted"
         );
-        assert!(text.contains("oxkeeper_certificate_expiry_seconds{port=\"quorum\"} -"));
         assert!(text.contains("jvm_memory_bytes_max{area=\"heap\"}"));
     }
 }

@@ -47,6 +47,7 @@ fn the_tutorial_ends_with_an_elector_that_authenticates_with_its_keytab() {
     let counts = [site.commands[ADMIN], on_a_member, site.commands[NAMENODE]];
     assert_eq!(counts, [5, 3, 4], "the tutorial's introduction gives these numbers");
 
+    no_tool_reports_a_problem(&site);
     let acl = site.run(ADMIN, "sh ensemble/shell.sh getAcl /hadoop-ha/cluster/ActiveStandbyElectorLock");
     assert!(acl.contains("'sasl,'hdfs") && !acl.contains("world"), "{acl}");
     let audit = THREE.map(|member| site.run(member, "cat /var/log/oxkeeper/audit.log")).concat();
@@ -61,6 +62,15 @@ fn the_tutorial_ends_with_an_elector_that_authenticates_with_its_keytab() {
     let refusal = site.try_run(ADMIN, anonymous).unwrap_err();
     assert!(refusal.to_lowercase().contains("auth"), "{refusal}");
     scripts_leave_existing_keys_and_data_alone(&site);
+}
+
+fn no_tool_reports_a_problem(site: &Site) {
+    let run = |tool: &str| site.run("zk1", &format!("oxkeeper {tool} --config /etc/oxkeeper/zoo.cfg"));
+    let report = run("check");
+    assert!(report.contains("checked as the user oxkeeper") && report.contains("warnings: 0"), "{report}");
+    for tool in ["doctor kerberos", "doctor keytab", "doctor jaas", "doctor tls", "status --ensemble"] {
+        assert!(run(tool).contains("healthy"), "{tool}");
+    }
 }
 
 fn scripts_leave_existing_keys_and_data_alone(site: &Site) {

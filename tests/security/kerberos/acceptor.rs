@@ -347,21 +347,16 @@ fn wrong_keys() {
     unusable_server_files(step);
 }
 
-/// Checks that a missing or unusable keytab is reported as a server fault, not as a failed
-/// authentication of the client. An unusable replay cache file does not prevent authentication.
+/// Checks that neither an unusable keytab nor an unusable replay cache file prevents authentication.
 fn unusable_server_files(step: impl Fn(&str) -> SaslStep) {
-    let broken = |reason: Reason, words: &str| match step("localhost") {
-        SaslStep::ServerError(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
-        other => panic!("our own fault, not the client's: {other:?}"),
-    };
     let keytab = path_from_parent("KEYTAB");
     let replays = path_from_parent("REPLAYS").with_extension("seen");
     let away = keytab.with_extension("away");
     let kept = replays.with_extension("kept");
     std::fs::rename(&keytab, &away).unwrap();
-    broken(Reason::KrbKeytab, "No such file");
+    logged_in(step("localhost"));
     std::fs::write(&keytab, "half a key").unwrap();
-    broken(Reason::KrbKeytab, "not a keytab");
+    logged_in(step("localhost"));
     std::fs::rename(&away, &keytab).unwrap();
     logged_in(step("localhost"));
     std::fs::rename(&replays, &kept).unwrap();

@@ -23,7 +23,6 @@ use crate::net::http::{
     HttpHandler, HttpListener, HttpRequest, HttpSecurity, Method, Reply, ReplyBody, StatusCode, header, serve,
 };
 use crate::net::{self, ListenAddress};
-use crate::server::clients::key_reload;
 use crate::server::clients::keys::TlsKeys;
 use crate::server::failure::ServerFailure;
 use crate::server::telemetry::monitor::ServerMonitor;
@@ -92,7 +91,6 @@ impl MetricsPorts {
         }
         if let Some(tls) = self.tls {
             keys.register_http_tls("metrics", &tls);
-            tasks.push(tokio::spawn(key_reload::reload(Arc::clone(monitor.metrics()), "metrics", tls)));
         }
         Ok(tasks)
     }

@@ -1,0 +1,174 @@
+//! Judges a configuration as the service that runs it, for `oxkeeper check` and `oxkeeper doctor`.
+//!
+//! The service is the systemd unit that starts a server with the same file. It determines the account, the
+//! environment and the sandbox. Without such a unit, the account is the owner of the data.
+//!
+//! # Invariants
+//!
+//! * Nothing is created or changed.
+//! * If the account of a unit cannot be assumed, that is reported.
+
+mod account;
+pub(crate) mod inspection;
+mod paths;
+mod sandbox;
+mod unit;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rustix::process::getuid;
+
+use super::configuration::{ConfigArgs, OnDisk};
+use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, LoadedConfig, Severity, load};
+use crate::kerberos::use_krb5_conf;
+use account::{Account, AccountGuard};
+use inspection::{Defect, DefectKind, Inspection};
+use unit::Unit;
+
+/// The arguments that say who will run the server.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct ServiceArgs {
+    /// Judge the configuration as this systemd unit [default: the unit that reads the file]
+    #[arg(long, value_name = "UNIT", global = true, value_parser = installed_unit)]
+    unit: Option<String>,
+    /// Judge the configuration for a server that the current user starts without systemd
+    #[arg(long, global = true, conflicts_with = "unit")]
+    current_user: bool,
+}
+
+fn installed_unit(name: &str) -> Result<String, &'static str> {
+    Unit::load(name).map(|unit| unit.name().to_owned()).ok_or("no such unit is installed")
+}
+
+/// A configuration as the service sees it.
+pub(crate) struct Assessment {
+    pub loaded: LoadedConfig,
+    pub defects: Vec<Defect>,
+    /// The user and the unit for which the configuration was judged.
+    pub checked_as: String,
+}
+
+impl ServiceArgs {
+    /// Loads and judges a configuration. This selects krb5.conf, so it must precede the start of any thread.
+    pub(crate) fn assess(&self, config: &ConfigArgs) -> Assessment {
+        let mut request = config.request();
+        let mut defects = Vec::new();
+        let unit = match (&self.unit, &request.invocation) {
+            (Some(name), _) => Unit::load(name),
+            (None, Invocation::File(file)) if !self.current_user && unit::are_in_use() => {
+                find_unit(file, &mut defects)
+            }
+            _ => None,
+        };
+        let own_file = unit.as_ref().and_then(|unit| adopt_command(unit, &mut request));
+        let loaded = load(&request, &OnDisk);
+        let (account, _guard) = match (&unit, &loaded.directories) {
+            (Some(unit), _) => assume_user(unit, &mut defects),
+            (None, Some((data, _))) if !self.current_user => assume_owner(data),
+            _ => (None, None),
+        };
+        let user =
+            account.as_ref().map_or("the current user".to_owned(), |own| format!("the user {}", own.name));
+        if let Some(settings) = &loaded.settings {
+            // A draft may be anywhere, but the unit's own file and those beside it must be readable.
+            let sources = loaded.keys.iter().filter(|key| key.line.is_some() && own_file.is_some());
+            let sources = sources.map(|key| PathBuf::from(&key.source)).collect();
+            let denial = if account.is_some() { Severity::Error } else { Severity::Warning };
+            defects.extend(Inspection::new(unit.as_ref(), &user, denial).run(settings, sources));
+        }
+        let sandbox = unit.map(|unit| format!(", in the sandbox of {}", unit.name()));
+        Assessment { loaded, defects, checked_as: user + &sandbox.unwrap_or_default() }
+    }
+}
+
+/// Returns the unit that reads `file`. Reports a unit that an operator would wrongly expect to read it.
+fn find_unit(file: &Path, defects: &mut Vec<Defect>) -> Option<Unit> {
+    let absolute = std::path::absolute(file).ok()?;
+    let folders = absolute.ancestors().skip(1).filter_map(|folder| folder.file_name()?.to_str());
+    let names = std::iter::once("oxkeeper".to_owned()).chain(folders.map(|name| format!("oxkeeper@{name}")));
+    let mut units: Vec<Unit> = names.filter_map(|name| Unit::load(&name)).collect();
+    let is_given = |command: &str| config_of(command).is_some_and(|read| OnDisk.is_same(&read, file));
+    if let Some(index) = units.iter().position(|unit| unit.value("ExecStart").is_some_and(is_given)) {
+        return Some(units.swap_remove(index));
+    }
+    let data_of = |file: &Path| load(&LoadRequest::file(file), &OnDisk).directories.map(|(data, _)| data);
+    for unit in &units {
+        let Some(read) = unit.value("ExecStart").and_then(config_of) else { continue };
+        let is_overridden = unit.history("ExecStart").into_iter().any(is_given);
+        if is_overridden || data_of(&read).is_some_and(|data| Some(data) == data_of(file)) {
+            let what = format!("{} does not read this file, but {}", unit.name(), read.display());
+            let remedy = format!("make your changes there; to check a draft, add --unit {}", unit.name());
+            defects.push(Defect::warning(DefectKind::OtherFile, file, what, remedy));
+        }
+    }
+    None
+}
+
+/// Returns the configuration file of an `oxkeeper serve` command. Every option of `serve` has a value.
+fn config_of(command: &str) -> Option<PathBuf> {
+    let mut words = unit::words(command).into_iter().skip_while(|word| word != "serve").skip(1);
+    while let Some(word) = words.next() {
+        let file = word.strip_prefix("--config=").unwrap_or(&word);
+        if !file.starts_with('-') {
+            return Some(PathBuf::from(file)).filter(|file| file.is_absolute());
+        }
+        if word == "-D" || (word.starts_with("--") && word != "--config" && !word.contains('=')) {
+            words.next();
+        }
+    }
+    None
+}
+
+/// Gives `request` the unit's properties and environment. Returns the unit's file if the request is for it.
+fn adopt_command(unit: &Unit, request: &mut LoadRequest) -> Option<PathBuf> {
+    let environment = unit.environment();
+    if let Some(file) = environment.get("KRB5_CONFIG") {
+        // This fails only without /proc, and therefore not on a host with systemd.
+        let _ = use_krb5_conf(Path::new(file));
+    }
+    request.environment.retain(|name, _| !name.ends_with("JVMFLAGS"));
+    request.environment.extend(environment);
+    // The directory exists only while the service runs.
+    if Path::new(&unit.credentials_directory()).is_dir() {
+        request.environment.entry("CREDENTIALS_DIRECTORY".to_owned()).or_insert(unit.credentials_directory());
+    }
+    let command = unit.value("ExecStart")?;
+    let words = unit::words(&command.replace(" -D ", " -D"));
+    request
+        .properties
+        .splice(..0, words.iter().filter_map(|word| word.strip_prefix("-D")).map(str::to_owned));
+    // java.env is read from beside the unit's path, which differs from the given one if either is a link.
+    let Invocation::File(given) = &mut request.invocation else { return None };
+    *given = config_of(command).filter(|read| OnDisk.is_same(read, given))?;
+    Some(given.clone())
+}
+
+/// The service's account if this thread now has it, and the guard if that took a change.
+type Identity = (Option<Account>, Option<AccountGuard>);
+
+fn assume_user(unit: &Unit, defects: &mut Vec<Defect>) -> Identity {
+    let remedy = "run this command as root";
+    for file in unit.unread() {
+        let what = format!("this part of {} cannot be read, so it was not checked", unit.name());
+        defects.push(Defect::warning(DefectKind::NotChecked, file, what, remedy));
+    }
+    let (why, remedy) = match Account::of_unit(unit) {
+        None => ("its user does not exist".to_owned(), "create the user, or correct User="),
+        Some(account) if account.uid == getuid() => return (Some(account), None),
+        Some(account) => match account.assume() {
+            Ok(guard) => return (Some(account), Some(guard)),
+            Err(error) => (format!("cannot act as {}: {error}", account.name), remedy),
+        },
+    };
+    let what = format!("the permissions of the service were not checked: {why}");
+    defects.push(Defect::warning(DefectKind::NotChecked, Path::new(unit.name()), what, remedy));
+    (None, None)
+}
+
+fn assume_owner(data: &Path) -> Identity {
+    let owner = getuid().is_root().then(|| Account::of_data(data)).flatten();
+    let guard = owner.as_ref().filter(|owner| !owner.uid.is_root()).and_then(|owner| owner.assume().ok());
+    // An owner who cannot reach the data uses it under another path, as in a container.
+    if guard.is_some() && data.exists() { (owner, guard) } else { (None, None) }
+}

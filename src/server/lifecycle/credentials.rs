@@ -1,0 +1,60 @@
+//! Watches the certificates, the keytabs and the permissions of secret files while the server runs, and records
+//! their problems.
+//!
+//! # Invariants
+//!
+//! * No check runs on a thread that serves connections, and an unreachable KDC does not delay a reload.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use crate::config::Settings;
+use crate::kerberos::poll_keytabs;
+use crate::limits::TLS_RELOAD_MS;
+use crate::os::secrecy::exposed;
+use crate::server::auth::logins::SaslAuthenticator;
+use crate::server::clients::key_reload;
+use crate::server::clients::keys::TlsKeys;
+use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
+use crate::types::problem::{Problem, ProblemKind};
+
+/// Starts the checks, which run until their tasks are aborted.
+pub(crate) fn watch(
+    settings: &Settings,
+    keys: Arc<TlsKeys>,
+    logins: Option<Arc<SaslAuthenticator>>,
+    monitor: &Arc<ServerMonitor>,
+) -> Vec<JoinHandle<()>> {
+    let metrics = Arc::clone(monitor.metrics());
+    let secrets = settings.secret_files.clone();
+    let requires_tls = settings.client.client_port.is_none();
+    let mut tasks = vec![repeat(monitor, ProblemSource::Files, move || {
+        key_reload::reload_watched(&keys, &metrics);
+        let open = secrets.iter().filter_map(|file| exposed(&file.path));
+        metrics.own.secrets_readable_by_others.set(open.count() as u64);
+        let mut problems = keys.problems(requires_tls);
+        problems
+            .extend(poll_keytabs().iter().map(|why| Problem::caused_by(ProblemKind::KeytabRejected, why)));
+        problems
+    })];
+    tasks.extend(logins.map(|logins| repeat(monitor, ProblemSource::Kerberos, move || logins.problems())));
+    tasks
+}
+
+fn repeat(
+    monitor: &Arc<ServerMonitor>,
+    source: ProblemSource,
+    check: impl Fn() -> Vec<Problem> + Clone + Send + 'static,
+) -> JoinHandle<()> {
+    let monitor = Arc::clone(monitor);
+    tokio::spawn(async move {
+        loop {
+            let checking = spawn_blocking(check.clone());
+            let Ok(problems) = checking.await else { return };
+            monitor.record_problems(source, problems);
+            tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
+        }
+    })
+}

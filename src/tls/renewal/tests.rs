@@ -1,0 +1,177 @@
+//! Tests that bad renewals are refused, and that legitimate ones never are.
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
+    IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
+
+use super::*;
+use crate::config::Settings;
+
+const HOST: &str = "zk1.example";
+
+struct Ca {
+    issuer: Issuer<'static, KeyPair>,
+    pem: String,
+}
+
+impl Ca {
+    fn new(name: &str, parent: Option<&Ca>) -> Ca {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().unwrap();
+        let signed = parent.map_or_else(|| params.self_signed(&key), |ca| params.signed_by(&key, &ca.issuer));
+        Ca { pem: signed.unwrap().pem(), issuer: Issuer::new(params, key) }
+    }
+
+    fn issue(&self, serial: u64, change: impl FnOnce(&mut CertificateParams)) -> String {
+        let mut params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
+        params.serial_number = Some(serial.into());
+        change(&mut params);
+        let key = KeyPair::generate().unwrap();
+        key.serialize_pem() + &params.signed_by(&key, &self.issuer).unwrap().pem()
+    }
+
+    fn revoke(&self, serial: u64) -> String {
+        let time = date_time_ymd(2025, 1, 1);
+        let serial_number = serial.into();
+        let revoked = RevokedCertParams {
+            serial_number,
+            revocation_time: time,
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: time,
+            next_update: date_time_ymd(2999, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![revoked],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.issuer).unwrap().pem().unwrap()
+    }
+}
+
+/// The serial number of the certificate in use, and whether a file is being refused.
+type PortState = (u8, bool);
+
+struct Port {
+    home: tempfile::TempDir,
+    renewal: Renewal,
+    audience: Audience,
+}
+
+impl Port {
+    fn new(audience: Audience, key: &str, trust: &str) -> Port {
+        let home = tempfile::tempdir().unwrap();
+        let mut side = Settings::default().tls.quorum;
+        for (store, name, text) in
+            [(&mut side.key_store, "key.pem", key), (&mut side.trust_store, "ca.pem", trust)]
+        {
+            std::fs::write(store.location.insert(home.path().join(name)), text).unwrap();
+        }
+        Port { renewal: Renewal::load(&side, "ssl.").unwrap(), home, audience }
+    }
+
+    fn replace(&mut self, name: &str, text: &str) -> PortState {
+        let fresh = self.home.path().join("fresh");
+        std::fs::write(&fresh, text).unwrap();
+        std::fs::rename(fresh, self.home.path().join(name)).unwrap();
+        self.poll_in(2100)
+    }
+
+    fn poll_in(&mut self, year: i32) -> PortState {
+        self.renewal.poll(&self.audience, date_time_ymd(year, 6, 1).unix_timestamp(), |_| Ok(()));
+        (own_certificate(self.renewal.in_use()).unwrap().serial[0], self.renewal.refusal().is_some())
+    }
+}
+
+fn members() -> Audience {
+    Audience::Members { purposes: &[Purpose::SERVER, Purpose::CLIENT], hosts: vec![HOST.to_owned()] }
+}
+
+#[test]
+fn a_defective_certificate_is_refused_until_a_good_one_arrives() {
+    let root = Ca::new("root", None);
+    let ca = Ca::new("issuing", Some(&root));
+    let only = |usage| ca.issue(2, |own| own.extended_key_usages = vec![usage]) + &ca.pem;
+    for (case, store, matters_to_clients) in [
+        ("no intermediate", ca.issue(2, |_| ()), true),
+        ("expired", ca.issue(2, |own| own.not_after = date_time_ymd(2020, 1, 1)) + &ca.pem, true),
+        ("empty", String::new(), true),
+        ("clients only", only(ExtendedKeyUsagePurpose::ClientAuth), true),
+        ("servers only", only(ExtendedKeyUsagePurpose::ServerAuth), false),
+        ("no host", ca.issue(2, |own| own.subject_alt_names.clear()) + &ca.pem, false),
+        ("another CA", Ca::new("other", None).issue(2, |_| ()), false),
+    ] {
+        for (audience, is_refused) in [(members(), true), (Audience::Clients, matters_to_clients)] {
+            let mut port = Port::new(audience, &(ca.issue(1, |_| ()) + &ca.pem), &root.pem);
+            assert_eq!(
+                port.replace("key.pem", &store),
+                (if is_refused { 1 } else { 2 }, is_refused),
+                "{case}"
+            );
+            assert_eq!(port.replace("key.pem", &(ca.issue(3, |_| ()) + &ca.pem)), (3, false), "{case}");
+        }
+    }
+}
+
+#[test]
+fn the_files_of_a_ca_rotation_may_arrive_in_any_order() {
+    let old = Ca::new("old", None);
+    let new = Ca::new("new", None);
+    let both = ("ca.pem", old.pem.clone() + &new.pem);
+    let key = ("key.pem", new.issue(2, |_| ()));
+    let only_new = ("ca.pem", new.pem.clone());
+    for steps in [
+        vec![(&both, (1, false)), (&key, (2, false)), (&only_new, (2, false))],
+        vec![(&key, (1, true)), (&both, (2, false)), (&only_new, (2, false))],
+        vec![(&both, (1, false)), (&only_new, (1, true)), (&key, (2, false))],
+        vec![(&only_new, (1, true)), (&key, (2, false))],
+        vec![(&key, (1, true)), (&only_new, (2, false))],
+    ] {
+        let mut port = Port::new(members(), &old.issue(1, |_| ()), &old.pem);
+        for ((name, text), expected) in steps {
+            assert_eq!(port.replace(name, text), expected);
+        }
+        assert_eq!(port.renewal.in_use().trusted.len(), 1);
+    }
+}
+
+#[test]
+fn a_refusal_ends_when_the_new_certificate_begins_or_the_old_one_expires() {
+    let ca = Ca::new("ca", None);
+    let mut port = Port::new(members(), &ca.issue(1, |_| ()), &ca.pem);
+    let early = ca.issue(2, |own| {
+        own.not_before = date_time_ymd(2101, 1, 1);
+        own.not_after = date_time_ymd(2102, 1, 1);
+    });
+    assert_eq!(port.replace("key.pem", &early), (1, true));
+    assert_eq!(port.poll_in(2101), (2, false));
+    std::fs::write(port.home.path().join("key.pem"), Ca::new("other", None).issue(3, |_| ())).unwrap();
+    assert_eq!(port.poll_in(2101), (2, true));
+    assert_eq!(port.poll_in(2102), (3, false));
+}
+
+#[test]
+fn a_refused_certificate_holds_back_neither_trust_nor_revocation() {
+    let ca = Ca::new("ca", None);
+    let mut port = Port::new(members(), &ca.issue(1, |_| ()), &ca.pem);
+    assert_eq!(port.replace("key.pem", &ca.issue(2, |own| own.subject_alt_names.clear())), (1, true));
+    assert_eq!(port.replace("ca.pem", &(Ca::new("next", None).pem + &ca.pem)), (1, true));
+    port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
+    assert_eq!(port.replace("crl.pem", &ca.revoke(9)), (1, true));
+    assert_eq!((port.renewal.in_use().trusted.len(), port.renewal.in_use().crls.len()), (2, 1));
+    assert_eq!(port.replace("crl.pem", &ca.revoke(1)), (2, false));
+}
+
+#[test]
+fn a_test_that_the_old_certificate_fails_does_not_apply() {
+    let ca = Ca::new("ca", None);
+    let shared = |serial| ca.issue(serial, |own| own.subject_alt_names.clear());
+    for trust in [&ca.pem, &Ca::new("only the peers", None).pem] {
+        assert_eq!(Port::new(members(), &shared(1), trust).replace("key.pem", &shared(2)), (2, false));
+    }
+}
