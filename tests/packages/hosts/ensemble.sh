@@ -26,7 +26,7 @@ check_sees_the_sandbox() {
         trap 'cp -p saved.cfg $CONFIG; rm -rf /run/systemd/system/oxkeeper.service.d; systemctl daemon-reload' EXIT
         echo dataLogDir=/srv/txlog >> $CONFIG
         if oxkeeper check $CONFIG > said 2>&1; then cat said; exit 1; fi
-        grep '/srv/txlog.*ReadWrite' said
+        grep 'ReadWriteDirectories=/srv/txlog' said || { cat said; exit 1; }
         mkdir -p /run/systemd/system/oxkeeper.service.d
         printf '[Service]\nReadWriteDirectories=/srv/txlog\n' > /run/systemd/system/oxkeeper.service.d/txlog.conf
         systemctl daemon-reload
