@@ -244,8 +244,7 @@ async fn certificates_and_stores_are_judged_as_by_zookeeper() {
     })
     .await;
     assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
-    let with_warning = ["unsupported-first.p12", "roles.p12,roles.p12"];
-    for shape in ACCEPTED.split_whitespace().filter(|shape| !with_warning.contains(shape)) {
+    for shape in ACCEPTED.split_whitespace().filter(|shape| *shape != "unsupported-first.p12") {
         let member = member(&pki, stores(shape), "TLSv1.3", &[]).expect("it starts");
         assert!(member.1.is_empty(), "{shape} causes a warning: {:?}", member.1);
     }
