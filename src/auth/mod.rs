@@ -17,6 +17,7 @@ mod digest;
 pub(crate) mod enforce;
 mod ip;
 pub mod names;
+pub mod policy;
 pub mod reason;
 pub mod rules;
 pub mod sasl;

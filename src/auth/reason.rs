@@ -91,6 +91,8 @@ pub enum Reason {
     AuthRefused,
     /// Authentication is required, but the client sent a request without authenticating first.
     AuthRequired,
+    /// An `access.deny` key lists the client.
+    AccessDenied,
     /// Authentication did not complete in time.
     AuthTimeout,
     /// There are too many unauthenticated sessions, either from one address or in total.
@@ -102,7 +104,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub(crate) const ALL: [Reason; 43] = [
+    pub(crate) const ALL: [Reason; 44] = [
         Reason::KrbSkew,
         Reason::KrbReplay,
         Reason::KrbWrongKey,
@@ -142,6 +144,7 @@ impl Reason {
         Reason::AuthScheme,
         Reason::AuthRefused,
         Reason::AuthRequired,
+        Reason::AccessDenied,
         Reason::AuthTimeout,
         Reason::AuthCap,
         Reason::AuthBudget,
@@ -377,6 +380,11 @@ impl Reason {
                 "the credentials were not accepted",
                 "for a client, check the scheme and credentials passed to addauth; for an ensemble \
                  member, check its principal and quorum.auth.allowedPrincipals",
+            ),
+            Reason::AccessDenied => (
+                "ACCESS_DENIED",
+                "an access.deny key lists this client",
+                "if the client should have access, remove it from that key and reload the server",
             ),
             Reason::AuthRequired => (
                 "AUTH_REQUIRED",

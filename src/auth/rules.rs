@@ -1,7 +1,8 @@
 //! Defines the permissions that client operations and watch events require, and the access levels for
 //! four-letter words and admin commands.
 //!
-//! Code that serves a request takes the required permission from this module instead of hard-coding it.
+//! Code that serves a request takes the required permission from this module instead of hard-coding it. The
+//! [access policies](super::policy) require the same permissions.
 //!
 //! # Invariants
 //!

@@ -8,17 +8,14 @@
 //! * A [`Limit`] has exactly one subject and sets at least one value. No value is less than 1.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use super::finding::{Findings, clip};
 use super::identity::{ConfiguredId, without_hash};
 use super::keys;
 use super::parsed_values::ParsedValues;
 use super::rules::location_of_name;
+use super::selector::Selector;
 use crate::limits::FAIR_SHARE_LIMITS;
-
-/// The authentication schemes that identify a client, and can therefore be used in `who`.
-const SCHEMES: [&str; 4] = ["sasl", "x509", "digest", "ip"];
 
 /// A named resource limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -198,36 +195,21 @@ fn parse_limit<'a>(
 }
 
 fn parse_who(text: &str) -> Result<LimitSubject, (String, &'static str)> {
-    let wrong = |what: &str| {
-        (
-            format!("\"{}\" {what}", quoted(text)),
-            "use scheme:id as in an ACL, such as sasl:batch or ip:10.0.0.0/8; the id * gives each \
-             identity its own allowance",
-        )
-    };
-    match text.split_once(':') {
-        Some((scheme, _)) if !SCHEMES.contains(&scheme) => {
-            Err(wrong("does not use one of the schemes sasl, x509, digest or ip"))
-        }
-        Some((_, "")) | None => Err(wrong("is not of the form scheme:id")),
-        Some((scheme, "*")) => Ok(LimitSubject::EachIdentity(scheme.to_owned())),
-        Some(("ip", network)) if !is_network(network) => Err(wrong("is not a valid IP address or network")),
-        Some((scheme, id)) => Ok(LimitSubject::Identity(ConfiguredId::new(scheme, id))),
+    let remedy = "use scheme:id as in an ACL, such as sasl:batch or ip:10.0.0.0/8; the id * gives each \
+                  identity its own allowance";
+    match Selector::parse(text).map_err(|why| (why.to_string(), remedy))? {
+        Selector::Identity(who) => Ok(LimitSubject::Identity(who)),
+        Selector::Scheme(scheme) => Ok(LimitSubject::EachIdentity(scheme)),
+        Selector::Anyone | Selector::Group(_) => Err((
+            format!("\"{}\" does not use one of the schemes sasl, x509, digest or ip", quoted(text)),
+            remedy,
+        )),
     }
 }
 
 /// Prepares an invalid value for an error message by masking any password hash and truncating the result.
 fn quoted(text: &str) -> String {
     clip(&without_hash(text))
-}
-
-fn is_network(text: &str) -> bool {
-    let (address, bits) = text.split_once('/').unwrap_or((text, "0"));
-    match (address.parse::<IpAddr>(), bits.parse::<u8>()) {
-        (Ok(IpAddr::V4(_)), Ok(bits)) => bits <= 32,
-        (Ok(IpAddr::V6(_)), Ok(bits)) => bits <= 128,
-        _ => false,
-    }
 }
 
 fn parse_path(text: &str) -> Result<LimitSubject, (String, &'static str)> {
@@ -318,7 +300,7 @@ mod tests {
             ),
             (
                 &[("a.who", "super:"), ("a.reads", "5")],
-                "limit.a.who: \"super:\" does not use one of the schemes sasl, x509, digest or ip",
+                "limit.a.who: \"super:\" is not of the form scheme:id",
             ),
             (&[("a.path", "x"), ("a.reads", "5")], "limit.a.path: \"x\" is not a valid znode path"),
             (&[("a.path", "/x/"), ("a.reads", "5")], "limit.a.path: \"/x/\" is not a valid znode path"),

@@ -7,7 +7,7 @@ use std::fmt;
 use super::secret::Secret;
 
 /// Schemes whose ids are not secret.
-const PUBLIC_SCHEMES: [&str; 4] = ["sasl", "x509", "ip", "world"];
+const PUBLIC_SCHEMES: [&str; 5] = ["sasl", "x509", "ip", "world", "group"];
 
 /// A configured `scheme:id`. Its `Display` output masks any password hash.
 #[derive(Clone, Debug, PartialEq, Eq)]

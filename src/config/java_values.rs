@@ -19,6 +19,7 @@ use super::values::{ConfigValue, ValueCheck, check};
 /// Names and prefixes of the Oxkeeper-only keys. No existing ZooKeeper deployment depends on them, so an
 /// invalid value is an error.
 const OXKEEPER_ONLY_PREFIXES: &[&str] = &[
+    "access.",
     "acl.compare.shortName",
     "admin.auth.",
     "audit.file",
@@ -36,6 +37,7 @@ const OXKEEPER_ONLY_PREFIXES: &[&str] = &[
     "linearizableSync",
     "memory.maxDataMb",
     "metricsProvider.jvmAliases",
+    "policy.",
     "peerSilenceMs",
     "process.coreDumps",
     "quorum.auth.allowedPrincipals",

@@ -10,6 +10,7 @@
 //! * This module does no I/O. The caller supplies the environment and a way to read files.
 //! * No type in this module prints a secret.
 
+pub mod access;
 pub(crate) mod client_properties;
 mod credentials;
 pub(crate) mod describe;
@@ -32,6 +33,7 @@ mod rules;
 mod second_site;
 pub(crate) mod secret;
 mod secret_files;
+pub mod selector;
 pub mod settings;
 pub mod shell;
 pub mod sources;

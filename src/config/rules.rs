@@ -25,6 +25,7 @@ pub(crate) fn check_all(given: &ParsedValues, settings: &mut Settings, findings:
     check_four_letter_words(given, findings);
     check_members(given, settings, findings);
     super::fair_share::check(given, findings);
+    super::access::check(given, findings);
     super::second_site::check(given, &settings.quorum, findings);
     // This may take the client port from the server line, so it must precede the check for a missing client
     // port.

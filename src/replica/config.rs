@@ -6,6 +6,7 @@ use super::memory_guard::MemoryGuard;
 use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
+use crate::auth::policy::AccessControl;
 use crate::config::Settings;
 use crate::limits::{
     APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, HELD_HISTORY_BYTES, IDENTITIES,
@@ -77,6 +78,8 @@ pub struct ReplicaConfig {
     pub providers: Providers,
     /// The authentication that a client must complete before its requests are served.
     pub enforcement: Enforcement,
+    /// The access policies, which a reload can replace.
+    pub access: Arc<AccessControl>,
     /// `znode.container.checkIntervalMs`.
     pub container_interval: Duration,
     /// The minimum interval between two deletions of containers or TTL znodes.
@@ -155,6 +158,7 @@ impl ReplicaConfig {
             max_digest_identities: if s.audit.required { AUDIT_DIGEST_IDENTITIES } else { IDENTITIES },
             providers: providers(s),
             enforcement: Enforcement::of(&s.auth),
+            access: Arc::new(AccessControl::new(&s.access)),
             container_interval: Duration::from_millis(u64::from(s.tree.container_check_interval_ms)),
             container_spacing: Duration::from_millis(
                 60_000 / u64::from(s.tree.container_max_per_minute.max(1)),

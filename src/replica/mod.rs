@@ -78,8 +78,8 @@ pub use conn::accept::accept;
 #[cfg(test)]
 pub(crate) use conn::accept::accept_connect;
 pub(crate) use conn::login::{
-    SaslProgress, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal, sasl_token_refusal,
-    without_sasl,
+    SaslProgress, close_if_denied, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal,
+    sasl_token_refusal, without_sasl,
 };
 pub(crate) use conn::{AfterSend, ConnPhase};
 pub use conn::{Conn, Wake};

@@ -18,6 +18,12 @@ table! {
     Area::Acl => {
         SKIP_ACL: bool =
             "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes`, ACLs are not checked and every client can do everything.";
+        POLICIES: Family =
+            "policy.<name>.<what>" "zookeeper.policy.<name>.<what>" TEXT, "" "" WORKS, "Oxkeeper only. Restricts who may use a subtree, in addition to its ACLs. For example, \
+                 policy.hbase.path=/hbase with policy.hbase.all=sasl:hbase. See access.md.";
+        ACCESS: Family =
+            "access.<what>" "zookeeper.access.<what>" TEXT, "" "" WORKS, "Oxkeeper only. Defines groups, denies clients, and restricts clients that have not \
+                 authenticated. See access.md.";
         ENFORCE_QUOTA: bool =
             "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Reject writes that would exceed a hard quota. With false, quotas are not checked.";
         ENABLE_EAGER_ACL_CHECK: bool =

@@ -84,8 +84,9 @@ impl Key {
     /// Returns `value` in a form that is safe to print. A secret, or the password hash in an identity, is
     /// replaced by `***`.
     pub(crate) fn masked<'a>(&self, value: &'a str) -> Cow<'a, str> {
-        let holds_identity =
-            self.family().is_some_and(|family| family == "limit." || family.starts_with("admin.auth."));
+        let holds_identity = self.family().is_some_and(|family| {
+            matches!(family, "limit." | "policy." | "access.") || family.starts_with("admin.auth.")
+        });
         match self.kind {
             ConfigValueKind::Secret => "***".into(),
             _ if holds_identity => super::identity::without_hash(value),

@@ -36,6 +36,7 @@ pub(crate) use tls::{ClientAuth, TlsSettings, TlsSide, TlsStoreSettings};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::access::{self, AccessSettings};
 use super::fair_share::{self, Limit};
 use super::jaas::Jaas;
 use super::parsed_values::ParsedValues;
@@ -59,6 +60,8 @@ pub struct Settings {
     pub limits: SizeLimitSettings,
     /// Resource limits for clients and subtrees.
     pub fair_share: Vec<Limit>,
+    /// Policies, groups and denied clients.
+    pub access: AccessSettings,
     /// The tree digest, TTL and container znodes, and quotas.
     pub tree: TreeSettings,
     /// ACL checks, authentication providers, SASL and Kerberos.
@@ -108,6 +111,7 @@ impl Settings {
             throttle: ThrottleSettings::read(given),
             limits: SizeLimitSettings::read(given),
             fair_share: fair_share::read(given),
+            access: access::read(given),
             tree: TreeSettings::read(given),
             auth: AuthSettings::read(given),
             fourlw: FourLw::read(given),

@@ -180,8 +180,8 @@ impl Delivery {
         self.frame.clear();
         event_frame(&mut self.frame, change.zxid, change.kind, &change.path);
         let conns = shared.conns.lock();
-        // If the ACL allows everyone to read the znode, no watcher needs a check of its own.
-        let open = world_allows(&change.acl, event_bits(change.kind));
+        // If the ACL allows everyone to read the znode and there are no policies, no watcher needs a check of its own.
+        let open = world_allows(&change.acl, event_bits(change.kind)) && !shared.config.access.is_active();
         let mut cost = 0;
         while cost < room
             && let Some(id) = self.watchers.get(self.handled)

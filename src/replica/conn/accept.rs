@@ -51,6 +51,7 @@ pub fn accept(
 ) -> Accepted {
     conn.stats.received.fetch_add(1, Ordering::Relaxed);
     match conn.phase() {
+        ConnPhase::Fresh if login::close_if_denied(shared, conn) => Accepted::FlushAndClose,
         ConnPhase::Fresh => connect(conn, body),
         ConnPhase::Connecting => {
             Accepted::Close("the client sent a request before its session was established")
@@ -114,13 +115,20 @@ fn request(
     let served = op.filter(|op| is_client_op(*op));
     // A ping or a `closeSession` is never refused because of a limit.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
+    let mut refusal = over_limit.then(|| shared.config.error_codes.too_many_watches());
+    if served.is_some_and(|op| !conn.policy_permits(shared, op, r.rest())) {
+        if login::close_if_denied(shared, conn) {
+            return Accepted::FlushAndClose;
+        }
+        refusal = Some(Code::NoAuth);
+    }
     // Replies must be sent in request order. The core lowers the in-flight count only after it has queued a
     // reply, so when the count is zero, a reply from this thread cannot overtake an earlier one.
     let waits = (conn.in_flight() > 0 && !mutant::on("read-overtakes-write")) || shared.is_holding();
     // `setWatches` registers as many paths as it can on this thread. Any that are left go to the core with
     // the request.
     let watches = match served {
-        Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !over_limit => {
+        Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if refusal.is_none() => {
             // Clients ignore an error in the reply, and would wait for events that never come.
             if !shared.config.memory.watches.admits_restored(&shared.watches.lock(), conn.id) {
                 return Accepted::Close("there is no memory for the watches that the client restores");
@@ -133,7 +141,7 @@ fn request(
     // The fast path answers a read on this thread. The store stays locked until the reply is queued, so the
     // reply precedes the events of any later transaction, including those for a watch that this read sets.
     if let Some(op) = served
-        && !(op.is_ordered() || over_limit || waits || watches.is_some())
+        && !(op.is_ordered() || refusal.is_some() || waits || watches.is_some())
         && let Some(store) = shared.store_for(op)
     {
         let checks = &AclChecks::default();
@@ -164,7 +172,7 @@ fn request(
         record: copy_to_arena(if watches.is_some() { set_watches::WITHOUT_PATHS } else { r.rest() }),
         identities: conn.identities(),
         received,
-        refusal: over_limit.then(|| shared.config.error_codes.too_many_watches()),
+        refusal,
         watches,
         expected_reply,
     }))

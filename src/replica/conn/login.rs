@@ -20,6 +20,7 @@
 //!   otherwise reconnect in a tight loop.
 
 use super::{Conn, ConnPhase};
+use crate::auth::policy::Grants;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use crate::error::Code;
@@ -91,11 +92,14 @@ pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep
             reply(conn, xid, Code::Ok, Some(&token));
             SaslProgress::AwaitingToken
         }
-        SaslStep::Done { last, login } => {
-            log_in(shared, conn, login);
-            reply(conn, xid, Code::Ok, last.as_deref());
-            SaslProgress::LoggedIn
-        }
+        SaslStep::Done { last, login } => match conn.denial_after(shared, &login) {
+            Some(refusal) => refuse(shared, conn, xid, &refusal),
+            None => {
+                log_in(shared, conn, login);
+                reply(conn, xid, Code::Ok, last.as_deref());
+                SaslProgress::LoggedIn
+            }
+        },
         SaslStep::Refused(refusal) => refuse(shared, conn, xid, &refusal),
         SaslStep::ServerError(refusal) => {
             note_refusal(shared, conn, "sasl", &refusal);
@@ -109,9 +113,10 @@ pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep
 }
 
 fn log_in(shared: &Shared, conn: &Conn, login: SaslLogin) {
-    conn.authenticate(shared, shared.config.providers.login_identities(&login));
     let login = Arc::new(login);
+    // Policies may name the principal, so it must be known before the identities change.
     *conn.login.login.write() = Some(Arc::clone(&login));
+    conn.authenticate(shared, shared.config.providers.login_identities(&login));
     let principal = Some(login.principal.as_str());
     shared.note(&Event::Authenticated { conn, scheme: "sasl", principal, refused: None });
 }
@@ -122,7 +127,8 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &AuthRefusal) -> Sasl
     let secure = enforcement.is_secure();
     let again = || conn.login.tolerated_failures.fetch_add(1, Ordering::Relaxed) >= REFUSED_LOGINS_KEPT;
     // `allowSaslFailedClients` has no effect when SASL authentication is required.
-    if enforcement.keep_failed && !secure && !again() {
+    let is_denied = refusal.reason == Reason::AccessDenied;
+    if enforcement.keep_failed && !secure && !is_denied && !again() {
         reply(conn, xid, Code::Ok, None);
         return SaslProgress::RefusedKeptOpen(refusal.reason);
     }
@@ -130,9 +136,9 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &AuthRefusal) -> Sasl
     reply(conn, xid, shared.config.error_codes.translate(code), None);
     // Only a new session is ended. A client that has already authenticated with another accepted scheme keeps
     // even a new session, and may resume it.
-    let stranger =
-        secure && !meets_auth_requirement(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
-    conn.login.rejected.store(stranger, Ordering::Release);
+    if is_denied || (secure && !has_required_scheme(shared, conn)) {
+        mark_rejected(conn);
+    }
     if conn.login.challenged.load(Ordering::Relaxed) {
         // Unlike `close_after_flush`, setting the phase only stops reading. The queued reply is sent, and the
         // socket stays open.
@@ -171,9 +177,27 @@ pub(crate) fn mark_rejected(conn: &Conn) {
     conn.login.rejected.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
 }
 
+/// Closes the connection if an `access.deny` key lists its client, and returns whether it did. The session ends
+/// with it, so that the client keeps no lock.
+pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
+    let Some(refusal) = conn.denial(shared) else { return false };
+    note_refusal(shared, conn, "", &refusal);
+    conn.login.rejected.store(has_required_scheme(shared, conn), Ordering::Release);
+    conn.close_after_flush();
+    conn.wake();
+    true
+}
+
+/// Returns whether the connection has authenticated as required, or is exempt from that.
+#[inline]
+pub(crate) fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
+    has_required_scheme(shared, conn)
+        || (shared.config.access.is_active() && conn.with_grants(shared, Grants::waives_authentication))
+}
+
 /// Returns whether the connection has authenticated with one of the required schemes, or no authentication is
 /// required.
-pub(crate) fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
+fn has_required_scheme(shared: &Shared, conn: &Conn) -> bool {
     let Some(schemes) = &shared.config.enforcement.schemes else { return true };
     // This runs for every request, so a positive result is cached.
     if conn.login.requirement_met.load(Ordering::Relaxed) {

@@ -6,15 +6,16 @@
 //!
 //! # Lock order
 //!
-//! A connection has three locks, which must be taken in this order:
+//! A connection has four locks, which must be taken in this order:
 //!
 //! 1. `queue`, the outgoing bytes
 //! 2. `lazy`, the state that is allocated on demand
-//! 3. `identities`
+//! 3. `grants`
+//! 4. `identities`
 //!
 //! For example, a read encodes its reply with `queue` locked and may consult the cached ACL results in
 //! `lazy`. Withholding an event reads `identities` while `lazy` is locked. The store and the table of
-//! connections come before all three: see `replica::shared`.
+//! connections come before all four: see `replica::shared`.
 //!
 //! # Invariants
 //!
@@ -27,10 +28,12 @@ mod expected;
 pub(crate) mod login;
 mod login_state;
 mod permissions;
+mod policy;
 mod reconnect;
 mod verdicts;
 mod withheld;
 
+use crate::auth::policy::Grants;
 use crate::auth::sasl::SaslLogin;
 use crate::auth::{Identities, address_identity};
 use crate::limits::{IDENTITIES, IDENTITY_BYTES, OUTGOING_CHUNK_BYTES, OUTGOING_HARD, OUTGOING_HIGH_WATER};
@@ -41,7 +44,7 @@ use crate::types::{ConnId, Id, Instant, Now, SessionId, Zxid};
 use bytes::Bytes;
 use expected::ExpectedReplies;
 use login_state::LoginState;
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{
@@ -280,6 +283,8 @@ pub struct Conn {
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
+    /// What the access policies permit these identities, if that has been needed: see [`policy`].
+    grants: RwLock<Option<Box<Grants>>>,
     pub(super) login: LoginState,
     /// The position of the last audit record that must be on disk before the queued bytes may be sent.
     audit_position: AtomicU64,
@@ -321,6 +326,7 @@ impl Conn {
             read_only_byte: AtomicBool::new(true),
             session: OnceLock::new(),
             identities: RwLock::new(Arc::from([address_identity(peer.ip())])),
+            grants: RwLock::default(),
             login: LoginState::default(),
             audit_position: AtomicU64::new(0),
         })
@@ -392,9 +398,16 @@ impl Conn {
         self.identities.read().clone()
     }
 
+    /// Locks the identities for a change, and discards the grants that were derived from them.
+    fn identities_mut(&self) -> RwLockWriteGuard<'_, Identities> {
+        let mut grants = self.grants.write();
+        *grants = None;
+        self.identities.write()
+    }
+
     /// Adds identities, skipping any that the connection already has.
     pub fn add_identities(&self, ids: Vec<Id>) {
-        let mut held = self.identities.write();
+        let mut held = self.identities_mut();
         // The list is replaced rather than modified. Requests in flight keep the list that they arrived with,
         // and the ACL cache recognizes a list by its address.
         let mut list: Vec<Id> = held.to_vec();
@@ -429,7 +442,7 @@ impl Conn {
 
     /// Temporarily grants the super identity. Returns false if the connection already has it.
     pub(crate) fn grant_super(&self) -> bool {
-        let mut held = self.identities.write();
+        let mut held = self.identities_mut();
         if held.iter().any(|id| id.scheme == SUPER) {
             return false;
         }
@@ -439,7 +452,7 @@ impl Conn {
 
     /// Undoes [`Conn::grant_super`]. Requests that have already arrived keep the identity.
     pub(crate) fn revoke_super(&self) {
-        let mut held = self.identities.write();
+        let mut held = self.identities_mut();
         *held = held.iter().filter(|id| id.scheme != SUPER).cloned().collect();
     }
 

@@ -63,7 +63,7 @@ impl Conn {
             let outcome =
                 self.check_acl(&shared.config.providers, &identities, &event.acl, event_bits(event.kind));
             *work += outcome.cost as usize;
-            if outcome.is_allowed {
+            if outcome.is_allowed && self.policy_permits_event(shared, event) {
                 return true;
             }
             if self.withhold(event, &identities) {
@@ -110,8 +110,10 @@ impl Conn {
         }
         let caller = AclCaller { providers: &shared.config.providers, identities: &identities };
         let checks = AclChecks::default();
-        let is_allowed =
-            |event: &mut NodeChange<'_>| checks.any_of(&event.acl, event_bits(event.kind), caller);
+        let is_allowed = |event: &mut NodeChange<'_>| {
+            checks.any_of(&event.acl, event_bits(event.kind), caller)
+                && self.policy_permits_event(shared, event)
+        };
         let allowed = self.with_lazy(|busy| busy.withheld.take_if(is_allowed));
         self.charge_acl_work(checks.cost());
         for event in allowed {

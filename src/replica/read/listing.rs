@@ -13,6 +13,7 @@
 
 use super::ask::{IdentitySource, ReadRequest, add_watch, has_permission, is_closing};
 use crate::auth::AclChecks;
+use crate::auth::rules::rule;
 use crate::jute::records::write_stat;
 use crate::jute::{Reader, Writer};
 use crate::limits::{CHILDREN_COPIED, PIECES_AT_ONCE};
@@ -56,7 +57,8 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
         received: Instant::default(),
     };
     let store = shared.store();
-    let node = large_readable_parent(shared, &store, &ask, &path);
+    let node = large_readable_parent(shared, &store, &ask, &path)
+        .filter(|_| conn.policy_leaves(shared, &path, rule(ask.op).bits()));
     conn.charge_acl_work(checks.cost());
     let Some(node) = node else {
         // The parent may have shrunk or become unreadable since the last call. Release any pieces from that
@@ -78,7 +80,7 @@ fn large_readable_parent<'s>(
     path: &str,
 ) -> Option<NodeView<'s>> {
     let node = store.tree.get(path).filter(|node| node.child_count() > CHILDREN_COPIED)?;
-    has_permission(shared, ask, node.acl(), crate::auth::rules::rule(ask.op).bits()).then_some(node)
+    has_permission(shared, ask, node.acl(), rule(ask.op).bits()).then_some(node)
 }
 
 /// Queues the reply to a large listing.

@@ -263,7 +263,10 @@ impl LongAnswer {
         most: usize,
         out: &mut Vec<u8>,
     ) -> usize {
-        let node = match readable_node(shared, store, ask, path) {
+        // A listing that has begun must be completed, even if the policies have changed since.
+        let is_permitted = self.child.is_some() || ask.conn.policy_permits_read(shared, path);
+        let found = if is_permitted { readable_node(shared, store, ask, path) } else { Err(Code::NoAuth) };
+        let node = match found {
             Ok(node) => node,
             Err(code) => {
                 // A failed part is encoded as in a multi: a header with the type -1, followed by the error

@@ -297,7 +297,9 @@ fn get_acl(
     let list = node.acl();
     let mut w = Writer::new(out);
     // As in ZooKeeper, only a client with the ADMIN permission sees the password hashes in digest entries.
-    if has_permission(shared, ask, list, VIEW_HASHES_PERMISSION) || mutant::on("hash-unmasked") {
+    let is_admin = has_permission(shared, ask, list, VIEW_HASHES_PERMISSION)
+        && ask.conn.policy_leaves(shared, path, VIEW_HASHES_PERMISSION);
+    if is_admin || mutant::on("hash-unmasked") {
         write_acls(&mut w, list);
     } else {
         write_acls(&mut w, &masked(list));

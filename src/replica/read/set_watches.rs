@@ -167,12 +167,10 @@ fn set_batch(
         };
         // The missed event has used up this one-shot watch, so no watch is registered. The event is sent only
         // if the client may read the znode. If the client is still authenticating, the connection keeps the
-        // event for later. A deleted znode has no ACL to check, and any client could learn from `exists` that
-        // it is missing.
-        let is_allowed = node.is_none_or(|node| {
-            let event = NodeChange { kind, path: path.into(), acl: node.acl().clone(), zxid: NO_ZXID };
-            conn.may_be_notified(shared, &event, &mut work)
-        });
+        // event for later. A deleted znode has no ACL, so only the policies apply to it.
+        let acl = node.map(|node| node.acl().clone()).unwrap_or_default();
+        let event = NodeChange { kind, path: path.into(), acl, zxid: NO_ZXID };
+        let is_allowed = conn.may_be_notified(shared, &event, &mut work);
         if !is_allowed {
             shared.note(&Event::Fired { kind, notified: 0, withheld: 1, bytes: 0 });
         } else if !mutant::on("set-watches-silent") {

@@ -4,7 +4,7 @@
 //! # Invariants
 //!
 //! * If a file cannot be read or is invalid, its previous contents stay in use and a warning is logged.
-//! * A reload never closes a connection or ends a session.
+//! * A reload closes only the connections of clients whose access it takes away.
 //! * Every changed setting that needs a restart is named in the log.
 
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
+use crate::replica::close_if_denied;
 use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::key_reload;
@@ -23,13 +24,15 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub(crate) const RELOADABLE_KEYS: [&str; 6] = [
+pub(crate) const RELOADABLE_KEYS: [&str; 8] = [
+    keys::ACCESS.id(),
     keys::FOUR_LETTER_WHITELIST.id(),
     keys::GLOBAL_OUTSTANDING_LIMIT.id(),
     keys::LIMITS.id(),
     keys::MAX_CLIENT_CNXNS.id(),
     keys::MAX_CNXNS.id(),
     keys::MEMORY_MAX_DATA_MB.id(),
+    keys::POLICIES.id(),
 ];
 
 /// The result of rereading the configuration.
@@ -110,6 +113,10 @@ impl Reloader {
         if let Some(shared) = self.state.shared() {
             shared.config().subtree_limits.set(&settings.fair_share);
             shared.config().memory.configure(settings.safety.data_capacity);
+            shared.config().access.configure(&settings.access);
+            for conn in shared.connections() {
+                close_if_denied(shared, &conn);
+            }
         }
     }
 }

@@ -1,0 +1,84 @@
+//! Matches a client against selectors.
+
+use crate::auth::{AclCaller, ip, is_super, names};
+use crate::config::access::AccessSettings;
+use crate::config::selector::Selector;
+use crate::types::Id;
+
+/// What is known about a client when the rules are evaluated.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Client<'a> {
+    pub caller: AclCaller<'a>,
+    /// The name that the client authenticated as with SASL, before any mapping.
+    pub principal: Option<&'a str>,
+    /// The schemes of `enforce.auth.schemes` or `sessionRequireClientSASLAuth`, if either is in effect.
+    pub required_schemes: Option<&'a [String]>,
+}
+
+impl<'a> Client<'a> {
+    fn identity(&self, scheme: &str) -> Option<&'a Id> {
+        self.caller.identities.iter().find(|id| id.scheme == scheme)
+    }
+
+    /// Returns the account whose groups the client has. A principal of a realm that is not mapped has none, so
+    /// that it does not get the groups of a local namesake.
+    pub(crate) fn system_user(&self) -> Option<&'a str> {
+        let (name, realm) = names::short_and_realm(&self.identity("sasl")?.id);
+        (realm.is_none() || realm == self.caller.providers.default_realm.as_deref()).then_some(name)
+    }
+
+    pub(super) fn is_super(&self) -> bool {
+        is_super(self.caller.identities) || self.identity("sasl").is_some_and(|id| id.id == names::SUPER)
+    }
+
+    /// By default a digest identity does not count, because any client can make one up.
+    pub(super) fn is_authenticated(&self) -> bool {
+        match self.required_schemes {
+            Some(schemes) => schemes.iter().any(|scheme| self.identity(scheme).is_some()),
+            None => self.identity("sasl").or(self.identity("x509")).is_some(),
+        }
+    }
+
+    /// Returns the client's most specific identity, without any password hash.
+    pub(super) fn name(&self) -> String {
+        let best = ["sasl", "x509", "digest", "ip"].into_iter().find_map(|scheme| self.identity(scheme));
+        best.map(Id::to_string).unwrap_or_default()
+    }
+
+    /// Returns whether `selector` means this client, whose account is in `system_groups`.
+    pub(crate) fn matches(
+        &self,
+        selector: &Selector,
+        settings: &AccessSettings,
+        system_groups: &[String],
+    ) -> bool {
+        match selector {
+            Selector::Anyone => true,
+            Selector::Scheme(scheme) => self.identity(scheme).is_some(),
+            Selector::Identity(wanted) => {
+                let mut held = self.caller.identities.iter().filter(|held| held.scheme == wanted.scheme());
+                held.any(|held| self.has_id(held, wanted.id().reveal()))
+            }
+            Selector::Group(name) => match settings.groups.get(name) {
+                Some(members) => members.iter().any(|member| match member {
+                    Selector::Group(name) => system_groups.contains(name),
+                    other => self.matches(other, settings, system_groups),
+                }),
+                None => system_groups.contains(name),
+            },
+        }
+    }
+
+    /// Unlike in an ACL, the id `super` does not match every entry, or denying any user would deny it too.
+    fn has_id(&self, held: &Id, wanted: &str) -> bool {
+        let providers = self.caller.providers;
+        match held.scheme.as_str() {
+            "ip" => ip::matches(&held.id, wanted),
+            "sasl" if self.principal == Some(wanted) => true,
+            // A name without a host means the service on all hosts, whereas a name with one must never be widened:
+            // denying one host's keytab must leave the others alone.
+            "sasl" if !wanted.contains(['/', '@']) => providers.same_short_name(&held.id, wanted),
+            _ => held.id == wanted,
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! What the rules permit one client.
+
+use super::AccessRules;
+use super::client::Client;
+use super::violations::Violation;
+use crate::config::access::{Policy, PolicyMode};
+use crate::config::selector::Selector;
+use crate::types::path::{is_at_or_below, split};
+use crate::types::{mutant, perms};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+const QUOTAS: &str = "/zookeeper/quota";
+
+/// The names of the znodes that hold a quota and its usage.
+const QUOTA_ZNODES: [&str; 2] = ["zookeeper_limits", "zookeeper_stats"];
+
+/// The least length of the number that a sequential create appends.
+const SEQUENCE_DIGITS: usize = 10;
+
+/// The rule that does not permit a request.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Objection {
+    /// A policy and the subtree in which it applies, by their indexes.
+    Policy { policy: usize, subtree: usize },
+    /// `access.anonymous.*`.
+    Anonymous,
+    /// `access.deny.*`.
+    Denied,
+}
+
+/// A decision on a request. A stricter one compares greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Verdict {
+    Permitted,
+    /// The request proceeds, but only because the rule is in report mode.
+    Reported(Objection),
+    Refused(Objection),
+}
+
+impl Verdict {
+    pub(crate) fn is_refusal(self) -> bool {
+        matches!(self, Verdict::Refused(_))
+    }
+}
+
+/// How the rules other than the policies treat a client.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Standing {
+    /// The client has authenticated, or does not have to.
+    Regular,
+    Anonymous,
+    /// The client is listed in the `access.deny` key of this name.
+    Denied(String),
+}
+
+#[derive(Debug)]
+pub(crate) struct Grants {
+    rules: Arc<AccessRules>,
+    generation: u64,
+    client_name: String,
+    standing: Standing,
+    /// The client's permission bits under each policy.
+    permissions: Box<[u8]>,
+    /// The index of a subtree that the client has recently read, and may read entirely. A client mostly stays in
+    /// one subtree, so this reduces the check of a read to one comparison.
+    readable: AtomicUsize,
+}
+
+impl Grants {
+    pub(super) fn new(
+        rules: Arc<AccessRules>,
+        generation: u64,
+        client: &Client<'_>,
+        groups: &[String],
+    ) -> Grants {
+        let settings = &rules.settings;
+        let is_super = client.is_super();
+        let matches = |selector: &Selector| client.matches(selector, settings, groups);
+        let must_authenticate =
+            settings.anonymous.as_ref().is_some_and(|rule| !rule.exempt.iter().any(matches));
+        let standing = match settings.denied.iter().find(|(_, clients)| clients.iter().any(matches)) {
+            Some((name, _)) => Standing::Denied(name.clone()),
+            None if must_authenticate && !is_super && !client.is_authenticated() => Standing::Anonymous,
+            None => Standing::Regular,
+        };
+        let permissions_under = |policy: &Policy| {
+            let entries = policy.entries.iter().filter(|(selector, _)| matches(selector));
+            let bits = if is_super { perms::ALL } else { entries.fold(0, |all, (_, bits)| all | bits) };
+            bits as u8
+        };
+        let permissions = settings.policies.iter().map(permissions_under).collect();
+        Grants {
+            rules,
+            generation,
+            client_name: client.name(),
+            standing,
+            permissions,
+            readable: usize::MAX.into(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Returns the name of the `access.deny` key that lists the client.
+    pub(crate) fn denied_by(&self) -> Option<&str> {
+        match &self.standing {
+            Standing::Denied(name) => Some(name),
+            Standing::Regular | Standing::Anonymous => None,
+        }
+    }
+
+    /// Returns whether `access.anonymous.*` lets this client stay connected although it has not authenticated as
+    /// ZooKeeper's settings require.
+    pub(crate) fn waives_authentication(&self) -> bool {
+        self.rules.settings.anonymous.as_ref().is_some_and(|rule| match self.standing {
+            Standing::Regular => true,
+            Standing::Anonymous => rule.mode == PolicyMode::Report || !rule.readable.is_empty(),
+            Standing::Denied(_) => false,
+        })
+    }
+
+    /// The fast path for reads. If it returns false, [`Grants::check`] has to decide.
+    #[inline]
+    pub(crate) fn is_known_readable(&self, path: &[u8]) -> bool {
+        let subtree = self.rules.subtrees.get(self.readable.load(Ordering::Relaxed));
+        matches!(
+            subtree.and_then(|subtree| path.strip_prefix(subtree.root.as_bytes())),
+            Some([] | [b'/', ..])
+        )
+    }
+
+    /// Decides on an operation that needs one of the permission `bits`. Unlike with an ACL, `path` is that of the
+    /// znode itself even if it is created or deleted, so that a policy protects its own root.
+    pub(crate) fn check(&self, path: &str, bits: i32) -> Verdict {
+        let policies = self.check_policies(path, bits).max(self.check_quota(path, bits));
+        self.check_standing(path, bits).max(policies)
+    }
+
+    /// Decides on a sequential create. The name of the znode is not known yet, and could be the root of a policy.
+    pub(crate) fn check_sequential(&self, prefix: &str) -> Verdict {
+        let is_number = |text: &str| text.len() >= SEQUENCE_DIGITS && text.parse::<i32>().is_ok();
+        let roots =
+            self.rules.subtrees.roots_with_prefix(prefix).filter(|root| is_number(&root[prefix.len()..]));
+        // No root contains a NUL, so this path stands for all other names.
+        let other = self.check(&format!("{prefix}\0"), perms::CREATE);
+        roots.map(|root| self.check(root, perms::CREATE)).fold(other, Verdict::max)
+    }
+
+    fn check_standing(&self, path: &str, bits: i32) -> Verdict {
+        let rule = match (&self.standing, &self.rules.settings.anonymous) {
+            (Standing::Denied(_), _) => return Verdict::Refused(Objection::Denied),
+            (Standing::Anonymous, Some(rule)) => rule,
+            _ => return Verdict::Permitted,
+        };
+        if bits & perms::READ != 0 && rule.readable.iter().any(|root| is_at_or_below(path, root)) {
+            return Verdict::Permitted;
+        }
+        match rule.mode {
+            PolicyMode::Enforce => Verdict::Refused(Objection::Anonymous),
+            PolicyMode::Report => Verdict::Reported(Objection::Anonymous),
+        }
+    }
+
+    fn check_policies(&self, path: &str, bits: i32) -> Verdict {
+        let Some(index) = self.rules.subtrees.position(path) else { return Verdict::Permitted };
+        let subtree = self.rules.subtrees.get(index).expect("the index comes from the same table");
+        let objection = |policy: Option<usize>| {
+            let policy = policy.filter(|policy| i32::from(self.permissions[*policy]) & bits == 0)?;
+            Some(Objection::Policy { policy, subtree: index })
+        };
+        if let Some(objection) = objection(subtree.enforced) {
+            return Verdict::Refused(objection);
+        }
+        if let Some(objection) = objection(subtree.reported) {
+            return Verdict::Reported(objection);
+        }
+        let has_quotas = || subtree.root == "/" || is_at_or_below(&subtree.root, "/zookeeper");
+        if bits == perms::READ && self.standing == Standing::Regular && !subtree.has_nested && !has_quotas() {
+            self.readable.store(index, Ordering::Relaxed);
+        }
+        Verdict::Permitted
+    }
+
+    /// A quota can stop all writes to its subtree, so changing one needs ADMIN wherever the quota applies.
+    fn check_quota(&self, path: &str, bits: i32) -> Verdict {
+        let target = path.strip_prefix(QUOTAS).filter(|rest| rest.starts_with('/'));
+        let Some(target) = target.filter(|_| !mutant::on("policy-ignores-quotas")) else {
+            return Verdict::Permitted;
+        };
+        if bits & perms::READ != 0 {
+            return self.check_policies(target, bits);
+        }
+        let limited = split(target).filter(|(_, name)| QUOTA_ZNODES.contains(name));
+        let nested = limited.into_iter().flat_map(|(parent, _)| self.rules.subtrees.roots_below(parent));
+        let verdicts = nested.chain([target]).map(|path| self.check_policies(path, perms::ADMIN));
+        verdicts.fold(Verdict::Permitted, Verdict::max)
+    }
+
+    /// Returns the configuration key of the rule, without its last component if it has several keys.
+    pub(crate) fn rule_name(&self, objection: Objection) -> String {
+        match objection {
+            Objection::Policy { policy, .. } => {
+                format!("policy.{}", self.rules.settings.policies[policy].name)
+            }
+            Objection::Anonymous => "access.anonymous".to_owned(),
+            Objection::Denied => format!("access.deny.{}", self.denied_by().unwrap_or_default()),
+        }
+    }
+
+    /// Adds a request to the violations unless it was permitted, and returns whether it may proceed.
+    pub(crate) fn record(&self, verdict: Verdict, path: &str, bits: i32, address: IpAddr) -> bool {
+        let (Verdict::Reported(objection) | Verdict::Refused(objection)) = verdict else { return true };
+        let root = match objection {
+            Objection::Policy { subtree, .. } => {
+                self.rules.subtrees.get(subtree).map(|subtree| &*subtree.root)
+            }
+            Objection::Anonymous | Objection::Denied => None,
+        };
+        let violation = Violation {
+            client: &self.client_name,
+            rule: &self.rule_name(objection),
+            root: root.unwrap_or("/"),
+            is_refused: verdict.is_refusal(),
+            path,
+            bits,
+            address,
+        };
+        self.rules.violations.lock().record(&violation);
+        !verdict.is_refusal()
+    }
+}

@@ -1,0 +1,99 @@
+//! Access policies: restrictions from the configuration that apply in addition to the ACLs of the znodes.
+//!
+//! The client's own member decides on the path of a request and the identities of its connection alone. Neither
+//! the tree nor another member is involved, so the log and the quorum protocol know nothing of policies.
+//!
+//! Matching identities is too slow to repeat for each request. A connection therefore keeps its [`Grants`] until
+//! its identities or the *generation* of the [`AccessControl`] change.
+//!
+//! # Invariants
+//!
+//! * A policy never grants anything that an ACL does not.
+//! * A rule in report mode changes no decision of another rule.
+//! * Super users are exempt from policies, but not from `access.deny`.
+
+mod client;
+mod grants;
+mod subtrees;
+pub(crate) mod violations;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use client::Client;
+pub(crate) use grants::{Grants, Verdict};
+
+use crate::config::access::AccessSettings;
+use parking_lot::{Mutex, RwLock};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use subtrees::Subtrees;
+use violations::ViolationLog;
+
+/// One version of the rules, with the violations that have occurred under it.
+#[derive(Debug, Default)]
+pub(crate) struct AccessRules {
+    pub settings: AccessSettings,
+    subtrees: Subtrees,
+    pub violations: Mutex<ViolationLog>,
+}
+
+/// The rules that are in effect on a server.
+#[derive(Debug, Default)]
+pub struct AccessControl {
+    rules: RwLock<Arc<AccessRules>>,
+    /// Incremented after each change that makes [`Grants`] outdated. It is 0 until there are any rules.
+    generation: AtomicU64,
+    /// The operating system's groups of each user, as far as the I/O layer has looked them up.
+    system_groups: RwLock<BTreeMap<String, Arc<[String]>>>,
+}
+
+impl AccessControl {
+    pub(crate) fn new(settings: &AccessSettings) -> AccessControl {
+        let access = AccessControl::default();
+        access.configure(settings);
+        access
+    }
+
+    /// Applies `settings` to all requests that arrive from now on. A change also clears the violations.
+    pub fn configure(&self, settings: &AccessSettings) {
+        if self.rules().settings != *settings {
+            let subtrees = Subtrees::new(&settings.policies);
+            let rules = AccessRules { settings: settings.clone(), subtrees, violations: Mutex::default() };
+            *self.rules.write() = Arc::new(rules);
+            self.generation.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    /// Records the groups that the operating system reports for a user.
+    pub fn set_system_groups(&self, user: &str, groups: &[String]) {
+        let previous = self.system_groups.write().insert(user.to_owned(), groups.into());
+        if previous.as_deref().unwrap_or_default() != groups {
+            self.generation.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    pub(crate) fn rules(&self) -> Arc<AccessRules> {
+        self.rules.read().clone()
+    }
+
+    /// Returns false if no request needs to be checked.
+    #[inline]
+    pub(crate) fn is_active(&self) -> bool {
+        self.generation() != 0
+    }
+
+    #[inline]
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Evaluates the rules for a client.
+    pub(crate) fn grants(&self, client: &Client<'_>) -> Grants {
+        // The generation is read first, so a concurrent change makes the result outdated instead of wrong.
+        let generation = self.generation();
+        let groups = client.system_user().and_then(|user| self.system_groups.read().get(user).cloned());
+        Grants::new(self.rules(), generation, client, groups.as_deref().unwrap_or_default())
+    }
+}

@@ -1,0 +1,86 @@
+//! Finds the policies that apply to a path.
+
+use crate::config::access::{Policy, PolicyMode};
+use crate::types::path::{is_at_or_below, split};
+use foldhash::fast::FixedState;
+use std::collections::{BTreeMap, HashMap};
+
+/// The root of a policy, and the znodes below it that no deeper policy covers. Policies are given by their index.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Subtree {
+    pub root: String,
+    /// The innermost policy that is enforced.
+    pub enforced: Option<usize>,
+    /// The policy in report mode that would take its place if it were enforced.
+    pub reported: Option<usize>,
+    /// Whether another subtree begins below the root.
+    pub has_nested: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Subtrees {
+    /// Sorted by root, so that a subtree comes after those that contain it.
+    all: Vec<Subtree>,
+    by_root: HashMap<String, usize, FixedState>,
+    /// The number of components of the deepest root. It bounds the cost of a lookup.
+    depth: usize,
+}
+
+impl Subtrees {
+    pub(super) fn new(policies: &[Policy]) -> Subtrees {
+        let mut roots: BTreeMap<&str, Subtree> = BTreeMap::new();
+        for (index, policy) in policies.iter().enumerate() {
+            for path in &policy.paths {
+                let subtree = roots.entry(path).or_default();
+                match policy.mode {
+                    PolicyMode::Enforce => subtree.enforced = Some(index),
+                    PolicyMode::Report => subtree.reported = Some(index),
+                }
+            }
+        }
+        let mut subtrees = Subtrees::default();
+        for (root, mut subtree) in roots {
+            if let Some(outer) = split(root).and_then(|(parent, _)| subtrees.position(parent)) {
+                subtrees.all[outer].has_nested = true;
+                subtree.enforced = subtree.enforced.or(subtrees.all[outer].enforced);
+            }
+            subtrees.depth = subtrees.depth.max(root.matches('/').count());
+            subtrees.by_root.insert(root.to_owned(), subtrees.all.len());
+            subtrees.all.push(Subtree { root: root.to_owned(), ..subtree });
+        }
+        subtrees
+    }
+
+    /// Returns the index of the subtree that contains `path`, which need not be valid.
+    pub(super) fn position(&self, path: &str) -> Option<usize> {
+        let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/').map(|(at, _)| at);
+        let mut innermost = self.all.first().filter(|first| first.root == "/").map(|_| 0);
+        for end in slashes.chain([path.len()]).take(self.depth) {
+            if let Some(&index) = self.by_root.get(&path[..end]) {
+                innermost = Some(index);
+                if !self.all[index].has_nested {
+                    break;
+                }
+            }
+        }
+        innermost
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: usize) -> Option<&Subtree> {
+        self.all.get(index)
+    }
+
+    /// Returns the roots that are `path` or its descendants.
+    pub(super) fn roots_below<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a str> {
+        self.roots_with_prefix(path).filter(move |root| is_at_or_below(root, path))
+    }
+
+    pub(super) fn roots_with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+        let first = self.all.partition_point(|subtree| subtree.root.as_str() < prefix);
+        self.all[first..]
+            .iter()
+            .map(|subtree| subtree.root.as_str())
+            .take_while(move |root| root.starts_with(prefix))
+    }
+}

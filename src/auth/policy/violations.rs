@@ -1,0 +1,83 @@
+//! A bounded summary of the requests that the rules have refused, or would have refused in report mode.
+
+use crate::types::path::top;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+const MAX_ROWS: usize = 20_000;
+/// Keeps a client that tries many paths from using up the rows of the others.
+const MAX_ROWS_PER_CLIENT: usize = 200;
+/// Longer texts from clients are cut off.
+const MAX_TEXT_CHARS: usize = 256;
+
+/// A request that a rule does not permit.
+pub(super) struct Violation<'a> {
+    pub client: &'a str,
+    pub rule: &'a str,
+    /// The root of the subtree in which the rule applies.
+    pub root: &'a str,
+    pub is_refused: bool,
+    pub path: &'a str,
+    /// The permissions of which the request needed one.
+    pub bits: i32,
+    pub address: IpAddr,
+}
+
+/// One client's violations of one rule in one subtree.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ViolationRow {
+    pub rule: String,
+    /// The root of the policy or, for a rule on the whole tree, the top-level znode.
+    pub subtree: String,
+    /// False if the rule is in report mode.
+    pub is_refused: bool,
+    /// The permission bits that the client lacked.
+    pub permissions: i32,
+    pub count: u64,
+    pub first_path: String,
+    pub last_address: IpAddr,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ViolationLog {
+    /// The rows of each client, by its most specific identity.
+    pub clients: BTreeMap<String, Vec<ViolationRow>>,
+    rows: usize,
+    /// The number of violations for which there was no room.
+    pub dropped: u64,
+}
+
+impl ViolationLog {
+    pub(super) fn record(&mut self, new: &Violation<'_>) {
+        let client = shortened(new.client);
+        let subtree = match top(new.path) {
+            Some(name) if new.root == "/" => shortened(&new.path[..=name.len()]),
+            _ => new.root,
+        };
+        // Of several alternatives, the lowest bit is the least powerful permission.
+        let permission = new.bits & -new.bits;
+        let rows = self.clients.get_mut(client).map(Vec::as_mut_slice).unwrap_or_default();
+        if let Some(row) = rows.iter_mut().find(|row| row.subtree == subtree && row.rule == new.rule) {
+            row.permissions |= permission;
+            row.count += 1;
+            row.last_address = new.address;
+        } else if rows.len() == MAX_ROWS_PER_CLIENT || self.rows == MAX_ROWS {
+            self.dropped += 1;
+        } else {
+            self.rows += 1;
+            self.clients.entry(client.to_owned()).or_default().push(ViolationRow {
+                rule: new.rule.to_owned(),
+                subtree: subtree.to_owned(),
+                is_refused: new.is_refused,
+                permissions: permission,
+                count: 1,
+                first_path: shortened(new.path).to_owned(),
+                last_address: new.address,
+            });
+        }
+    }
+}
+
+fn shortened(text: &str) -> &str {
+    text.char_indices().nth(MAX_TEXT_CHARS).map_or(text, |(end, _)| &text[..end])
+}
