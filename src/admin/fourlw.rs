@@ -98,7 +98,7 @@ impl FourLetterWords {
         let text = match word {
             Word::Gtmk => self.trace_mask.load(Relaxed).to_string(),
             Word::Stmk => self.handle_stmk(argument),
-            Word::Hlth if self.allows(Word::Mntr) => problem::report(&source.problems(), Disclosure::Full),
+            Word::Hlth if self.allows(Word::Mntr) => health(source, Disclosure::Full),
             word => render(word, source, FOUR_LETTER_ANSWER),
         };
         WordResponse { text, permit }
@@ -183,14 +183,21 @@ pub(crate) fn render(word: Word, source: &dyn StatusSource, limit: usize) -> Str
             let lines = digests.iter().map(|(zxid, digest)| format!("{:x}: {}\n", zxid.0, *digest as i64));
             text.append(format_args!("{}", lines.collect::<String>()))
         }
-        Word::Hlth => {
-            text.append(format_args!("{}", problem::report(&source.problems(), Disclosure::Public)))
-        }
+        Word::Hlth => text.append(format_args!("{}", health(source, Disclosure::Public))),
         Word::Mntr => monitor(source, &mut text),
         // `FourLetterWords::answer` handles the trace mask, and telnet's closing sequence has no response.
         Word::Gtmk | Word::Stmk | Word::TelnetClose => text.append(format_args!("")),
     };
     text.finish()
+}
+
+/// Returns the response to `hlth`.
+fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
+    let problems = problem::report(&source.problems(), disclosure);
+    match source.access_checksum() {
+        Some(checksum) => format!("{problems}{}{checksum:08x}\n", problem::ACCESS_RULES_LABEL),
+        None => problems,
+    }
 }
 
 /// Returns the response to `isro`.

@@ -261,6 +261,8 @@ pub(crate) trait StatusSource {
     fn server(&self) -> ServerStatus;
     /// Returns the kinds of problems that the server has, for `hlth`.
     fn problems(&self) -> Vec<ProblemKind>;
+    /// Returns the checksum of the access rules, if there are any, for `hlth`.
+    fn access_checksum(&self) -> Option<u32>;
     /// Returns the configuration, for `conf`.
     fn conf(&self) -> ConfStatus;
     /// Returns the sizes of the data directories, for `dirs`.

@@ -17,6 +17,7 @@ mod kerberos;
 mod limits;
 mod names;
 mod ports;
+mod protection;
 
 use std::io::{self, Write};
 
@@ -87,6 +88,7 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     kerberos::report_realms(&mut loaded);
     kerberos::check_quorum_auth(&mut loaded);
     limits::check(&mut loaded);
+    protection::check(&mut loaded);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let report = CheckReport { against, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
@@ -100,13 +102,14 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     report.exit_code()
 }
 
-/// Adds the warnings of `check` about names and limits that can match no client, for a start or a reload.
+/// Adds the warnings of `check` about names, limits and access rules without effect, for a start or a reload.
 pub(crate) fn warn_about_names(loaded: &mut LoadedConfig) {
     let Some(settings) = loaded.settings.clone() else { return };
     if let Ok(policy) = name_policy(&settings, &Krb5Conf::of_process()) {
         names::check(loaded, &settings, &policy);
     }
     limits::check(loaded);
+    protection::check(loaded);
 }
 
 /// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints

@@ -26,6 +26,9 @@ pub(crate) const PERMISSION_NAMES: [(&str, i32); 6] = [
     ("all", perms::ALL),
 ];
 
+/// Keys, each with the items of its value. Password hashes are masked.
+pub(crate) type AccessKeys = BTreeMap<String, BTreeSet<String>>;
+
 /// What happens to a request that a rule does not permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum PolicyMode {
@@ -146,6 +149,36 @@ impl AccessSettings {
         (settings, errors)
     }
 
+    /// Returns the keys that describe these settings, in a form that does not depend on how they were written.
+    pub(crate) fn keys(&self) -> AccessKeys {
+        fn texts<T: ToString>(items: impl IntoIterator<Item = T>) -> BTreeSet<String> {
+            items.into_iter().map(|item| item.to_string()).collect()
+        }
+        let mode = |mode| texts([if mode == PolicyMode::Report { "report" } else { "enforce" }]);
+        let mut all = AccessKeys::new();
+        for policy in &self.policies {
+            let key = |setting: &str| format!("policy.{}.{setting}", policy.name);
+            all.extend([(key("path"), texts(&policy.paths)), (key("mode"), mode(policy.mode))]);
+            all.extend(PERMISSION_NAMES.map(|(name, bits)| (key(name), texts(policy.clients(bits)))));
+        }
+        for (kind, lists) in [("group", &self.groups), ("deny", &self.denied)] {
+            all.extend(lists.iter().map(|(name, clients)| (format!("access.{kind}.{name}"), texts(clients))));
+        }
+        if let Some(rule) = &self.anonymous {
+            let values =
+                [("mode", mode(rule.mode)), ("read", texts(&rule.readable)), ("exempt", texts(&rule.exempt))];
+            all.extend(values.map(|(name, items)| (format!("access.anonymous.{name}"), items)));
+        }
+        all
+    }
+
+    /// Returns a checksum with which members' rules are compared, or `None` if there are no rules. Any client can
+    /// read it, so it does not depend on password hashes.
+    pub(crate) fn checksum(&self) -> Option<u32> {
+        let all = self.keys();
+        (!all.is_empty()).then(|| crc32fast::hash(&serde_json::to_vec(&all).expect("the keys are strings")))
+    }
+
     fn set(&mut self, key: &str, value: &str) -> Result<(), AccessKeyError> {
         match key.split_once('.') {
             Some(("group", name)) => drop(self.groups.insert(name.to_owned(), parse_clients(value)?)),
@@ -186,6 +219,11 @@ impl AccessSettings {
 }
 
 impl Policy {
+    /// Returns the clients in the setting that stands for `bits`.
+    pub(crate) fn clients(&self, bits: i32) -> impl Iterator<Item = &Selector> {
+        self.entries.iter().filter(move |(_, given)| *given == bits).map(|(selector, _)| selector)
+    }
+
     fn set(&mut self, setting: &str, value: &str) -> Result<(), AccessKeyError> {
         match setting {
             "path" => self.paths = parse_paths(value)?,
@@ -208,7 +246,7 @@ fn parse_mode(text: &str) -> Result<PolicyMode, AccessKeyError> {
     }
 }
 
-fn parse_paths(text: &str) -> Result<Vec<String>, AccessKeyError> {
+pub(crate) fn parse_paths(text: &str) -> Result<Vec<String>, AccessKeyError> {
     let parse = |item: &str| {
         // Znodes may have such names, but here they are a pattern, a comment or a missing comma, and the intended
         // subtree would stay open.
@@ -220,7 +258,7 @@ fn parse_paths(text: &str) -> Result<Vec<String>, AccessKeyError> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(parse).collect()
 }
 
-fn parse_clients(text: &str) -> Result<Vec<Selector>, AccessKeyError> {
+pub(crate) fn parse_clients(text: &str) -> Result<Vec<Selector>, AccessKeyError> {
     let selectors = Selector::parse_list(text)?;
     for selector in &selectors {
         let matches_nobody = match selector {

@@ -289,7 +289,7 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
     }
     if auth.enforce_auth_schemes.is_empty() {
         let key = keys::ENFORCE_AUTH_ENABLED;
-        let remedy = "add enforce.auth.schemes with at least one scheme, such as digest";
+        let remedy = "add enforce.auth.schemes with at least one scheme, such as sasl";
         findings.error(
             &location_of(given, key),
             key.id(),

@@ -196,6 +196,8 @@ impl From<ProblemKind> for Problem {
 
 /// The first line of a [`report`], which distinguishes an empty list from a missing answer.
 pub(crate) const REPORT_HEADING: &str = "Problems:\n";
+/// Precedes the checksum of the access rules, in a line after the [`report`] of a server that has such rules.
+pub(crate) const ACCESS_RULES_LABEL: &str = "Access rules: ";
 /// Replaces the name of a confidential problem in a public [`report`].
 pub(crate) const UNDISCLOSED: &str = "undisclosed";
 

@@ -56,6 +56,10 @@ impl StatusSource for Fixture {
         Vec::new()
     }
 
+    fn access_checksum(&self) -> Option<u32> {
+        None
+    }
+
     fn conf(&self) -> ConfStatus {
         self.conf.clone()
     }

@@ -14,6 +14,7 @@
 
 mod client;
 mod grants;
+pub(crate) mod report;
 mod subtrees;
 pub(crate) mod violations;
 
@@ -36,6 +37,8 @@ use violations::ViolationLog;
 pub(crate) struct AccessRules {
     pub settings: AccessSettings,
     subtrees: Subtrees,
+    /// See [`AccessSettings::checksum`].
+    pub checksum: Option<u32>,
     pub violations: Mutex<ViolationLog>,
 }
 
@@ -60,7 +63,9 @@ impl AccessControl {
     pub fn configure(&self, settings: &AccessSettings) {
         if self.rules().settings != *settings {
             let subtrees = Subtrees::new(&settings.policies);
-            let rules = AccessRules { settings: settings.clone(), subtrees, violations: Mutex::default() };
+            let violations = Mutex::new(self.rules().violations.lock().successor());
+            let checksum = settings.checksum();
+            let rules = AccessRules { settings: settings.clone(), subtrees, checksum, violations };
             *self.rules.write() = Arc::new(rules);
             self.generation.fetch_add(1, Ordering::Release);
         }

@@ -1,8 +1,11 @@
 //! A bounded summary of the requests that the rules have refused, or would have refused in report mode.
 
 use crate::types::path::top;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 const MAX_ROWS: usize = 20_000;
 /// Keeps a client that tries many paths from using up the rows of the others.
@@ -24,7 +27,7 @@ pub(super) struct Violation<'a> {
 }
 
 /// One client's violations of one rule in one subtree.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct ViolationRow {
     pub rule: String,
     /// The root of the policy or, for a rule on the whole tree, the top-level znode.
@@ -38,6 +41,13 @@ pub(crate) struct ViolationRow {
     pub last_address: IpAddr,
 }
 
+/// The numbers of violations under all versions of the rules.
+#[derive(Debug, Default)]
+pub(crate) struct ViolationTotals {
+    pub refused: AtomicU64,
+    pub reported: AtomicU64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ViolationLog {
     /// The rows of each client, by its most specific identity.
@@ -45,10 +55,18 @@ pub(crate) struct ViolationLog {
     rows: usize,
     /// The number of violations for which there was no room.
     pub dropped: u64,
+    pub totals: Arc<ViolationTotals>,
 }
 
 impl ViolationLog {
+    /// Returns an empty log that continues the totals of this one.
+    pub(super) fn successor(&self) -> ViolationLog {
+        ViolationLog { totals: self.totals.clone(), ..ViolationLog::default() }
+    }
+
     pub(super) fn record(&mut self, new: &Violation<'_>) {
+        let total = if new.is_refused { &self.totals.refused } else { &self.totals.reported };
+        total.fetch_add(1, Ordering::Relaxed);
         let client = shortened(new.client);
         let subtree = match top(new.path) {
             Some(name) if new.root == "/" => shortened(&new.path[..=name.len()]),
@@ -76,6 +94,11 @@ impl ViolationLog {
             });
         }
     }
+}
+
+/// Returns whether a text in the log is too short to have been cut off.
+pub(crate) fn is_whole(text: &str) -> bool {
+    text.chars().count() < MAX_TEXT_CHARS
 }
 
 fn shortened(text: &str) -> &str {

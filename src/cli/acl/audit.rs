@@ -3,6 +3,7 @@
 //! Every znode in the subtree is examined. Znodes that cannot be read are counted and reported.
 
 use super::plan::AclChange;
+use super::policies::{grants_of_any_user, is_protected};
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::doctor::keytab::qualified;
@@ -45,6 +46,10 @@ pub(crate) struct AuditAclsArgs {
     /// The identity that gets all permissions on the znodes in the plan, such as sasl:hbase
     #[arg(long, value_name = "SCHEME:ID")]
     owner: Option<String>,
+    /// Read the principal mapping rules and access policies from this zoo.cfg [default: the file given to
+    /// --config]
+    #[arg(long, value_name = "ZOO_CFG")]
+    rules: Option<PathBuf>,
     /// Skip ephemeral znodes
     #[arg(long)]
     no_ephemerals: bool,
@@ -61,15 +66,19 @@ pub(crate) struct AuditAclsArgs {
 pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandError> {
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
-    let known = args.principals.as_deref().map(|path| {
-        read_principals(path, &DoctorContext::new(args.tree.data.config.clone(), property, None))
-    });
+    let context =
+        DoctorContext::new(args.rules.clone().or_else(|| args.tree.data.config.clone()), property, None);
+    let any_user = grants_of_any_user(&context.settings.access);
+    let known = args.principals.as_deref().map(|path| read_principals(path, &context));
     let mut survey = AclSurvey::new(known.transpose()?);
     let mut plan = args.plan.as_deref().map(PlanFile::create).transpose()?;
     let mut planned = 0;
     let visited = args.tree.visit(property, &args.path, &mut |seen| {
         if !(seen.ephemeral && args.no_ephemerals) {
-            survey.add(seen.path, seen.acl);
+            match is_protected(&any_user, seen.path, seen.acl) {
+                true => survey.add_protected(seen.path, seen.acl),
+                false => survey.add(seen.path, seen.acl),
+            }
         }
         if let (Some(plan), Some(owner)) = (&mut plan, &owner)
             && is_open(seen.acl)
@@ -157,7 +166,8 @@ fn print_json(totals: &SurveyTotals, forbidden: u64, planned: u64) -> std::io::R
         json!({ "finding": name, "meaning": meaning, "cure": remedy, "znodes": found.count, "examples": found.examples })
     });
     let all = json!({ "znodes": totals.znodes, "forbidden": forbidden, "findings": findings.collect::<Vec<_>>(),
-        "identities": totals.identities, "otherIdentities": totals.other_identities, "planned": planned });
+        "identities": totals.identities, "otherIdentities": totals.other_identities, "planned": planned,
+        "protectedByPolicy": totals.protected });
     writeln!(std::io::stdout(), "{all}")
 }
 
@@ -169,6 +179,9 @@ fn print_text(
 ) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{} below {}", counted(totals.znodes, "znode"), args.path.escape_debug())?;
+    if totals.protected > 0 {
+        writeln!(out, "policies protect {} with an open ACL", counted(totals.protected, "znode"))?;
+    }
     if forbidden > 0 {
         writeln!(
             out,

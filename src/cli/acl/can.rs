@@ -1,9 +1,11 @@
 //! `oxkeeper acl can <principal> <permission> <path>`: reports whether a principal has a permission on a
-//! znode, and which ACL entry is responsible.
+//! znode, and which ACL entry or access rule is responsible.
 
 use super::access::{Access, AclSubject, SubjectError};
 use super::plan::parse_permissions;
+use super::policies;
 use super::text::{PERMISSIONS, display_acl};
+use crate::auth::policy::Verdict;
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::tree_args::TreeArgs;
@@ -28,8 +30,8 @@ pub(crate) struct CanArgs {
     permission: String,
     /// The path of the znode
     path: String,
-    /// Read the principal mapping rules and ACL settings from this zoo.cfg [default: the file given to
-    /// --config]
+    /// Read the principal mapping rules, ACL settings and access policies from this zoo.cfg [default: the file
+    /// given to --config]
     #[arg(long, value_name = "ZOO_CFG")]
     rules: Option<PathBuf>,
     /// The tree that contains the znode.
@@ -49,21 +51,34 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     let Some(acl) = args.tree.acl_of(property, &args.path)? else {
         return Err(CommandError::Refused(format!("{} does not exist", sanitize(&args.path))));
     };
+    let grants = policies::grants_of(&subject, &here);
     let access = Access::new(subject.id, &here);
     let mut asked: Vec<_> = PERMISSIONS.iter().filter(|permission| wanted & permission.bit != 0).collect();
     asked.sort_by_key(|permission| permission.bit);
     let mut all = true;
     for permission in asked {
         let verdict = access.explain(&acl, permission.bit);
-        all &= verdict.is_granted();
+        let by_rules = policies::decide(&grants, &args.path, permission.bit);
+        all &= verdict.is_granted() && !by_rules.is_refusal();
+        let answer = if by_rules.is_refusal() { "no" } else { verdict.answer() };
+        let reason = match by_rules {
+            Verdict::Permitted => verdict.to_string(),
+            Verdict::Reported(rule) => {
+                format!("{verdict}; {} would refuse it, but is in report mode", grants.rule_name(rule))
+            }
+            Verdict::Refused(rule) => format!("refused by {}; in the ACL: {verdict}", grants.rule_name(rule)),
+        };
         let hint = if permission.bit == perms::DELETE {
             "; to delete this znode itself, check its parent"
         } else {
             ""
         };
-        println!("{}: {} ({}{hint}): {verdict}", permission.name, verdict.answer(), permission.allows);
+        println!("{}: {answer} ({}{hint}): {reason}", permission.name, permission.allows);
     }
     println!("the ACL of {} is {}", sanitize(&args.path), display_acl(&acl));
+    if here.config.is_none() {
+        println!("access policies were not checked; pass the server's zoo.cfg with --rules");
+    }
     Ok(all)
 }
 

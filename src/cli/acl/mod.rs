@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * `audit` and `can` only read.
+//! * `audit`, `can` and `report` only read.
 //! * `apply` changes an ACL only after the old one is durably stored in the undo file.
 //! * Password digests are never printed.
 
@@ -11,6 +11,9 @@ mod apply;
 mod audit;
 mod can;
 pub(in crate::cli) mod plan;
+mod policies;
+mod proposal;
+mod report;
 pub(in crate::cli) mod survey;
 pub(in crate::cli) mod text;
 
@@ -34,6 +37,7 @@ enum AclCommand {
     Audit(audit::AuditAclsArgs),
     Can(can::CanArgs),
     Apply(apply::ApplyArgs),
+    Report(report::AclReportArgs),
 }
 
 /// Runs `oxkeeper acl` and returns the exit status.
@@ -42,6 +46,7 @@ pub(crate) fn run(args: &AclArgs) -> i32 {
         AclCommand::Audit(audit) => audit::run(audit, &args.property),
         AclCommand::Can(can) => can::run(can, &args.property),
         AclCommand::Apply(apply) => apply::run(apply, &args.property),
+        AclCommand::Report(report) => report::run(report, &args.property),
     };
     match done {
         Ok(well) => i32::from(!well),

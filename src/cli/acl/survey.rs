@@ -91,6 +91,8 @@ pub(crate) struct Occurrences {
 #[derive(Default)]
 pub(crate) struct SurveyTotals {
     pub znodes: u64,
+    /// The number of znodes with an open ACL that a policy protects.
+    pub protected: u64,
     pub problems: BTreeMap<AclProblem, Occurrences>,
     /// The number of ACL entries for each identity.
     pub identities: BTreeMap<String, u64>,
@@ -113,8 +115,18 @@ impl AclSurvey {
     }
 
     pub(crate) fn add(&mut self, path: &str, acl: &[Acl]) {
+        self.record(path, acl, self.find_problems(acl));
+    }
+
+    /// Adds a znode whose open ACL is not a problem, because a policy protects the znode.
+    pub(super) fn add_protected(&mut self, path: &str, acl: &[Acl]) {
+        self.totals.protected += 1;
+        let open = BTreeSet::from([AclProblem::Empty, AclProblem::WorldWritable, AclProblem::EveryAddress]);
+        self.record(path, acl, &self.find_problems(acl) - &open);
+    }
+
+    fn record(&mut self, path: &str, acl: &[Acl], mut problems: BTreeSet<AclProblem>) {
         self.totals.znodes += 1;
-        let mut problems = self.find_problems(acl);
         if path == CONFIG_PATH {
             // The server creates this znode with a read-only ACL on purpose, because only `reconfig` changes
             // it.
@@ -212,7 +224,14 @@ fn lets_anyone_modify(entry: &Acl) -> bool {
 
 /// Returns whether this ACL lets any client change the znode.
 pub(crate) fn is_open(acl: &[Acl]) -> bool {
-    acl.is_empty() || acl.iter().any(lets_anyone_modify)
+    open_permissions(acl) != 0
+}
+
+/// Returns the permissions to make changes that this ACL gives to any client.
+pub(super) fn open_permissions(acl: &[Acl]) -> i32 {
+    let granted =
+        acl.iter().filter(|entry| lets_anyone_modify(entry)).fold(0, |all, entry| all | entry.perms);
+    if acl.is_empty() { MODIFY_PERMS } else { granted & MODIFY_PERMS }
 }
 
 /// Returns the replacement for an ACL that lets any client change the znode.

@@ -56,7 +56,7 @@ pub(super) fn warn_about_key(loaded: &mut LoadedConfig, key: &str, what: String,
     loaded.findings.warn(&location, key, what, remedy);
 }
 
-fn bare_key(report: &KeyReport) -> &str {
+pub(super) fn bare_key(report: &KeyReport) -> &str {
     report.key.strip_prefix("zookeeper.").unwrap_or(&report.key)
 }
 
@@ -120,7 +120,7 @@ pub(super) fn uses_principals(settings: &Settings) -> bool {
         || settings.password_users().iter().any(|user| user.contains('@'))
 }
 
-fn admin_accepts(settings: &Settings, scheme: &str) -> bool {
+pub(super) fn admin_accepts(settings: &Settings, scheme: &str) -> bool {
     let admin = &settings.admin;
     admin.enable_server
         && match scheme {
@@ -133,7 +133,12 @@ fn admin_accepts(settings: &Settings, scheme: &str) -> bool {
 
 /// Checks an entry that is compared with both the authenticated name and its ID. `prefix` is what precedes it
 /// in the setting.
-fn sasl_user(settings: &Settings, names: &NamePolicy, entry: &str, prefix: &str) -> Option<Mismatch> {
+pub(super) fn sasl_user(
+    settings: &Settings,
+    names: &NamePolicy,
+    entry: &str,
+    prefix: &str,
+) -> Option<Mismatch> {
     if settings.password_users().contains(&entry) {
         return None;
     }
@@ -186,7 +191,7 @@ fn role(settings: &Settings, names: &NamePolicy, value: &str) -> Option<Mismatch
 }
 
 /// Detects a password in place of its hash, and a hash that was made with another algorithm.
-fn digest_length(settings: &Settings, id: &str) -> Option<Mismatch> {
+pub(super) fn digest_length(settings: &Settings, id: &str) -> Option<Mismatch> {
     let hash_length = |id: &str| id.split_once(':').map(|(_, hash)| hash.len());
     let expected = hash_length(&generate_digest(settings.auth.digest_alg, "user:password"));
     (hash_length(id) != expected).then(|| {

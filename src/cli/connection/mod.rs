@@ -267,8 +267,13 @@ impl ConnectionConfig {
     ///
     /// Fails in the same cases as [`ConnectionConfig::open`].
     pub(crate) fn open_within(&self, servers: &str, timeout: Duration) -> Result<Blocking, ClientError> {
+        self.open_with(self.client_config(servers)?, timeout)
+    }
+
+    /// Like [`ConnectionConfig::open_within`], for an adjusted [`ConnectionConfig::client_config`].
+    pub(crate) fn open_with(&self, config: ClientConfig, timeout: Duration) -> Result<Blocking, ClientError> {
         let identity = self.identity()?;
-        let (session, _events) = Blocking::start(self.client_config(servers)?)?;
+        let (session, _events) = Blocking::start(config)?;
         session.wait_connected(timeout)?;
         if let Some((scheme, auth)) = identity {
             session.wait(session.client().add_auth(&scheme, auth.reveal().as_bytes()))?;

@@ -257,7 +257,7 @@ fn query_mode(
     let connector = connection.connector(transport).map_err(|error| error.to_string())?;
     let prober = Prober::new(connector, timeout);
     let probe = prober.roles(std::slice::from_ref(server)).remove(0);
-    let problems = problems::query(&prober, &[(server, &probe)]).concat();
+    let problems = problems::query(&prober, &[(server, &probe)], None).concat();
     for problem in problems.iter().filter(|problem| problem.impact != Impact::Advisory) {
         eprintln!("problem: {}", problem.text);
     }

@@ -6,7 +6,7 @@
 mod member;
 mod problems;
 mod report;
-mod survey;
+pub(super) mod survey;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -22,6 +22,7 @@ use super::output;
 use crate::client::{ConnectString, HostPort};
 use crate::config::EXIT_BAD_CONFIG;
 use member::OutputStyle;
+pub(super) use member::default_config;
 use report::EnsembleHealth;
 use survey::{SurveyError, SurveyOptions};
 
@@ -70,7 +71,7 @@ pub(crate) struct StatusArgs {
     connection: ConnectionArgs,
 }
 
-fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
+pub(super) fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
     let parse = || {
         let (id, address) = text.split_once('=')?;
         Some((id.parse().ok()?, ConnectString::parse(address).ok()?.servers.pop()?))
@@ -81,7 +82,7 @@ fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
 /// Runs `oxkeeper status` and returns the exit code.
 pub(crate) fn run(args: &StatusArgs) -> i32 {
     let named = args.config.as_ref().or(args.file.as_ref()).cloned();
-    let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
+    let config = named.or_else(|| args.connection.server.is_none().then(default_config));
     let timeout = Duration::from_secs(args.timeout);
     if !(args.ensemble || args.json || args.safe_to_stop.is_some() || !args.member.is_empty()) {
         let style = if args.config.is_some() { OutputStyle::Brief } else { OutputStyle::Script };

@@ -1,13 +1,17 @@
 //! Asks servers for the problems that they know about, with the four-letter word `hlth`.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, Prober};
 use crate::client::{HostPort, sanitize};
-use crate::types::problem::{Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED};
+use crate::types::problem::{ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED};
 
 /// Maximum number of problems that are read from one server.
 const MAX_PROBLEMS: usize = 100;
+
+/// A server that does not know the word closes the connection.
+const CLOSED: [ErrorKind; 3] = [ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof, ErrorKind::BrokenPipe];
 
 /// The `mntr` metrics that reveal a problem of a server without `hlth`.
 const METRICS: [(&str, ProblemKind); 10] = [
@@ -43,16 +47,57 @@ impl MemberProblem {
     }
 }
 
-/// Returns the problems of each server, in the order of `servers`.
-pub(super) fn query(prober: &Prober, servers: &[(&HostPort, &ProbeResult)]) -> Vec<Vec<MemberProblem>> {
+/// Returns the problems of each server, in the order of `servers`. `configured` is the checksum of the access
+/// rules in zoo.cfg.
+pub(super) fn query(
+    prober: &Prober,
+    servers: &[(&HostPort, &ProbeResult)],
+    configured: Option<u32>,
+) -> Vec<Vec<MemberProblem>> {
     let asked = servers.iter().filter(|(_, probe)| may_know_word(probe));
     let asked: Vec<HostPort> = asked.map(|(address, _)| (*address).clone()).collect();
     let mut answers = prober.ask_all(&asked, "hlth").into_iter();
-    let of_server = |probe: &ProbeResult| match may_know_word(probe).then(|| answers.next()).flatten() {
-        Some(answer) => evaluate(answer, probe),
-        None => from_metrics(probe),
+    let mut problems = Vec::new();
+    let mut checksums: BTreeMap<usize, Option<u32>> = BTreeMap::new();
+    for (index, (_, probe)) in servers.iter().enumerate() {
+        let answer = may_know_word(probe).then(|| answers.next()).flatten();
+        match &answer {
+            _ if probe.trouble.is_some() => {}
+            Some(Err(error)) if !CLOSED.contains(&error.kind()) => {}
+            Some(Ok(text)) => checksums.extend([(index, access_checksum(text))]),
+            _ => checksums.extend([(index, None)]),
+        }
+        problems.push(answer.map_or_else(|| from_metrics(probe), |answer| evaluate(answer, probe)));
+    }
+    let expected = expected_checksum(&checksums.values().flatten().copied().collect::<Vec<_>>(), configured);
+    for (index, checksum) in checksums.into_iter().filter(|(_, checksum)| *checksum != expected) {
+        let text = match checksum {
+            Some(_) => {
+                "its access policies differ from those of other members; give all members the same policy.* \
+                        and access.* keys, and reload them"
+            }
+            None if may_know_word(servers[index].1) => {
+                "it enforces no access policies; add the keys and reload it, or upgrade it if it runs an \
+                 earlier release"
+            }
+            None => "it enforces no access policies, because it runs ZooKeeper; migrate it to Oxkeeper",
+        };
+        problems[index].push(MemberProblem { impact: Impact::Degraded, text: text.to_owned() });
+    }
+    problems
+}
+
+fn access_checksum(report: &str) -> Option<u32> {
+    u32::from_str_radix(report.lines().find_map(|line| line.strip_prefix(ACCESS_RULES_LABEL))?, 16).ok()
+}
+
+/// Chooses the rules that all members should have: those of zoo.cfg, unless only others are in use, and then the
+/// most common ones.
+fn expected_checksum(in_use: &[u32], configured: Option<u32>) -> Option<u32> {
+    let rank = |checksum: &u32| {
+        (Some(*checksum) == configured, in_use.iter().filter(|other| *other == checksum).count())
     };
-    servers.iter().map(|(_, probe)| *probe).map(of_server).collect()
+    in_use.iter().copied().max_by_key(rank).or(configured)
 }
 
 /// A server that is not serving does not print its version, but its problems may say why it is not.
@@ -62,11 +107,9 @@ fn may_know_word(probe: &ProbeResult) -> bool {
 }
 
 fn evaluate(answer: io::Result<String>, probe: &ProbeResult) -> Vec<MemberProblem> {
-    // A server that does not know the word closes the connection.
-    let closed = [ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof, ErrorKind::BrokenPipe];
     match answer.map(|text| parse(&text)) {
         Ok(Some(problems)) => problems,
-        Err(error) if !closed.contains(&error.kind()) => {
+        Err(error) if !CLOSED.contains(&error.kind()) => {
             let text = format!("its problems could not be read: {error}");
             vec![MemberProblem { impact: Impact::Unreliable, text }]
         }
@@ -94,6 +137,16 @@ pub(super) fn from_metrics(probe: &ProbeResult) -> Vec<MemberProblem> {
 mod tests {
     use super::*;
     use crate::types::problem::{Disclosure, report};
+
+    #[test]
+    fn members_are_compared_with_the_configured_or_the_most_common_rules() {
+        assert_eq!(expected_checksum(&[], None), None);
+        assert_eq!(expected_checksum(&[], Some(1)), Some(1));
+        assert_eq!(expected_checksum(&[1, 2, 2], Some(1)), Some(1));
+        assert_eq!(expected_checksum(&[2, 2, 1], Some(3)), Some(2));
+        let text = format!("{REPORT_HEADING}{ACCESS_RULES_LABEL}000000ff\n");
+        assert_eq!((access_checksum(&text), parse(&text)), (Some(255), Some(Vec::new())));
+    }
 
     #[test]
     fn every_kind_keeps_its_impact_and_only_confidential_ones_lose_their_name() {

@@ -98,8 +98,9 @@ pub(crate) fn run(
 
     let second = settings.map(|settings| settings.quorum.second_site.clone()).filter(|site| !site.is_empty());
     let sites = second.map(|second| SiteMembers { first: configured.participants().collect(), second });
+    let rules = settings.and_then(|settings| settings.access.checksum());
     if let Some((address, probe)) = surveyor.standalone() {
-        let reported = problems::query(&surveyor.prober, &[(address, probe)]).concat();
+        let reported = problems::query(&surveyor.prober, &[(address, probe)], rules).concat();
         let probes = BTreeMap::from([(0, probe.clone())]);
         return Ok(EnsembleSurvey {
             ensemble: Ensemble::default(),
@@ -119,7 +120,7 @@ pub(crate) fn run(
     let mut probes: BTreeMap<u64, ProbeResult> = addresses.iter().filter_map(answer).collect();
     measure_lag(&surveyor.prober, &addresses, &mut probes);
     let servers: Vec<_> = probes.iter().map(|(id, probe)| (&addresses[id], probe)).collect();
-    let reported = probes.keys().copied().zip(problems::query(&surveyor.prober, &servers)).collect();
+    let reported = probes.keys().copied().zip(problems::query(&surveyor.prober, &servers, rules)).collect();
     Ok(EnsembleSurvey { ensemble, source, sites, probes, reported, failed_session })
 }
 

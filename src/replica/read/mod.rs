@@ -10,6 +10,7 @@
 //!   transaction cannot overtake the reply.
 //! * A read that fails sets no watch, except for `exists` on a missing znode.
 
+mod access_report;
 pub(crate) mod ask;
 mod large_data;
 pub(crate) mod listing;
@@ -17,6 +18,7 @@ pub(crate) mod long_answer;
 pub(crate) mod set_watches;
 
 use crate::auth::masked;
+use crate::auth::policy::report::REPORT_PATH;
 use crate::auth::rules::VIEW_HASHES_PERMISSION;
 use crate::error::Code;
 use crate::jute::records::{write_acls, write_stat};
@@ -223,6 +225,9 @@ fn get_data<'s>(
     watched: bool,
     out: &mut Vec<u8>,
 ) -> Result<Option<NodeView<'s>>, Code> {
+    if path == REPORT_PATH && access_report::is_offered(shared) {
+        return access_report::write(shared, ask, out).map(|()| None);
+    }
     let node = readable_node(shared, store, ask, path)?;
     if watched {
         add_watch(shared, ask.conn, path, WatchKind::Data)?;

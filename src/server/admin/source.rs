@@ -207,6 +207,10 @@ impl StatusSource for LiveSource<'_> {
         self.plain.problems()
     }
 
+    fn access_checksum(&self) -> Option<u32> {
+        self.plain.access_checksum()
+    }
+
     fn conf(&self) -> ConfStatus {
         self.plain.conf()
     }

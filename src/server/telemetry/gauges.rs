@@ -3,6 +3,8 @@
 //! Locks on the shared state are held only long enough to read a few numbers, so that monitoring does not
 //! delay requests.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::monitor::ServerMonitor;
 use crate::metrics::{Gauges, Metrics};
 use crate::os::{clock, process};
@@ -35,8 +37,19 @@ fn add_ensemble_gauges(gauges: &mut Gauges, metrics: &Metrics, ensemble_status: 
     }
 }
 
+/// Copies the counters of the access rules, which have no access to the metrics themselves.
+fn update_violations(monitor: &ServerMonitor) {
+    let Some(shared) = monitor.state().shared() else { return };
+    let rules = shared.config().access.rules();
+    let log = rules.violations.lock();
+    let own = &monitor.metrics().own;
+    own.access_refused.set(log.totals.refused.load(Relaxed));
+    own.access_reported.set(log.totals.reported.load(Relaxed));
+}
+
 /// Returns the current values of all gauges.
 pub(crate) fn gauges(monitor: &ServerMonitor) -> Gauges {
+    update_violations(monitor);
     let stats = &monitor.metrics().stats;
     let mut gauges = Gauges {
         num_alive_connections: int(monitor.state().listeners().connection_count()),

@@ -168,6 +168,10 @@ impl StatusSource for WordSource<'_> {
         super::problems::kinds(self.monitor)
     }
 
+    fn access_checksum(&self) -> Option<u32> {
+        self.monitor.state().shared()?.config().access.rules().checksum
+    }
+
     fn conf(&self) -> ConfStatus {
         let mut conf = self.monitor.facts().conf();
         if let Some(ensemble_status) = self.monitor.state().ensemble_status() {

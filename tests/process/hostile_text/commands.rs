@@ -13,6 +13,7 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("acl audit --server {server} --plan @plan --owner sasl:ops", ClientText),
     ("acl audit --server {server} --json", ClientText),
     ("acl can anyone read {znode} --server {server}", ClientText),
+    ("acl report --server {server}", Other),
     ("acl apply @plan --dry-run --no-admin --server {server}", ClientText),
     ("audit verify @audit.log", Other),
     ("audit znode {znode} @audit.log", ClientText),

@@ -1,0 +1,90 @@
+//! Applies the access rules of a zoo.cfg for `acl can` and `acl audit`, with the server's own code.
+
+use super::access::AclSubject;
+use super::survey::open_permissions;
+use super::text::PERMISSIONS;
+use crate::auth::enforce::Enforcement;
+use crate::auth::policy::{AccessControl, Client, Grants, Verdict};
+use crate::auth::{AclCaller, Providers};
+use crate::cli::doctor::context::DoctorContext;
+use crate::config::access::AccessSettings;
+use crate::kerberos;
+use crate::types::{Acl, Id, perms};
+
+/// Returns what the rules permit `subject`, with the groups that it has on this host.
+pub(super) fn grants_of(subject: &AclSubject, context: &DoctorContext) -> Grants {
+    let settings = &context.settings;
+    let mut identities = vec![subject.id.clone()];
+    let is_super = match subject.id.scheme.as_str() {
+        "sasl" => subject
+            .principal
+            .iter()
+            .chain([&subject.id.id])
+            .any(|name| settings.auth.super_users.contains(name)),
+        "x509" => settings.auth.x509_super_user.as_ref() == Some(&subject.id.id),
+        "digest" => {
+            settings.auth.super_digest.as_ref().is_some_and(|id| id.matches(subject.id.id.as_bytes()))
+        }
+        _ => false,
+    };
+    identities.extend(is_super.then(|| Id::new("super", "")));
+    let providers =
+        Providers { default_realm: kerberos::default_realm(settings, &context.krb5), ..Providers::default() };
+    let enforcement = Enforcement::of(&settings.auth);
+    let client = Client {
+        caller: AclCaller { providers: &providers, identities: &identities },
+        principal: subject.principal.as_deref(),
+        required_schemes: enforcement.schemes.as_deref(),
+    };
+    let access = AccessControl::new(&settings.access);
+    access.grants(&client)
+}
+
+/// Returns what the policies permit a client that has authenticated, but that no rule names.
+pub(super) fn grants_of_any_user(settings: &AccessSettings) -> Grants {
+    let policies = AccessSettings { denied: Default::default(), anonymous: None, ..settings.clone() };
+    let identities = [("sasl", ""), ("x509", ""), ("ip", "0.0.0.0"), ("ip", "0:0:0:0:0:0:0:0")]
+        .map(|(scheme, id)| Id::new(scheme, id));
+    let caller = AclCaller { providers: &Providers::default(), identities: &identities };
+    AccessControl::new(&policies).grants(&Client { caller, principal: None, required_schemes: None })
+}
+
+/// Decides on one permission in the sense of an ACL, in which CREATE and DELETE apply to the children of `path`.
+pub(super) fn decide(grants: &Grants, path: &str, bit: i32) -> Verdict {
+    if bit & (perms::CREATE | perms::DELETE) == 0 {
+        return grants.check(path, bit);
+    }
+    // No policy's path contains a NUL, so this stands for any child that has no policy of its own.
+    grants.check(&format!("{}/\0", path.trim_end_matches('/')), bit)
+}
+
+/// Returns whether `acl` lets any client make changes, but the policies refuse all of those changes.
+pub(super) fn is_protected(any_user: &Grants, path: &str, acl: &[Acl]) -> bool {
+    let open = open_permissions(acl);
+    open != 0
+        && PERMISSIONS.iter().all(|permission| {
+            open & permission.bit == 0 || decide(any_user, path, permission.bit).is_refusal()
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_enforced_policy_for_specific_clients_protects_an_open_znode() {
+        for (key, value, expected) in [
+            ("policy.a.all", "sasl:ann", true),
+            ("policy.a.read", "world:anyone", true),
+            ("policy.a.create", "sasl:*", false),
+            ("policy.a.write", "ip:0.0.0.0/0", false),
+            ("policy.a.mode", "report", false),
+        ] {
+            let settings =
+                AccessSettings::parse([("policy.a.path".to_owned(), "/a"), (key.to_owned(), value)]).0;
+            let any_user = grants_of_any_user(&settings);
+            assert_eq!(is_protected(&any_user, "/a", &[Acl::open()]), expected, "{key}");
+            assert!(!is_protected(&any_user, "/", &[]));
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The part of `oxkeeper check` that warns about settings that look like protection and give none.
+
+use super::limits::{Mismatch, impossible_id, unavailable_scheme};
+use super::names::{admin_accepts, bare_key, digest_length, sasl_user, uses_principals, warn_about_key};
+use crate::auth::enforce::Enforcement;
+use crate::auth::names::NamePolicy;
+use crate::config::access::{Policy, PolicyMode, parse_clients};
+use crate::config::report::KeyVerdict;
+use crate::config::selector::Selector;
+use crate::config::{ConfigLocation, LoadedConfig, Settings};
+use crate::kerberos::krb5_conf::Krb5Conf;
+use crate::kerberos::name_policy;
+use crate::types::path::is_at_or_below;
+use crate::types::perms;
+
+const ENFORCE: &str = "review the output of oxkeeper acl report, and then enforce the rules";
+
+pub(super) fn check(loaded: &mut LoadedConfig) {
+    let Some(settings) = &loaded.settings.clone() else { return };
+    // Invalid mapping rules have already been reported as an error.
+    let Ok(names) = name_policy(settings, &Krb5Conf::of_process()) else { return };
+    for report in loaded.keys.clone().iter().filter(|report| report.verdict == KeyVerdict::Works) {
+        let key = bare_key(report);
+        if let Some(Mismatch { reason, remedy }) = weakness(settings, key) {
+            let location = ConfigLocation { source: report.source.clone(), line: report.line };
+            loaded.findings.warn(&location, key, reason, remedy);
+        }
+        if !key.starts_with("policy.") && !key.starts_with("access.") {
+            continue;
+        }
+        // Paths and modes do not parse as clients.
+        for selector in parse_clients(report.written().reveal()).unwrap_or_default() {
+            if let Some(Mismatch { reason, remedy }) = unmatched(settings, &names, &selector) {
+                warn_about_key(loaded, key, format!("{selector} matches no client: {reason}"), remedy);
+            }
+        }
+    }
+}
+
+/// Returns the reason why `key` protects less than it seems to, although it works as documented.
+fn weakness(settings: &Settings, key: &str) -> Option<Mismatch> {
+    let required = Enforcement::of(&settings.auth).schemes;
+    let anonymous = settings.access.anonymous.as_ref();
+    let (reason, remedy) = match key {
+        "access.anonymous.mode" if anonymous?.mode == PolicyMode::Report => match required {
+            Some(_) => {
+                ("report mode admits anonymous clients, although other keys require authentication", ENFORCE)
+            }
+            None => ("report mode refuses no anonymous client", ENFORCE),
+        },
+        "access.anonymous.exempt" if anonymous?.exempt.iter().any(is_every_client) => {
+            ("every client is exempt from authentication", "list only the addresses that need the exemption")
+        }
+        "enforce.auth.schemes"
+            if required.as_ref()?.iter().any(|scheme| scheme == "digest" || scheme == "ip") =>
+        {
+            (
+                "every client can meet this requirement, because ip needs no credentials and digest accepts any password",
+                "list only sasl or x509, and name the exceptions in access.anonymous.exempt",
+            )
+        }
+        _ => {
+            let (name, setting) = key.strip_prefix("policy.")?.rsplit_once('.')?;
+            let policies = &settings.access.policies;
+            let policy = policies.iter().find(|policy| policy.name == name)?;
+            match setting {
+                "mode" if policy.mode == PolicyMode::Report => {
+                    ("a policy in report mode refuses nothing", ENFORCE)
+                }
+                "all" if policy.clients(perms::ALL).any(is_every_client) && !is_nested(policy, policies) => {
+                    ("this policy permits every client everything", "list the clients that need the subtree")
+                }
+                _ => return None,
+            }
+        }
+    };
+    Some(Mismatch::new(reason, remedy))
+}
+
+/// An open policy inside another one is a deliberate exception.
+fn is_nested(policy: &Policy, all: &[Policy]) -> bool {
+    let mut outer = all.iter().filter(|other| other.name != policy.name).flat_map(|other| &other.paths);
+    outer.any(|root| policy.paths.iter().any(|path| is_at_or_below(path, root)))
+}
+
+fn is_every_client(selector: &Selector) -> bool {
+    match selector {
+        Selector::Anyone => true,
+        Selector::Scheme(scheme) => scheme == "ip",
+        Selector::Identity(who) => who.scheme() == "ip" && who.id().reveal().ends_with("/0"),
+        Selector::Group(_) => false,
+    }
+}
+
+fn unmatched(settings: &Settings, names: &NamePolicy, selector: &Selector) -> Option<Mismatch> {
+    let (scheme, id) = match selector {
+        Selector::Anyone | Selector::Group(_) => return None,
+        Selector::Scheme(scheme) => (scheme.as_str(), None),
+        Selector::Identity(who) => (who.scheme(), Some(who.id().reveal())),
+    };
+    // The rules also apply to the users of the console.
+    let unavailable = unavailable_scheme(settings, scheme).filter(|_| !admin_accepts(settings, scheme));
+    unavailable.or_else(|| match (scheme, id?) {
+        // Unlike in an ACL, a short name matches however hosts and the default realm are mapped.
+        ("sasl", id) if uses_principals(settings) && !id.contains(['/', '@']) => None,
+        ("sasl", id) => sasl_user(settings, names, id, "sasl:"),
+        ("digest", id) => digest_length(settings, id),
+        (_, id) => impossible_id(settings, names, scheme, id),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::configuration::ConfigArgs;
+
+    /// Returns the findings about the last of `lines` and about the lines that it overrides.
+    fn findings(lines: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("zoo.cfg");
+        let base = "dataDir=/d\nclientPort=1\nkerberos.keytab=/k\nkerberos.allowedRealms=R\npolicy.a.path=/a";
+        std::fs::write(&path, format!("{base}\n{lines}")).unwrap();
+        let mut loaded = ConfigArgs { config: vec![path.into()], property: Vec::new() }.load();
+        assert!(loaded.settings.is_some(), "{:?}", loaded.findings);
+        check(&mut loaded);
+        let (key, _) = lines.lines().next_back().unwrap().split_once('=').unwrap();
+        loaded.findings.iter().map(ToString::to_string).filter(|text| text.contains(key)).collect()
+    }
+
+    #[test]
+    fn apparent_protection_causes_a_warning() {
+        for (lines, expected) in [
+            ("policy.a.mode=report", "refuses nothing"),
+            ("policy.a.all=world:anyone", "everything"),
+            ("sessionRequireClientSASLAuth=true\naccess.anonymous.mode=report", "admits anonymous"),
+            ("access.anonymous.exempt=ip:0.0.0.0/0", "every client is exempt"),
+            ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl,digest", "any password"),
+            ("access.deny.a=sasl:ann, sasl:eve@r", "write sasl:eve@R"),
+            ("access.deny.a=sasl:hbase/_HOST@R", "literally"),
+            ("access.deny.a=x509:CN=eve", "not asked for certificates"),
+            ("access.group.a=digest:bob:hunter2", "length"),
+            ("access.deny.a=sasl:eve\naccess.deny.a=sasl:bob", "overridden"),
+            ("acess.deny.a=sasl:eve", "unknown"),
+        ] {
+            let found = findings(lines);
+            assert!(found.contains(expected) && !found.contains("hunter2"), "{lines}: {found}");
+        }
+    }
+
+    #[test]
+    fn real_protection_causes_none() {
+        for lines in [
+            "policy.a.all=sasl:hbase, sasl:*, ip:10.0.0.0/8",
+            "policy.a.mode=enforce",
+            "policy.b.path=/a/tmp\npolicy.b.all=world:anyone",
+            "kerberos.removeHostFromPrincipal=true\naccess.deny.a=sasl:hbase/h@R",
+        ] {
+            assert_eq!(findings(lines), "");
+        }
+    }
+}
