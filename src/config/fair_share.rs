@@ -34,6 +34,8 @@ pub enum LimitSubject {
     Identity(ConfiguredId),
     /// Each identity of this scheme has its own allowance (`<scheme>:*`).
     EachIdentity(String),
+    /// All members of this group share one allowance (`group:<name>`).
+    Group(String),
     /// A znode and its descendants, regardless of which client accesses them.
     Path(String),
 }
@@ -200,8 +202,12 @@ fn parse_who(text: &str) -> Result<LimitSubject, (String, &'static str)> {
     match Selector::parse(text).map_err(|why| (why.to_string(), remedy))? {
         Selector::Identity(who) => Ok(LimitSubject::Identity(who)),
         Selector::Scheme(scheme) => Ok(LimitSubject::EachIdentity(scheme)),
-        Selector::Anyone | Selector::Group(_) => Err((
-            format!("\"{}\" does not use one of the schemes sasl, x509, digest or ip", quoted(text)),
+        Selector::Group(name) if name.contains([':', '*', ',']) => {
+            Err((format!("\"{}\" is not the name of one group", quoted(text)), remedy))
+        }
+        Selector::Group(name) => Ok(LimitSubject::Group(name)),
+        Selector::Anyone => Err((
+            format!("\"{}\" does not use one of the schemes sasl, x509, digest, ip or group", quoted(text)),
             remedy,
         )),
     }

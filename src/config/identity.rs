@@ -31,6 +31,11 @@ impl ConfiguredId {
         &self.scheme
     }
 
+    /// Returns the name in `group:<name>`.
+    pub(crate) fn group(&self) -> Option<&str> {
+        (self.scheme == "group").then(|| self.id.reveal())
+    }
+
     pub(crate) fn id(&self) -> &Secret {
         &self.id
     }

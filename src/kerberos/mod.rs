@@ -13,13 +13,14 @@
 //! # Invariants
 //!
 //! * This is the only module of the crate that contains `unsafe` code. It is confined to `ffi`, `krb5_ffi`,
-//!   `leave` and `resolver`, and every block has a `SAFETY` comment.
+//!   `accounts`, `leave` and `resolver`, and every block has a `SAFETY` comment.
 //! * The environment of a running server is never modified. The names of keytabs and caches are passed to the
 //!   library as arguments.
 //! * Authentication fails closed: no error results in a client being accepted.
 
 mod acceptor;
 mod acceptor_credentials;
+pub(crate) mod accounts;
 pub(crate) mod auth_error;
 pub mod config;
 mod default_keytab;

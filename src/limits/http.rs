@@ -183,3 +183,9 @@ pub(crate) const SIZE_STEP: u64 = 4096;
 /// The value covers a transfer (`syncLimit`, usually 10 seconds) and the election after it, and is less than
 /// [`HTTP_ANSWER_MS`].
 pub(crate) const ACTION_TIMEOUT_MS: u64 = 45_000;
+
+/// Number of wrong passwords for one user from one address after which further attempts get status 429.
+pub(crate) const WRONG_PASSWORDS_IN_A_ROW: u64 = 30;
+
+/// Number of attempts per second that are still checked after [`WRONG_PASSWORDS_IN_A_ROW`].
+pub(crate) const WRONG_PASSWORDS_FORGIVEN: u64 = 1;

@@ -185,7 +185,8 @@ own_rows! {
          `observer` or `read-only`. Any member without a leader reports `read-only`.";
     "oxkeeper_decisions" "counter" "operation, result" "Number of answered requests, by operation and outcome.";
     "oxkeeper_logins" "counter" "mechanism" "Number of successful SASL authentications of clients, by mechanism.";
-    "oxkeeper_login_refusals" "counter" "reason" "Number of refused authentications on the client ports, and of requests refused because the \
+    "oxkeeper_login_refusals" "counter" "reason" "Number of refused authentications on the client ports, of wrong passwords and denied clients \
+         at the admin server, and of requests refused because the \
          client had not authenticated, by reason.";
     "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service principal and key version of the ticket. \
          When the count of an old key stops growing, that key can be removed from the keytab.";

@@ -16,6 +16,11 @@ pub(crate) struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
+    /// Describes a client for a decision that does not depend on mandatory authentication.
+    pub(crate) fn new(caller: AclCaller<'a>, principal: Option<&'a str>) -> Client<'a> {
+        Client { caller, principal, required_schemes: None }
+    }
+
     fn identity(&self, scheme: &str) -> Option<&'a Id> {
         self.caller.identities.iter().find(|id| id.scheme == scheme)
     }

@@ -25,6 +25,7 @@ pub(crate) use client::Client;
 pub(crate) use grants::{Grants, Verdict};
 
 use crate::config::access::AccessSettings;
+use crate::config::selector::Selector;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -94,11 +95,25 @@ impl AccessControl {
         self.generation.load(Ordering::Acquire)
     }
 
+    fn system_groups_of(&self, client: &Client<'_>) -> Option<Arc<[String]>> {
+        self.system_groups.read().get(client.system_user()?).cloned()
+    }
+
+    /// Returns whether `group:<name>` means this client.
+    pub(crate) fn is_member(&self, client: &Client<'_>, name: &str) -> bool {
+        let groups = self.system_groups_of(client);
+        client.matches(
+            &Selector::Group(name.to_owned()),
+            &self.rules().settings,
+            groups.as_deref().unwrap_or_default(),
+        )
+    }
+
     /// Evaluates the rules for a client.
     pub(crate) fn grants(&self, client: &Client<'_>) -> Grants {
         // The generation is read first, so a concurrent change makes the result outdated instead of wrong.
         let generation = self.generation();
-        let groups = client.system_user().and_then(|user| self.system_groups.read().get(user).cloned());
+        let groups = self.system_groups_of(client);
         Grants::new(self.rules(), generation, client, groups.as_deref().unwrap_or_default())
     }
 }

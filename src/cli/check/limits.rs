@@ -39,7 +39,7 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
             LimitSubject::Identity(who) => unavailable_scheme(settings, who.scheme())
                 .or_else(|| impossible_id(settings, &names, who.scheme(), who.id().reveal())),
             LimitSubject::EachIdentity(scheme) => unavailable_scheme(settings, scheme),
-            LimitSubject::Path(_) => None,
+            LimitSubject::Group(_) | LimitSubject::Path(_) => None,
         };
         let Some(Mismatch { reason, remedy }) = found else { continue };
         let key = format!("limit.{}.who", limit.name);

@@ -75,6 +75,11 @@ fn find_mismatch(settings: &Settings, names: &NamePolicy, key: &str, value: &str
         ["SASLAuthenticationProvider", "superPassword"] if !settings.password_users().contains(&SUPER) => {
             Some(Mismatch::new("the JAAS file has no user super", "add user_super to its DigestLoginModule"))
         }
+        ["admin", "auth", ..]
+            if value.strip_prefix("group:").is_some_and(|name| !name.contains([':', '*', ','])) =>
+        {
+            None
+        }
         ["admin", "auth", "read" | "operate" | "restore", ..] => role(settings, names, value),
         ["java", "security", "krb5", "kdc"] if auth.krb5_realm.is_none() => {
             Some(Mismatch::new("these KDCs belong to no realm", "set java.security.krb5.realm as well"))

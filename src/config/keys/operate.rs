@@ -55,7 +55,7 @@ table! {
             "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Accept a user name and password (HTTP Basic, or ZooKeeper's digest scheme) over TLS or \
                  from the local machine.";
         ADMIN_AUTH_READ: Family =
-            "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "Grants read-only access to an identity, written as scheme:id. The id * matches every \
+            "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "Grants read-only access to an identity, written as scheme:id, or to group:name. The id * matches every \
                  identity of the scheme, except for the digest scheme.";
         ADMIN_AUTH_OPERATE: Family =
             "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \

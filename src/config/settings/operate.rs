@@ -124,6 +124,11 @@ pub struct AdminAuth {
 }
 
 impl AdminAuth {
+    /// Returns the entries of all three role lists.
+    pub(crate) fn role_holders(&self) -> impl Iterator<Item = &ConfiguredId> {
+        self.readers.iter().chain(&self.operators).chain(&self.restorers)
+    }
+
     pub(super) fn read(given: &ParsedValues) -> Self {
         let has_switch = given.has(keys::ADMIN_AUTH_KERBEROS)
             || given.has(keys::ADMIN_AUTH_KERBEROS_KEYTAB)

@@ -115,6 +115,15 @@ impl Conn {
         })
     }
 
+    /// Returns whether `group:<name>` means this client.
+    pub(crate) fn is_in_group(&self, shared: &Shared, name: &str) -> bool {
+        let identities = self.identities();
+        let login = self.login();
+        let caller = AclCaller { providers: &shared.config.providers, identities: &identities };
+        let client = Client::new(caller, login.as_ref().map(|login| login.principal.as_str()));
+        shared.config.access.is_member(&client, name)
+    }
+
     /// Returns a refusal if an `access.deny` key lists the client.
     pub(crate) fn denial(&self, shared: &Shared) -> Option<AuthRefusal> {
         let refusal = shared.config.access.is_active().then(|| self.with_grants(shared, denial))??;

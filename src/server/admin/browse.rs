@@ -9,27 +9,45 @@
 use std::collections::BTreeSet;
 
 use crate::admin::console::tree::{Child, ChildPage, ChildSummary, ZnodeView};
+use crate::auth::policy::Grants;
 use crate::auth::rules::{AccessRule, VIEW_HASHES_PERMISSION, rule};
 use crate::auth::{AclCaller, any_of, masked};
 use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_PAGE_ROWS, SEARCH_STEP};
 use crate::proto::OpCode;
 use crate::replica::Shared;
-use crate::types::Acl;
+use crate::types::{Acl, perms};
 
-/// Returns whether `acl` allows `caller` to perform `op`.
-fn is_permitted(caller: AclCaller<'_>, acl: &[Acl], op: OpCode) -> bool {
-    matches!(rule(op), AccessRule::Node(bits) if any_of(acl, bits, caller))
+/// A user of the tree browser.
+pub(crate) struct TreeReader<'a> {
+    pub caller: AclCaller<'a>,
+    pub grants: Grants,
+}
+
+impl TreeReader<'_> {
+    /// Returns whether both the ACL and the policies give the user one of the permission `bits`.
+    pub(super) fn has(&self, path: &str, acl: &[Acl], bits: i32) -> bool {
+        any_of(acl, bits, self.caller) && !self.grants.check(path, bits).is_refusal()
+    }
+
+    fn may(&self, path: &str, acl: &[Acl], op: OpCode) -> bool {
+        matches!(rule(op), AccessRule::Node(bits) if self.has(path, acl, bits))
+    }
 }
 
 /// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
-pub(crate) fn znode(shared: &Shared, caller: AclCaller<'_>, path: &str, after: &str) -> ZnodeView {
+pub(crate) fn znode(shared: &Shared, caller: &TreeReader<'_>, path: &str, after: &str) -> ZnodeView {
     let store = shared.store();
-    let Some(node) = store.tree.get(path) else { return ZnodeView::Missing };
+    let Some(node) = store.tree.get(path) else {
+        // A policy also hides which znodes exist.
+        let is_hidden = caller.grants.check(path, perms::READ).is_refusal();
+        return if is_hidden { ZnodeView::Forbidden { acl: None } } else { ZnodeView::Missing };
+    };
     let acl = node.acl();
     // As with getACL, password hashes are masked unless the caller has the permission to see them.
-    let visible_acl = is_permitted(caller, acl, OpCode::GetAcl)
-        .then(|| if any_of(acl, VIEW_HASHES_PERMISSION, caller) { acl.to_vec() } else { masked(acl) });
-    if !is_permitted(caller, acl, OpCode::GetData) || !is_permitted(caller, acl, OpCode::GetChildren2) {
+    let visible_acl = caller
+        .may(path, acl, OpCode::GetAcl)
+        .then(|| if caller.has(path, acl, VIEW_HASHES_PERMISSION) { acl.to_vec() } else { masked(acl) });
+    if !caller.may(path, acl, OpCode::GetData) || !caller.may(path, acl, OpCode::GetChildren2) {
         return ZnodeView::Forbidden { acl: visible_acl };
     }
     let data = node.data().map(|data| data.get(..CONSOLE_DATA).unwrap_or(data).to_vec());
@@ -54,10 +72,11 @@ pub(crate) fn znode(shared: &Shared, caller: AclCaller<'_>, path: &str, after: &
     ZnodeView::Shown { stat, owner, data, acl: visible_acl.unwrap_or_default(), children }
 }
 
-fn child(shared: &Shared, caller: AclCaller<'_>, parent: &str, name: String) -> Option<Child> {
+fn child(shared: &Shared, caller: &TreeReader<'_>, parent: &str, name: String) -> Option<Child> {
     let store = shared.store();
-    let node = store.tree.get(&format!("{}/{name}", parent.trim_end_matches('/')))?;
-    let summary = is_permitted(caller, node.acl(), OpCode::GetData).then(|| ChildSummary {
+    let path = format!("{}/{name}", parent.trim_end_matches('/'));
+    let node = store.tree.get(&path)?;
+    let summary = caller.may(&path, node.acl(), OpCode::GetData).then(|| ChildSummary {
         bytes: node.data_len() as u64,
         children: node.child_count() as u64,
         owner: node.owner(),

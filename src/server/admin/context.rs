@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::roles::AdminRoles;
 use crate::admin::console::report::ReportedProblem;
 use crate::metrics::Metrics;
 use crate::server::clients::admission::AdmissionControl;
@@ -22,6 +23,7 @@ pub(crate) struct AdminContext {
     monitor: Arc<ServerMonitor>,
     ended_sessions: Arc<EndedSessions>,
     audit: Option<Auditor>,
+    roles: Arc<AdminRoles>,
 }
 
 impl AdminContext {
@@ -32,8 +34,9 @@ impl AdminContext {
         monitor: Arc<ServerMonitor>,
         ended_sessions: Arc<EndedSessions>,
         audit: Option<Auditor>,
+        roles: Arc<AdminRoles>,
     ) -> AdminContext {
-        AdminContext { state, admission, keys, monitor, ended_sessions, audit }
+        AdminContext { state, admission, keys, monitor, ended_sessions, audit, roles }
     }
 
     pub(super) fn state(&self) -> &ServerState {
@@ -42,6 +45,10 @@ impl AdminContext {
 
     pub(super) fn fair_share(&self) -> &FairShare {
         self.admission.fair_share()
+    }
+
+    pub(super) fn roles(&self) -> &Arc<AdminRoles> {
+        &self.roles
     }
 
     pub(super) fn keys(&self) -> &TlsKeys {

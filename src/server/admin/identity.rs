@@ -7,15 +7,19 @@
 //! * Passwords are accepted only over TLS or from a loopback address.
 //! * Authentication alone grants no permissions. They come from the user's role.
 
+use std::net::IpAddr;
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
+use super::roles::AdminRoles;
+use crate::auth::policy::{Client, Grants};
 use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::AuthRefusal;
-use crate::auth::{AclCaller, AuthOutcome, Providers, all_of, x509_identities};
-use crate::config::ConfiguredId;
+use crate::auth::{AclCaller, AuthOutcome, Providers, address_identity, all_of, x509_identities};
 use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
 use crate::net::http::{HttpRequest, header};
@@ -36,6 +40,30 @@ pub struct AuthenticatedUser {
     pub role: Option<AdminRole>,
     /// The SPNEGO token to send in the response, which authenticates this server to the client.
     pub token: Option<Vec<u8>>,
+}
+
+fn principal_of(user: Option<&AuthenticatedUser>) -> Option<&str> {
+    Some(user?.principal.as_ref()?.id.as_str())
+}
+
+/// Evaluates the access policies for a user. As with ACLs, the user's address does not count.
+pub(super) fn grants_of(user: Option<&AuthenticatedUser>, shared: &Shared) -> Grants {
+    let config = shared.config();
+    let identities = user.map(|user| user.ids.as_slice()).unwrap_or_default();
+    config.access.grants(&Client {
+        caller: AclCaller { providers: &config.providers, identities },
+        principal: principal_of(user),
+        required_schemes: config.enforcement.schemes.as_deref(),
+    })
+}
+
+/// Returns whether the access policies refuse the user anything, anywhere in the tree.
+fn is_restricted(user: &AuthenticatedUser, shared: &Shared) -> bool {
+    let grants = grants_of(Some(user), shared);
+    let rules = shared.config().access.rules();
+    let roots = rules.settings.policies.iter().flat_map(|policy| &policy.paths).map(String::as_str);
+    let bits = [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
+    roots.chain(["/"]).any(|root| bits.iter().any(|bit| grants.check(root, *bit).is_refusal()))
 }
 
 /// The challenge that makes a browser ask for a password.
@@ -61,6 +89,7 @@ pub(crate) fn is_logged_out(request: &HttpRequest) -> bool {
 #[derive(Debug)]
 pub struct Authenticator {
     auth: AdminAuth,
+    roles: Arc<AdminRoles>,
     providers: Providers,
     spnego: Option<Spnego>,
     x509_super_user: Option<String>,
@@ -75,7 +104,26 @@ impl Authenticator {
         spnego: Option<Spnego>,
         x509_super_user: Option<String>,
     ) -> Authenticator {
-        Authenticator { auth: auth.clone(), providers: providers.clone(), spnego, x509_super_user }
+        let roles = Arc::new(AdminRoles::new(auth, None));
+        Authenticator { auth: auth.clone(), roles, providers: providers.clone(), spnego, x509_super_user }
+    }
+
+    /// Uses the running server's roles, which follow its reloads and know its groups.
+    pub(super) fn with_roles(self, roles: &Arc<AdminRoles>) -> Authenticator {
+        Authenticator { roles: Arc::clone(roles), ..self }
+    }
+
+    /// See [`AdminRoles::were_assigned`].
+    pub(super) fn has_roles(&self) -> bool {
+        self.roles.were_assigned()
+    }
+
+    /// Returns whether an `access.deny` key lists the user or the address.
+    pub(super) fn is_denied(&self, user: Option<&AuthenticatedUser>, peer: IpAddr) -> bool {
+        let mut ids = user.map(|user| user.ids.clone()).unwrap_or_default();
+        ids.push(address_identity(peer.to_canonical()));
+        let caller = AclCaller { providers: &self.providers, identities: &ids };
+        self.roles.is_denied(&Client::new(caller, principal_of(user)))
     }
 
     /// Returns the `WWW-Authenticate` values to send to a client that has to authenticate.
@@ -194,24 +242,12 @@ impl Authenticator {
         }
     }
 
-    /// Returns the highest role that is assigned to any of `ids`.
-    pub(crate) fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
-        // The digest scheme accepts any user name and password and derives an id from them. `digest:*` would
-        // therefore match everyone, so the wildcard is ignored for that scheme.
-        let is_meant = |wanted: &ConfiguredId, id: &Id| {
-            let is_wildcard = wanted.id().matches(b"*") && id.scheme != "digest";
-            wanted.scheme() == id.scheme && (is_wildcard || wanted.id().matches(id.id.as_bytes()))
-        };
-        let named = |entries: &[ConfiguredId]| {
-            ids.clone().any(|id| entries.iter().any(|wanted| is_meant(wanted, id)))
-        };
-        let is_super = ids.clone().any(|id| id.scheme == "super");
-        match () {
-            () if is_super || named(&self.auth.restorers) => Some(AdminRole::Restore),
-            () if named(&self.auth.operators) => Some(AdminRole::Operate),
-            () if named(&self.auth.readers) => Some(AdminRole::Read),
-            () => None,
-        }
+    /// Returns the highest role that is assigned to any of `ids`. A second `sasl` id is the full principal.
+    pub(crate) fn role<'a>(&self, ids: impl Iterator<Item = &'a Id>) -> Option<AdminRole> {
+        let (sasl, mut ids): (Vec<Id>, Vec<Id>) = ids.cloned().partition(|id| id.scheme == "sasl");
+        ids.extend(sasl.first().cloned());
+        let caller = AclCaller { providers: &self.providers, identities: &ids };
+        self.roles.role(&Client::new(caller, sasl.get(1).map(|principal| principal.id.as_str())))
     }
 
     /// Returns whether the ACL of `/` allows this user to take and restore snapshots. ZooKeeper authorizes
@@ -219,10 +255,9 @@ impl Authenticator {
     ///
     /// On a new server the ACL of `/` is open, so any client could make itself the owner, and the server
     /// cannot know whether that client is an operator. The ACL is therefore consulted only if the
-    /// configuration assigns no roles.
+    /// configuration assigns no roles. Like any ACL, it cannot override a policy.
     pub(crate) fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
-        if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
-        {
+        if self.has_roles() || is_restricted(known, shared) {
             return false;
         }
         let acl = shared.store().tree.get("/").map(|root| root.acl().to_vec());
@@ -262,6 +297,7 @@ mod tests {
 
     use super::*;
     use crate::auth::{DigestAlgorithm, generate_digest};
+    use crate::config::ConfiguredId;
     use crate::config::Secret;
     use crate::net::http::{Body, HeaderMap, HeaderValue, Method};
     use crate::tls::X509Identity;

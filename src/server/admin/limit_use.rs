@@ -41,7 +41,8 @@ pub(crate) fn limit_lines(rules: &ActiveLimits, shared: &Shared, providers: &Pro
             if watches == 0 {
                 continue;
             }
-            for meter in rules.of_client(&conn.identities(), providers) {
+            for meter in rules.of_client(&conn.identities(), providers, |name| conn.is_in_group(shared, name))
+            {
                 let Some(peak) = index(&meter.rule).and_then(|at| peaks.get_mut(at)) else { continue };
                 peak.watches = peak.watches.max(watches);
             }
@@ -54,6 +55,7 @@ fn line(rule: &ActiveLimit, peak: Peak, shared: &Shared) -> LimitLine {
     let (subject, stored) = match &rule.limit.subject {
         LimitSubject::Identity(who) => (who.to_string(), Usage::default()),
         LimitSubject::EachIdentity(scheme) => (format!("each {scheme} identity"), Usage::default()),
+        LimitSubject::Group(name) => (format!("group:{name}"), Usage::default()),
         LimitSubject::Path(path) => (path.clone(), shared.store().tree.usage(path).unwrap_or_default()),
     };
     let limits = rule.limit.allowances;

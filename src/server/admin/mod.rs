@@ -6,6 +6,7 @@
 //! | [`context`] | the handles to the rest of the server |
 //! | `site` | routes and authorizes requests |
 //! | [`identity`] | authenticates users and determines their roles |
+//! | [`roles`] | the reloadable role lists |
 //! | `initiator` | determines whether a request comes from a script, one of this server's pages or another site |
 //! | [`source`] | supplies the data that the admin commands report |
 //! | [`snapshots`] | the `snapshot` and `restore` commands |
@@ -35,6 +36,7 @@ pub(crate) mod pages;
 mod probes;
 mod reports;
 pub mod rescue;
+pub(crate) mod roles;
 mod search;
 mod session_lists;
 mod shed;
@@ -49,6 +51,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
+use super::auth::penalties::Penalties;
 use super::failure::ServerFailure;
 use crate::auth::Providers;
 use crate::auth::names::NamePolicy;
@@ -58,7 +61,7 @@ use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
 use crate::kerberos::{self, GssapiConfig};
-use crate::limits::HISTORY_EVERY_MS;
+use crate::limits::{HISTORY_EVERY_MS, WRONG_PASSWORDS_FORGIVEN, WRONG_PASSWORDS_IN_A_ROW};
 use crate::metrics::Metrics;
 use crate::net::election::Inquiries;
 use crate::net::http::{HttpListener, HttpSecurity, serve};
@@ -131,7 +134,9 @@ pub(crate) fn open(
             providers,
             spnego,
             settings.auth.x509_super_user.clone(),
-        ),
+        )
+        .with_roles(context.roles()),
+        wrong_passwords: Penalties::new(WRONG_PASSWORDS_FORGIVEN, WRONG_PASSWORDS_IN_A_ROW),
         commands: admin.command_url.trim_end_matches('/').to_owned(),
         open,
         host: admin.server_address.clone(),

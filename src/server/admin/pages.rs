@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * ACLs are evaluated only against identities that the user has authenticated as. The user's IP address
+//! * ACLs and policies are evaluated only against identities that the user has authenticated as. The user's IP address
 //!   does not count as an identity.
 //! * Every list is bounded, and the shared state is locked only for one znode or one bounded step at a time.
 
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use maud::{Markup, html};
 
 use super::actions;
-use super::browse;
+use super::browse::{self, TreeReader};
 use super::context::AdminContext;
 use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lines};
-use super::identity::{AuthenticatedUser, is_basic};
+use super::identity::{AuthenticatedUser, grants_of, is_basic};
 use super::limit_use::limit_lines;
 use super::members::{MemberAnswers, MemberQuerier, NoAnswer};
 use super::reports;
@@ -42,6 +42,7 @@ use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOL
 use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
+use crate::replica::Shared;
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
 
@@ -350,12 +351,14 @@ impl ConsoleRequest<'_> {
         let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
         let caller = AclCaller { providers: self.providers, identities: &identities };
         let shared = self.context.state().serving().map(|serving| &serving.shared);
+        let reader = |shared: &Shared| TreeReader { caller, grants: grants_of(self.user, shared) };
         let found = self.parameter("find").map(str::trim).zip(shared).map(|(part, shared)| {
-            let found = search(shared, caller, path, part);
+            let found = search(shared, &reader(shared), path, part);
             SearchResults { substring: part, paths: found.paths, truncated: found.is_truncated }
         });
         let after = self.request.parameter("after").unwrap_or_default();
-        let znode = shared.map_or(ZnodeView::Missing, |shared| browse::znode(shared, caller, path, after));
+        let znode =
+            shared.map_or(ZnodeView::Missing, |shared| browse::znode(shared, &reader(shared), path, after));
         html! {
             (tree(path, &znode, self.parameter("as") == Some("hex"), found.as_ref()))
             @if let Some(records) = self.audit_records(path) { (audit_trail(&records)) }

@@ -81,7 +81,7 @@ pub(crate) fn answer_inquiries(
         needs_certificate: admin.force_https && admin.need_client_auth,
         certificates_name_members: tls.hostname_verification && tls.client_hostname_verification,
     };
-    let roles = Authenticator::new(&admin.auth, providers, None, None);
+    let roles = Authenticator::new(&admin.auth, providers, None, None).with_roles(context.roles());
     // If the admin server is disabled, the handler is the only owner of the context.
     let context = Arc::clone(context);
     inquiries.answer_with(Arc::new(move |question: &[u8], link| {
@@ -90,7 +90,11 @@ pub(crate) fn answer_inquiries(
             ReportRequest::Sessions { viewer, query } => {
                 let ids: Vec<Id> =
                     viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
-                match disclosure.check(link, &viewer, roles.role(ids.iter()).is_some()) {
+                let disclosure = Disclosure { is_open: is_open && !roles.has_roles(), ..disclosure };
+                // Only an inquiry that passes the other checks may cause a lookup in the directory.
+                let has_role =
+                    disclosure.check(link, &viewer, true).is_ok() && roles.role(ids.iter()).is_some();
+                match disclosure.check(link, &viewer, has_role) {
                     Ok(()) => ConsoleResponse::Sessions(sessions(&context, &query)),
                     Err(why) => ConsoleResponse::Withheld(why),
                 }

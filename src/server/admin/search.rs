@@ -7,7 +7,7 @@
 //!   znodes. A long path counts as several znodes, so the work is bounded regardless of the length of the
 //!   names.
 
-use crate::auth::{AclCaller, any_of};
+use super::browse::TreeReader;
 use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_PER_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
 use crate::replica::Shared;
 use crate::types::perms;
@@ -22,7 +22,7 @@ pub(crate) struct SearchResult {
 }
 
 /// Finds the znodes below `path` whose name contains `part`, ignoring case.
-pub(crate) fn search(shared: &Shared, caller: AclCaller<'_>, path: &str, part: &str) -> SearchResult {
+pub(crate) fn search(shared: &Shared, caller: &TreeReader<'_>, path: &str, part: &str) -> SearchResult {
     let part = part.to_lowercase();
     // A stack of znodes that remain to be searched, each with the number of its children that were already
     // examined. The root is the empty string, so that appending `/name` gives a valid path.
@@ -39,7 +39,7 @@ pub(crate) fn search(shared: &Shared, caller: AclCaller<'_>, path: &str, part: &
         let store = shared.store();
         let name = if parent.is_empty() { "/" } else { &parent };
         // Skip the whole subtree if the znode has been deleted or the caller may not list its children.
-        let Some(node) = store.tree.get(name).filter(|node| any_of(node.acl(), perms::READ, caller)) else {
+        let Some(node) = store.tree.get(name).filter(|node| caller.has(name, node.acl(), perms::READ)) else {
             continue;
         };
         let mut parents = Vec::new();

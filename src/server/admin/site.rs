@@ -27,11 +27,14 @@ use super::source::{LiveSource, RedactedConfig};
 use crate::admin::console::action::{Action, END_SESSION, TRANSFER};
 use crate::admin::console::html::LOGOUT;
 use crate::admin::{Command, answers, json};
+use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
+use crate::limits::CONSOLE_NAME_CHARS;
 use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, TransferMode, header};
 use crate::os::clock;
+use crate::server::auth::penalties::Penalties;
 use crate::types::ServerId;
 use crate::types::text::escape;
 
@@ -41,10 +44,13 @@ pub(crate) struct AdminSite {
     pub context: Arc<AdminContext>,
     pub console: Console,
     pub authenticator: Authenticator,
+    /// Counted by address and user name, so that neither the users behind one proxy nor a user's other machines
+    /// are affected.
+    pub wrong_passwords: Penalties<(IpAddr, String)>,
     /// The value of `admin.commandURL`, without a trailing slash.
     pub commands: String,
     /// Whether most requests are allowed without authentication. This is the case if the port is bound to
-    /// loopback and `admin.auth.*` is not configured.
+    /// loopback and `admin.auth.*` is not configured. It ends when a reload assigns a role.
     pub open: bool,
     /// The host that the admin server is configured to listen on.
     pub host: String,
@@ -71,6 +77,10 @@ fn is_public(command: Option<Command>) -> bool {
 }
 
 impl AdminSite {
+    fn is_open(&self) -> bool {
+        self.open && !self.authenticator.has_roles()
+    }
+
     /// Maps a URL path to its route.
     fn route_of<'a>(&self, path: &'a str) -> Route<'a> {
         let own = !self.commands.is_empty();
@@ -116,7 +126,7 @@ impl AdminSite {
         }
         // An open admin server has no authentication, so it checks the `Host` header to guard against DNS
         // rebinding.
-        if self.open && !is_this_host(asked.header(header::HOST), &self.host) {
+        if self.is_open() && !is_this_host(asked.header(header::HOST), &self.host) {
             let why = "unexpected Host header: use localhost or this machine's IP address in the URL, because \
                  other names could be pointed at this machine by a third party\n";
             return Reply::text(StatusCode::MISDIRECTED_REQUEST, why);
@@ -169,13 +179,21 @@ impl AdminSite {
         }
         let needs_login =
             needed == AdminRole::Restore || matches!(route, Route::EndSession | Route::Transfer);
-        if is_public(command) || self.open && !needs_login {
+        if is_public(command) {
+            return Ok(());
+        }
+        self.check_not_barred(asked, route, known)?;
+        if self.is_open() && !needs_login {
             return Ok(());
         }
         let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, route, None))) };
         let role = known.role.or_else(|| self.root_role(known, needed));
         if role >= Some(needed) || self.root_role(known, needed).is_some() {
             return Ok(());
+        }
+        if let Some(source) = password_source(asked, known).filter(|_| role.is_none()) {
+            self.wrong_passwords.record_failure(source, clock::mono());
+            self.context.metrics().logins.refused(Reason::AuthRefused.code());
         }
         if role.is_none() && is_basic(asked) {
             // Every password yields some digest id, so a mistyped password looks like a user without a role.
@@ -188,6 +206,32 @@ impl AdminSite {
         let why = format!("Not authorized: this needs the role {0}; see admin.auth.{0}", needed.name());
         self.audit_denial(asked, Some(known), route, &why);
         Err(Box::new(refuse(StatusCode::FORBIDDEN, route, &why)))
+    }
+
+    /// Refuses a client that is denied or has sent too many wrong passwords. The right password is then refused
+    /// too, or the reply would still tell the two apart.
+    fn check_not_barred(
+        &self,
+        asked: &HttpRequest,
+        route: &Route<'_>,
+        known: Option<&AuthenticatedUser>,
+    ) -> Result<(), Box<Reply>> {
+        let source = known.and_then(|known| password_source(asked, known));
+        let (reason, status, why) =
+            if source.is_some_and(|source| self.wrong_passwords.is_flooding(source, clock::mono())) {
+                (
+                    Reason::AuthRefused,
+                    StatusCode::TOO_MANY_REQUESTS,
+                    "too many wrong passwords; try again in a second",
+                )
+            } else if self.authenticator.is_denied(known, asked.peer.ip()) {
+                (Reason::AccessDenied, StatusCode::FORBIDDEN, Reason::AccessDenied.cause())
+            } else {
+                return Ok(());
+            };
+        self.context.metrics().logins.refused(reason.code());
+        self.audit_denial(asked, known, route, why);
+        Err(Box::new(refuse(status, route, why)))
     }
 
     /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
@@ -384,6 +428,12 @@ impl AdminSite {
         let names = Command::ALL.iter().map(|command| command.name());
         html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (PreEscaped("\n<br/>\n")) } }.into_string()
     }
+}
+
+/// Returns the key under which wrong passwords are counted, if the user has sent a password.
+fn password_source(asked: &HttpRequest, user: &AuthenticatedUser) -> Option<(IpAddr, String)> {
+    let has_password = user.ids.iter().any(|id| id.scheme == "digest");
+    has_password.then(|| (asked.peer.ip(), user.name.chars().take(CONSOLE_NAME_CHARS).collect()))
 }
 
 /// Makes a browser forget the user's password.

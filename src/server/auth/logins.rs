@@ -19,7 +19,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use super::groups::SystemGroups;
 use super::penalties::Penalties;
+use crate::auth::AclCaller;
+use crate::auth::policy::Client;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslStep};
 use crate::kerberos::pool::{Job, Lane};
@@ -65,6 +68,7 @@ pub(crate) struct SaslRequest {
 /// Manages the SASL exchanges of all client connections.
 pub(crate) struct SaslAuthenticator {
     mechanisms: Mechanisms,
+    groups: Arc<SystemGroups>,
     exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchangeFn>>>>,
     penalties: Penalties,
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
@@ -76,10 +80,12 @@ impl SaslAuthenticator {
     /// serves connections.
     pub(crate) fn new(
         mechanisms: Mechanisms,
+        groups: Arc<SystemGroups>,
         unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     ) -> SaslAuthenticator {
         SaslAuthenticator {
             mechanisms,
+            groups,
             exchanges: Mutex::default(),
             penalties: Penalties::default(),
             unauthenticated,
@@ -111,13 +117,30 @@ impl SaslAuthenticator {
         let xid = token.xid;
         let job = Box::new(move || {
             let step = (exchange.lock())(token.bytes.as_deref());
-            me.finish(&token, step);
+            me.finish_with_groups(token, step);
         });
         if !(self.mechanisms.submit)(lane, job) {
             let refusal = AuthRefusal::new(Reason::SaslBusy, full);
             let token = SaslRequest { shared, core, conn, xid, bytes: None };
             self.finish(&token, SaslStep::ServerError(refusal));
         }
+    }
+
+    /// Delays a successful login, without occupying a thread, while the user's groups are looked up.
+    fn finish_with_groups(self: &Arc<Self>, token: SaslRequest, step: SaslStep) {
+        let SaslStep::Done { login, .. } = &step else { return self.finish(&token, step) };
+        let providers = &token.shared.config().providers;
+        let identities = providers.login_identities(login);
+        let user = Client::new(AclCaller { providers, identities: &identities }, None).system_user();
+        let Some(user) = user.filter(|user| self.groups.delays_login(user)).map(str::to_owned) else {
+            return self.finish(&token, step);
+        };
+        let me = Arc::clone(self);
+        self.runtime.spawn(async move {
+            me.groups.wait_for(&user).await;
+            // Writing the audit record may block.
+            tokio::task::spawn_blocking(move || me.finish(&token, step));
+        });
     }
 
     /// Applies the result of one step to the connection. If the exchange is over, also updates the failure

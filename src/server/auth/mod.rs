@@ -2,7 +2,8 @@
 //! with many failed attempts, and limiting sessions that have not authenticated yet.
 
 pub(crate) mod access;
+pub(crate) mod groups;
 pub(crate) mod logins;
-mod penalties;
+pub(crate) mod penalties;
 pub(crate) mod refusal_log;
 pub(crate) mod unauthenticated;

@@ -9,6 +9,7 @@
 //! bucket.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -17,39 +18,50 @@ use parking_lot::Mutex;
 use crate::limits::{REFUSAL_SOURCES, REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW};
 use crate::types::{Instant, Rate, TokenBucket};
 
-const RATE: Rate = Rate::new(REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW);
-
-/// The recent authentication failures of each address.
-#[derive(Debug, Default)]
-pub(crate) struct Penalties {
-    buckets: Mutex<HashMap<IpAddr, TokenBucket>>,
+/// The recent authentication failures of each source, which by default is an address.
+#[derive(Debug)]
+pub(crate) struct Penalties<S = IpAddr> {
+    buckets: Mutex<HashMap<S, TokenBucket>>,
+    rate: Rate,
+    in_a_row: u64,
 }
 
-impl Penalties {
+impl Default for Penalties {
+    fn default() -> Penalties {
+        Penalties::new(REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW)
+    }
+}
+
+impl<S: Eq + Hash> Penalties<S> {
+    pub(crate) fn new(forgiven_per_second: u64, in_a_row: u64) -> Penalties<S> {
+        Penalties { buckets: Mutex::default(), rate: Rate::new(forgiven_per_second, in_a_row), in_a_row }
+    }
+
     /// Records a failed authentication attempt from `source`.
-    pub(crate) fn record_failure(&self, source: IpAddr, now: Instant) {
+    pub(crate) fn record_failure(&self, source: S, now: Instant) {
         let mut buckets = self.buckets.lock();
         if buckets.len() >= REFUSAL_SOURCES && !buckets.contains_key(&source) {
             evict(&mut buckets, now);
         }
         let bucket = buckets.entry(source).or_default();
-        bucket.take(1, RATE, now);
+        bucket.take(1, self.rate, now);
         // Let the bucket go into debt by up to one second's worth of tokens. If it stopped at zero, it would
         // gain a fraction of a token between two attempts of a steady flood. It would then no longer count as
         // empty, and the address would return to the normal lane.
-        bucket.cap_debt(Duration::from_secs(1), RATE, now);
+        bucket.cap_debt(Duration::from_secs(1), self.rate, now);
     }
 
-    /// Returns whether authentication attempts from `source` have to use the slow lane.
-    pub(crate) fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
-        let is_empty = |bucket: &TokenBucket| bucket.time_until_full(now) >= RATE.time_for(REFUSALS_IN_A_ROW);
+    /// Returns whether authentication attempts from `source` have to be slowed down.
+    pub(crate) fn is_flooding(&self, source: S, now: Instant) -> bool {
+        let is_empty =
+            |bucket: &TokenBucket| bucket.time_until_full(now) >= self.rate.time_for(self.in_a_row);
         self.buckets.lock().get(&source).is_some_and(is_empty)
     }
 }
 
 /// Makes room in the table by removing all full buckets. If the table is still full, also removes the half
 /// of the addresses with the fewest failures.
-fn evict(buckets: &mut HashMap<IpAddr, TokenBucket>, now: Instant) {
+fn evict<S>(buckets: &mut HashMap<S, TokenBucket>, now: Instant) {
     buckets.retain(|_, bucket| !bucket.time_until_full(now).is_zero());
     if buckets.len() < REFUSAL_SOURCES {
         return;
@@ -71,7 +83,7 @@ mod tests {
 
     #[test]
     fn only_the_flooding_address_is_slowed_and_only_until_its_bucket_refills() {
-        let penalties = Penalties::default();
+        let penalties: Penalties = Penalties::default();
         let at = Instant::from_millis;
         for _ in 0..REFUSALS_IN_A_ROW - 1 {
             penalties.record_failure(host(1), at(0));
@@ -84,7 +96,7 @@ mod tests {
 
     #[test]
     fn the_table_is_bounded_and_keeps_the_worst() {
-        let penalties = Penalties::default();
+        let penalties: Penalties = Penalties::default();
         let now = Instant::from_millis(0);
         for _ in 0..300 {
             penalties.record_failure(host(0), now);

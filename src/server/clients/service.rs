@@ -42,6 +42,7 @@ use crate::replica::{
     Accepted, Conn, ConnPhase, Input, Shared, Wake, accept, meets_auth_requirement, note_refusal, prepare,
     without_sasl,
 };
+use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::{Mechanisms, SaslAuthenticator, SaslRequest};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
@@ -124,8 +125,9 @@ impl ClientService {
     }
 
     /// Enables SASL authentication. This must be called within the runtime that serves connections.
-    pub(crate) fn with_sasl(mut self, mechanisms: Mechanisms) -> ClientService {
-        self.logins = Some(Arc::new(SaslAuthenticator::new(mechanisms, self.unauthenticated.clone())));
+    pub(crate) fn with_sasl(mut self, mechanisms: Mechanisms, groups: Arc<SystemGroups>) -> ClientService {
+        self.logins =
+            Some(Arc::new(SaslAuthenticator::new(mechanisms, groups, self.unauthenticated.clone())));
         self
     }
 

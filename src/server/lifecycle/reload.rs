@@ -15,6 +15,8 @@ use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
 use crate::replica::close_if_denied;
+use crate::server::admin::roles::AdminRoles;
+use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::key_reload;
@@ -24,8 +26,11 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub(crate) const RELOADABLE_KEYS: [&str; 8] = [
+pub(crate) const RELOADABLE_KEYS: [&str; 11] = [
     keys::ACCESS.id(),
+    keys::ADMIN_AUTH_OPERATE.id(),
+    keys::ADMIN_AUTH_READ.id(),
+    keys::ADMIN_AUTH_RESTORE.id(),
     keys::FOUR_LETTER_WHITELIST.id(),
     keys::GLOBAL_OUTSTANDING_LIMIT.id(),
     keys::LIMITS.id(),
@@ -52,6 +57,8 @@ pub(crate) struct Reloader {
     monitor: Arc<ServerMonitor>,
     logins: Option<Arc<SaslAuthenticator>>,
     audit: Option<Auditor>,
+    groups: Arc<SystemGroups>,
+    roles: Arc<AdminRoles>,
 }
 
 impl Reloader {
@@ -62,8 +69,10 @@ impl Reloader {
         monitor: Arc<ServerMonitor>,
         logins: Option<Arc<SaslAuthenticator>>,
         audit: Option<Auditor>,
+        groups: Arc<SystemGroups>,
+        roles: Arc<AdminRoles>,
     ) -> Reloader {
-        Reloader { state, admission, keys, monitor, logins, audit }
+        Reloader { state, admission, keys, monitor, logins, audit, groups, roles }
     }
 
     /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on
@@ -92,7 +101,9 @@ impl Reloader {
         match &fresh.settings {
             None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
             Some(settings) => {
+                self.groups.before_reload(settings);
                 self.apply_settings(settings);
+                self.groups.after_reload(settings);
                 log_changed_keys(&fresh.changed);
             }
         }
@@ -110,6 +121,7 @@ impl Reloader {
         self.state.listeners().apply_settings(settings);
         self.monitor.apply_settings(settings);
         self.admission.apply_settings(settings);
+        self.roles.configure(&settings.admin.auth);
         if let Some(shared) = self.state.shared() {
             shared.config().subtree_limits.set(&settings.fair_share);
             shared.config().memory.configure(settings.safety.data_capacity);

@@ -52,7 +52,9 @@ use crate::replica::{Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
 use crate::server::admin::rescue;
+use crate::server::admin::roles::AdminRoles;
 use crate::server::auth::access;
+use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::Mechanisms;
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::keys::TlsKeys;
@@ -141,7 +143,12 @@ impl Components {
         Components { state, admission, keys, monitor, ended_sessions: Arc::default(), audit: None }
     }
 
-    fn client_service(&self, settings: &Settings, sasl: Option<Mechanisms>) -> Arc<ClientService> {
+    fn client_service(
+        &self,
+        settings: &Settings,
+        sasl: Option<Mechanisms>,
+        groups: &Arc<SystemGroups>,
+    ) -> Arc<ClientService> {
         let service = ClientService::new(
             settings,
             Arc::clone(&self.state),
@@ -151,12 +158,12 @@ impl Components {
             self.audit.clone(),
         );
         Arc::new(match sasl {
-            Some(mechanisms) => service.with_sasl(mechanisms),
+            Some(mechanisms) => service.with_sasl(mechanisms, Arc::clone(groups)),
             None => service,
         })
     }
 
-    fn admin_context(&self) -> Arc<AdminContext> {
+    fn admin_context(&self, roles: &Arc<AdminRoles>) -> Arc<AdminContext> {
         Arc::new(AdminContext::new(
             Arc::clone(&self.state),
             Arc::clone(&self.admission),
@@ -164,10 +171,16 @@ impl Components {
             Arc::clone(&self.monitor),
             Arc::clone(&self.ended_sessions),
             self.audit.clone(),
+            Arc::clone(roles),
         ))
     }
 
-    fn reloader(&self, service: &ClientService) -> Reloader {
+    fn reloader(
+        &self,
+        service: &ClientService,
+        groups: Arc<SystemGroups>,
+        roles: Arc<AdminRoles>,
+    ) -> Reloader {
         Reloader::new(
             Arc::clone(&self.state),
             Arc::clone(&self.admission),
@@ -175,6 +188,8 @@ impl Components {
             Arc::clone(&self.monitor),
             service.logins().cloned(),
             self.audit.clone(),
+            groups,
+            roles,
         )
     }
 }
@@ -231,7 +246,10 @@ impl Starting {
         warnings::warn_all(&settings, &metrics)?;
         let sasl = access::mechanisms(&settings, &names, &metrics)?;
         components.audit = audit::open(&settings, &replica.providers, &components.state, &metrics)?;
-        let service = components.client_service(&settings, sasl);
+        let groups =
+            SystemGroups::open(&settings, Arc::clone(&replica.access), Arc::clone(&components.state));
+        let roles = Arc::new(AdminRoles::new(&settings.admin.auth, Some(Arc::clone(&groups))));
+        let service = components.client_service(&settings, sasl, &groups);
         let mut tasks = credentials::watch(
             &settings,
             Arc::clone(&components.keys),
@@ -243,13 +261,14 @@ impl Starting {
         }
         tasks.push(tokio::spawn(Arc::clone(&service).close_unauthenticated()));
         tasks.push(tokio::spawn(Arc::clone(&service).release_delayed()));
+        tasks.push(tokio::spawn(Arc::clone(&groups).refresh_periodically()));
         let inquiries = Arc::default();
-        let context = components.admin_context();
+        let context = components.admin_context(&roles);
         tasks.extend(admin::open(&settings, &context, &inquiries, &replica.providers, &names)?);
         tasks.extend(scraped.open(&settings, &components.monitor, &components.keys)?);
         Ok(Starting {
             dirs: Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir),
-            reloader: components.reloader(&service),
+            reloader: components.reloader(&service, groups, roles),
             state: components.state,
             admission: components.admission,
             keys: components.keys,

@@ -4,6 +4,7 @@
 //! A test that claims compatibility with ZooKeeper sends the same requests to Java ZooKeeper 3.9.6. A test of
 //! a refusal also makes a request that succeeds, to show that the server does not simply refuse everything.
 
+mod access;
 mod actions;
 mod bad;
 mod commands;

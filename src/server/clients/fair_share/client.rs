@@ -21,12 +21,13 @@ use super::meter::{Cost, Meter};
 use super::request::{RequestDemand, operation};
 use super::rules::ActiveLimits;
 use super::watches::{Fit, NewWatches, PendingWatches, WatchUsage};
-use crate::auth::{Identities, Providers, is_super};
+use crate::auth::{Identities, is_super};
 use crate::limits::{
     BUSY_RETRY_MS, FREE_SET_WATCHES, QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS,
     SHARED_QUEUED_BYTES,
 };
 use crate::proto::OpCode;
+use crate::replica::{Conn, Shared};
 use crate::types::Instant;
 
 /// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's
@@ -57,6 +58,8 @@ pub(crate) struct ClientState {
     rules: Option<Arc<ActiveLimits>>,
     /// The identities for which `meters` was computed.
     identities: Option<Identities>,
+    /// The generation of the access rules, and thus of the groups, for which `meters` was computed.
+    generation: u64,
     meters: Vec<Arc<Meter>>,
     /// The queued frames without their length prefix, oldest first.
     waiting: VecDeque<Box<[u8]>>,
@@ -289,7 +292,7 @@ impl ClientState {
         self.keep_alive.replied(now);
     }
 
-    /// Updates the connection's meters if the rules or the client's identities have changed. `connects` is
+    /// Updates the connection's meters if the rules, the groups or the identities have changed. `connects` is
     /// true when this is called for the connect request.
     ///
     /// # Errors
@@ -299,15 +302,21 @@ impl ClientState {
     pub(crate) fn update_meters(
         &mut self,
         rules: &Arc<ActiveLimits>,
-        identities: Identities,
-        providers: &Providers,
+        conn: &Conn,
+        shared: &Shared,
         connects: bool,
     ) -> Result<(), Arc<Meter>> {
         let same_rules = self.rules.as_ref().is_some_and(|known| Arc::ptr_eq(known, rules));
-        if same_rules && self.identities.as_ref().is_some_and(|known| Arc::ptr_eq(known, &identities)) {
+        let identities = conn.identities();
+        let same_identities = self.identities.as_ref().is_some_and(|known| Arc::ptr_eq(known, &identities));
+        let generation = shared.config().access.generation();
+        if same_rules && same_identities && self.generation == generation {
             return Ok(());
         }
-        let before = std::mem::replace(&mut self.meters, rules.of_client(&identities, providers));
+        self.generation = generation;
+        let meters =
+            rules.of_client(&identities, &shared.config().providers, |name| conn.is_in_group(shared, name));
+        let before = std::mem::replace(&mut self.meters, meters);
         (self.rules, self.identities) = (Some(Arc::clone(rules)), Some(identities));
         let mut over = None;
         for meter in &self.meters {
@@ -315,8 +324,7 @@ impl ClientState {
                 continue;
             }
             let connections = meter.connections.fetch_add(1, Ordering::Relaxed) + 1;
-            // If the rules are the same, the meter is new because the client has gained an identity.
-            if (connects || same_rules)
+            if (connects || (same_rules && !same_identities))
                 && meter.rule.limit.allowances.sessions.is_some_and(|most| connections > most)
             {
                 over = Some(Arc::clone(meter));

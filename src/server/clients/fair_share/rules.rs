@@ -67,13 +67,19 @@ impl ActiveLimits {
         let one = all.iter().map(|rule| match &rule.limit.subject {
             LimitSubject::Identity(who) => Some(Meter::new(rule, who.to_string())),
             LimitSubject::Path(path) => Some(Meter::new(rule, path.clone())),
+            LimitSubject::Group(name) => Some(Meter::new(rule, format!("group:{name}"))),
             LimitSubject::EachIdentity(_) => None,
         });
         ActiveLimits { single_meters: one.collect(), all, per_identity_meters: Mutex::default() }
     }
 
     /// Returns the meters that apply to a client with these identities.
-    pub(crate) fn of_client(&self, identities: &Identities, providers: &Providers) -> Vec<Arc<Meter>> {
+    pub(crate) fn of_client(
+        &self,
+        identities: &Identities,
+        providers: &Providers,
+        is_in_group: impl Fn(&str) -> bool,
+    ) -> Vec<Arc<Meter>> {
         if is_super(identities) {
             return Vec::new();
         }
@@ -91,7 +97,10 @@ impl ActiveLimits {
                     let mut table = self.per_identity_meters.lock();
                     meters.extend(held.map(|held| table.meter(at, rule, held)));
                 }
-                LimitSubject::Path(_) => {}
+                LimitSubject::Group(name) if is_in_group(name) => {
+                    meters.extend(self.single_meters.get(at).cloned().flatten());
+                }
+                LimitSubject::Group(_) | LimitSubject::Path(_) => {}
             }
         }
         meters
@@ -151,7 +160,7 @@ mod tests {
         let providers = Providers { sasl: true, ..Providers::default() };
         let of = |ids: &[(&str, &str)]| {
             let identities: Identities = ids.iter().map(|(scheme, id)| Id::new(*scheme, *id)).collect();
-            rules.of_client(&identities, &providers)
+            rules.of_client(&identities, &providers, |_| false)
         };
         let names = |meters: &[Arc<Meter>]| meters.iter().map(|m| m.who.clone()).collect::<Vec<_>>();
         let batch = of(&[("ip", "10.1.2.3"), ("sasl", "batch")]);
@@ -179,7 +188,7 @@ mod tests {
         let rules = ActiveLimits::new(&[limit("each", LimitSubject::EachIdentity("sasl".to_owned()))]);
         let connect = |name: String| {
             let identities: Identities = Arc::from([Id::new("sasl", name)]);
-            rules.of_client(&identities, &Providers::default()).remove(0)
+            rules.of_client(&identities, &Providers::default(), |_| false).remove(0)
         };
         let large_multi = Cost { writes: 50_000, ..Cost::default() };
         connect("batch".to_owned()).charge(&large_multi, clock::mono());
@@ -192,7 +201,7 @@ mod tests {
         let rules = ActiveLimits::new(&[limit("each", LimitSubject::EachIdentity("ip".to_owned()))]);
         for n in 0..10 * MIN_SWEEP_SIZE {
             let identities: Identities = Arc::from([Id::new("ip", format!("10.0.{}.{}", n / 256, n % 256))]);
-            assert_eq!(rules.of_client(&identities, &Providers::default()).len(), 1);
+            assert_eq!(rules.of_client(&identities, &Providers::default(), |_| false).len(), 1);
         }
         assert!(rules.per_identity_meters.lock().meters.len() <= MIN_SWEEP_SIZE);
     }

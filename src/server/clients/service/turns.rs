@@ -56,9 +56,8 @@ impl ClientService {
     /// exceeds a limit on the number of connections.
     fn update_meters(&self, state: &mut ClientState, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
         let Some(serving) = self.state.serving_for(conn) else { return true };
-        let providers = &serving.shared.config().providers;
         let rules = self.fair_share().rules();
-        let Err(meter) = state.update_meters(&rules, conn.identities(), providers, connects) else {
+        let Err(meter) = state.update_meters(&rules, conn, &serving.shared, connects) else {
             return true;
         };
         meter.rule.record_reached(
