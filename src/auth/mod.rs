@@ -33,6 +33,7 @@ pub(crate) use x509::is_subject as is_x509_subject;
 use crate::config::Secret;
 use crate::limits::QUOTED_INPUT;
 use crate::types::Id;
+use parking_lot::RwLock;
 use reason::Reason;
 use sasl::{AuthRefusal, Mechanism, SaslLogin};
 use std::net::IpAddr;
@@ -41,6 +42,22 @@ use zeroize::Zeroizing;
 
 /// The identities of a connection, in the order in which they were added.
 pub type Identities = Arc<[Id]>;
+
+/// The names of the SASL super users. All clones share one list, so a reload reaches each of them.
+#[derive(Clone, Debug, Default)]
+pub struct SuperUsers(Arc<RwLock<Vec<String>>>);
+
+impl SuperUsers {
+    pub(crate) fn set(&self, names: &[String]) {
+        *self.0.write() = names.to_vec();
+    }
+}
+
+impl From<Vec<String>> for SuperUsers {
+    fn from(names: Vec<String>) -> SuperUsers {
+        SuperUsers(Arc::new(RwLock::new(names)))
+    }
+}
 
 /// The enabled authentication schemes and their settings. Corresponds to ZooKeeper's `ProviderRegistry`.
 #[derive(Clone, Debug, Default)]
@@ -56,7 +73,7 @@ pub struct Providers {
     /// Whether ACL checks are disabled (`skipACL=yes`).
     pub skip_acl: bool,
     /// The SASL super users, from `superUser` and `superUser.*`.
-    pub super_users: Vec<String>,
+    pub super_users: SuperUsers,
     /// The DIGEST-MD5 users.
     pub password_users: Vec<String>,
     /// An ID that matches every SASL user when it appears in an ACL (`letAnySaslUserDoX`).
@@ -126,12 +143,12 @@ impl Providers {
     ///
     /// An entry matches the user's ID, as in ZooKeeper, or the full principal. ZooKeeper never offers both
     /// mechanisms, so an entry for a DIGEST-MD5 user is not extended to a principal with the same short name.
-    fn is_super_user(&self, login: &SaslLogin) -> bool {
+    pub(crate) fn is_super_user(&self, login: &SaslLogin) -> bool {
         let fits_mechanism =
             |entry| login.mechanism == Mechanism::DigestMd5 || !self.password_users.contains(entry);
         [&login.id, &login.principal]
             .into_iter()
-            .any(|name| self.super_users.contains(name) && fits_mechanism(name))
+            .any(|name| self.super_users.0.read().contains(name) && fits_mechanism(name))
     }
 
     fn digest_identities(&self, algorithm: DigestAlgorithm, auth: &[u8]) -> Vec<Id> {

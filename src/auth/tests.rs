@@ -63,7 +63,7 @@ fn login(mechanism: Mechanism, principal: &str, id: &str) -> SaslLogin {
 #[test]
 fn super_users_are_ids_or_full_principals() {
     let p = Providers {
-        super_users: vec!["zk/h@R".into(), "admin".into(), "hbase".into()],
+        super_users: vec!["zk/h@R".to_owned(), "admin".to_owned(), "hbase".to_owned()].into(),
         password_users: vec!["admin".into()],
         ..providers()
     };

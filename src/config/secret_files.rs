@@ -38,6 +38,7 @@ pub(crate) fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretF
     for keytab in [&settings.auth.kerberos_keytab, &settings.admin.auth.kerberos_keytab] {
         files.extend(keytab.clone().map(|path| (path, "a keytab")));
     }
+    files.extend(settings.auth.session_secret_file.clone().map(|path| (path, "a file with session secrets")));
     for side in [&settings.tls.client, &settings.tls.quorum, &settings.metrics.tls] {
         files.extend(stores(side));
     }

@@ -27,6 +27,7 @@ use super::service::{CloseReason, NetEvent, Service};
 use super::task::ConnectionTask;
 use super::waker::{KillReason, TaskWaker};
 use crate::auth::sasl::AuthRefusal;
+use crate::tls::revocable::Revocable;
 use crate::tls::unify::{DetectedProtocol, detect};
 use crate::tls::{ServerTls, X509Identity};
 
@@ -54,7 +55,7 @@ pub(crate) enum PortSecurity {
 /// A stream that is ready to carry frames.
 enum NegotiatedStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<EagerStream>>, Option<X509Identity>),
+    Tls(Box<TlsStream<Revocable<EagerStream>>>, Option<X509Identity>),
 }
 
 /// The reason why a connection ended before it could carry frames.

@@ -82,11 +82,12 @@ mod tests {
     #[tokio::test]
     async fn a_signal_is_delivered_and_does_not_kill_the_process() {
         let mut signals = Signals::new().expect("handlers");
+        // A reload that is requested during startup must still be pending afterwards.
+        kill_process(getpid(), Number::HUP).expect("sent");
         kill_process(getpid(), Number::TERM).expect("sent");
         assert_eq!(signals.next_shutdown().await, ShutdownSignal::Terminate);
         kill_process(getpid(), Number::INT).expect("sent");
         assert_eq!(signals.next_shutdown().await, ShutdownSignal::Interrupt);
-        kill_process(getpid(), Number::HUP).expect("sent");
         assert_eq!(signals.next().await, SignalRequest::Reload);
         kill_process(getpid(), Number::TERM).expect("sent");
         assert_eq!(signals.next().await, SignalRequest::Shutdown(ShutdownSignal::Terminate));

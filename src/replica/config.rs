@@ -13,6 +13,7 @@ use crate::limits::{
     PARTS_AT_ONCE, SHORTEST_LAG_LIMIT_MS,
 };
 use crate::proto::ErrorCodes;
+use crate::session::SessionPasswords;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, mutant};
 use std::sync::Arc;
@@ -80,6 +81,8 @@ pub struct ReplicaConfig {
     pub enforcement: Enforcement,
     /// The access policies, which a reload can replace.
     pub access: Arc<AccessControl>,
+    /// The secrets for session passwords, which the I/O layer reads from `sessionSecret.file`.
+    pub passwords: Arc<SessionPasswords>,
     /// `znode.container.checkIntervalMs`.
     pub container_interval: Duration,
     /// The minimum interval between two deletions of containers or TTL znodes.
@@ -159,6 +162,7 @@ impl ReplicaConfig {
             providers: providers(s),
             enforcement: Enforcement::of(&s.auth),
             access: Arc::new(AccessControl::new(&s.access)),
+            passwords: Arc::default(),
             container_interval: Duration::from_millis(u64::from(s.tree.container_check_interval_ms)),
             container_spacing: Duration::from_millis(
                 60_000 / u64::from(s.tree.container_max_per_minute.max(1)),
@@ -190,7 +194,7 @@ fn providers(s: &Settings) -> Providers {
             || class("X509AuthenticationProvider"),
         sasl,
         skip_acl: auth.skip_acl,
-        super_users: auth.super_users.clone(),
+        super_users: auth.super_users.clone().into(),
         password_users: s.password_users().into_iter().map(str::to_owned).collect(),
         any_sasl_user: auth.let_any_sasl_user_do_x.clone(),
         short_names: auth.compare_short_name,

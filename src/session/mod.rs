@@ -12,11 +12,16 @@
 
 mod id;
 mod reports;
+mod secrets;
 mod silence;
 mod tracker;
 
-pub(crate) use id::{SessionIdGenerator, password};
+pub(crate) use id::SessionIdGenerator;
+#[cfg(test)]
+pub(crate) use id::password;
 pub(crate) use reports::{LearnerReport, LearnerReports};
+pub use secrets::SessionPasswords;
+pub(crate) use secrets::SessionSecrets;
 pub(crate) use silence::SessionSilence;
 pub use tracker::EXPIRED_TIMEOUT;
 pub(crate) use tracker::{Session, SessionTracker};

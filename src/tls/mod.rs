@@ -16,6 +16,7 @@
 //! | [`keys`] | chooses among the keys of a key store |
 //! | [`watch`] | detects changes to those files |
 //! | [`renewal`] | decides whether changed files may replace the ones in use |
+//! | [`revocable`] | ends open connections whose certificate is revoked |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
 //! | [`trust`], [`hosts`] | verify certificate chains and host names |
 //! | [`peers`] | provides the certificate verifiers that rustls calls |
@@ -53,6 +54,7 @@ mod pss;
 pub mod quorum;
 pub(crate) mod refusal;
 pub(crate) mod renewal;
+pub mod revocable;
 mod revocation;
 pub mod server;
 mod signature;

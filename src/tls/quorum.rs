@@ -34,6 +34,7 @@ use super::client::ClientTls;
 use super::error::TlsError;
 use super::members::{self, LapseDetector};
 use super::renewal::{Audience, ReloadOutcome};
+use super::revocable::Revocable;
 use super::server::{ServerTls, TlsRole, X509Identity};
 use super::unify::{DetectedProtocol, detect_within};
 use crate::auth::reason::Reason;
@@ -126,7 +127,9 @@ impl QuorumTls {
     pub async fn connect(&self, stream: TcpStream, host: &str) -> Result<PeerStream, AuthRefusal> {
         match &self.connector {
             Some(connector) => {
-                let stream = connector.connect(stream, host).await?;
+                let mut stream = connector.connect(Revocable::new(stream), host).await?;
+                let (transport, connection) = stream.get_mut();
+                self.acceptor.peers().admit(transport, connection)?;
                 Ok(PeerStream::Tls(Box::new(TlsStream::Client(stream))))
             }
             None => Ok(PeerStream::Plain(stream)),
@@ -175,7 +178,7 @@ pub enum PeerStream {
     /// A plaintext connection.
     Plain(TcpStream),
     /// A TLS connection.
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<Revocable<TcpStream>>>),
 }
 
 impl PeerStream {

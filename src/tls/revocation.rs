@@ -40,6 +40,12 @@ impl RevocationList {
         &self.parsed
     }
 
+    /// Returns whether the list has the certificate's issuer and serial number. No signature is verified.
+    pub(super) fn mentions(&self, certificate: &Certificate<'_>) -> bool {
+        self.parsed.issuer() == certificate.issuer
+            && matches!(self.parsed.find_serial(certificate.serial), Ok(Some(_)))
+    }
+
     /// Returns the OID of the signature algorithm, and the time at which the list expires.
     fn header(&self) -> Result<(&[u8], i64), Malformed> {
         let mut fields = Der(&self.der).expect(SEQUENCE)?.children().expect(SEQUENCE)?.children();

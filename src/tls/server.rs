@@ -6,7 +6,7 @@
 //!   sees a mix of old and new.
 //! * A reload discards all resumable TLS sessions, so a client whose certificate was revoked cannot resume
 //!   its session.
-//! * A resumed session undergoes the same host, identity and expiry checks as a full handshake.
+//! * A resumed session undergoes the same host, identity, expiry and revocation checks as a full handshake.
 //! * Handshakes have a timeout, and the number in progress is limited. A connection beyond that limit is
 //!   rejected immediately.
 
@@ -33,6 +33,7 @@ use super::material::Material;
 use super::peers::{ClientVerifier, MemberIdentities};
 use super::refusal;
 use super::renewal::{Audience, ReloadOutcome, Renewal};
+use super::revocable::{CertifiedPeers, Revocable};
 use super::trust::{Purpose, Trust};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
@@ -123,7 +124,7 @@ pub struct X509Identity {
 /// The state that is built from the files, and replaced as a whole on reload.
 struct LoadedTlsConfig {
     config: Arc<ServerConfig>,
-    /// `None` if client certificates are not requested (`clientAuth=none`).
+    /// `None` if client certificates are not requested (`clientAuth=none`) and there are no revocation lists.
     trust: Option<Arc<Trust>>,
     members: MemberIdentities,
     identity_warning: Once,
@@ -138,6 +139,7 @@ pub(crate) struct ServerTls {
     /// A copy of what `renewal` has in use, which can be read while that is locked for file I/O.
     material: ArcSwap<Material>,
     renewal: Mutex<Renewal>,
+    peers: CertifiedPeers,
     /// Each handshake in progress holds one of `limit` permits.
     permits: Semaphore,
     limit: usize,
@@ -167,6 +169,7 @@ impl ServerTls {
             current: ArcSwap::from_pointee(config),
             material: ArcSwap::new(Arc::clone(&material)),
             renewal: Mutex::new(renewal),
+            peers: CertifiedPeers::default(),
             permits: Semaphore::new(TLS_HANDSHAKES),
             limit: TLS_HANDSHAKES,
         };
@@ -199,6 +202,15 @@ impl ServerTls {
     /// Returns the keys and certificates in use.
     pub(crate) fn material(&self) -> Arc<Material> {
         self.material.load_full()
+    }
+
+    /// Returns the trust store and the revocation lists in use.
+    pub(crate) fn trust(&self) -> Option<Arc<Trust>> {
+        self.current.load().trust.clone()
+    }
+
+    pub(crate) fn peers(&self) -> &CertifiedPeers {
+        &self.peers
     }
 
     /// Returns whether `other` reads the same key store and the same trust store.
@@ -245,7 +257,7 @@ impl ServerTls {
         &self,
         stream: S,
         from: IpAddr,
-    ) -> Result<(TlsStream<S>, Option<X509Identity>), AuthRefusal>
+    ) -> Result<(TlsStream<Revocable<S>>, Option<X509Identity>), AuthRefusal>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -260,7 +272,7 @@ impl ServerTls {
         let current = self.current.load_full();
         let acceptor = TlsAcceptor::from(Arc::clone(&current.config));
         let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
-        let stream = match tokio::time::timeout(limit, acceptor.accept(stream)).await {
+        let mut stream = match tokio::time::timeout(limit, acceptor.accept(Revocable::new(stream))).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(e)) => return Err(refusal::from_io_error(&e)),
             Err(_) => {
@@ -271,6 +283,8 @@ impl ServerTls {
             }
         };
         let identity = self.identity(&current, stream.get_ref().1, from)?;
+        let (transport, connection) = stream.get_mut();
+        self.peers.admit(transport, connection)?;
         Ok((stream, identity))
     }
 
@@ -353,7 +367,9 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Load
             TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites")
         })?;
     let (verifier, trust) = match side.client_auth {
-        ClientAuth::None => (WebPkiClientVerifier::no_client_auth(), None),
+        ClientAuth::None if material.crls.is_empty() => (WebPkiClientVerifier::no_client_auth(), None),
+        // The lists still apply to outgoing connections and to the other ports.
+        ClientAuth::None => (WebPkiClientVerifier::no_client_auth(), Trust::new(material).ok()),
         asked if material.roots.is_empty() => {
             let key = format!("{prefix}trustStore.location is not set, and {prefix}clientAuth is {asked:?}");
             return Err(TlsError::config(

@@ -566,3 +566,34 @@ fn configuration_errors_name_the_setting_or_file() {
     bench.write("certificate.pem", &split(&two));
     assert!(why(&bench.side("certificate.pem")).contains("no private key"));
 }
+
+#[tokio::test]
+async fn only_a_revocation_by_its_own_ca_ends_an_open_connection() {
+    let bench = TlsFixture::new();
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
+    let client = ClientTls::new(&bench.client(), &TlsRole::Client).unwrap().0;
+    let enforce = |list: String| {
+        let side = TlsSide { crl_path: vec![bench.write("list.pem", &list)], ..bench.server() };
+        let other_port = ServerTls::new(&side, TlsRole::Client).unwrap().0;
+        server.peers().enforce(&[other_port.trust().unwrap()]).len()
+    };
+    let (ours, theirs) = tokio::io::duplex(64 << 10);
+    let (accepted, connected) =
+        tokio::join!(server.accept(ours, peer_address()), client.connect(theirs, "localhost"));
+    let mut ours = accepted.unwrap().0;
+    let mut theirs = connected.unwrap();
+    let expired = bench.ca.revoke(8, 2026);
+    let namesake = authority("the authority").revoke(7, 2099);
+    for list in [expired, namesake, authority("another authority").revoke(7, 2099)] {
+        assert_eq!(enforce(list), 0);
+        theirs.write_u8(1).await.unwrap();
+        theirs.flush().await.unwrap();
+        assert_eq!(ours.read_u8().await.unwrap(), 1);
+    }
+    let idle = tokio::spawn(async move { ours.read_u8().await });
+    tokio::task::yield_now().await;
+    assert_eq!(enforce(bench.ca.revoke(7, 2099)), 1);
+    let read = tokio::time::timeout(std::time::Duration::from_secs(60), idle).await.unwrap().unwrap();
+    assert!(read.unwrap_err().to_string().contains("revoked"));
+    assert_eq!(reason(handshake_with_host(&server, &client, "localhost").await.0), Reason::TlsRevoked);
+}

@@ -257,6 +257,28 @@ impl Trust {
     }
 }
 
+/// Returns whether a list of any of `trusts` revokes a chain that a handshake has accepted. Unlike in
+/// [`Trust::verify`], an unknown status does not count.
+pub(super) fn is_revoked(trusts: &[Arc<Trust>], chain: &[CertificateDer<'_>]) -> bool {
+    let [own, issuers @ ..] = chain else { return false };
+    let mut lists = trusts.iter().flat_map(|trust| &trust.crls);
+    if !lists.any(|list| chain.iter().any(|der| parse(der).is_ok_and(|shown| list.mentions(&shown)))) {
+        return false;
+    }
+    // The entry may be from another CA with the same name, or for a certificate that the peer does not depend on.
+    // Only a path can show that.
+    let now = clock::wall_ms().div_euclid(1000);
+    let revokes = |link: &[Vec<u8>]| {
+        let (Ok(certificate), Ok(issuer)) = (parse(&link[0]), parse(&link[1])) else { return false };
+        trusts.iter().any(|trust| {
+            let status = revocation::check(&trust.crls, &certificate, &issuer, now, &trust.algorithms);
+            matches!(status, Err(CertificateError::Revoked))
+        })
+    };
+    let paths: Vec<_> = trusts.iter().filter_map(|trust| trust.path(own, issuers, now).ok()).collect();
+    paths.is_empty() || paths.iter().flat_map(|path| path.windows(2)).any(revokes)
+}
+
 fn parse(der: &[u8]) -> Result<Certificate<'_>, CertificateError> {
     Certificate::read(der).map_err(|_| CertificateError::BadEncoding)
 }

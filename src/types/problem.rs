@@ -150,6 +150,9 @@ kinds! {
     RequestsQueued "requests_queued" Warning Advisory
         "many requests are waiting to be processed",
         "find the busiest client on the Usage page, and set a limit for it";
+    OldSessionSecret "old_session_secret" Warning Advisory
+        "some sessions have a password from an older session secret",
+        "keep that secret in sessionSecret.file until their clients have reconnected, as in a rolling restart";
     AclsDisabled "acls_disabled" Warning Advisory
         "ACLs are not checked, so every client has full access",
         "remove skipACL from the configuration";

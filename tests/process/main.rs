@@ -24,6 +24,7 @@ mod lifecycle;
 mod long_requests;
 mod metrics;
 mod platform;
+mod reload;
 mod rescue;
 mod shell;
 #[path = "../support/mod.rs"]

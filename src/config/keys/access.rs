@@ -103,6 +103,12 @@ table! {
             "sessionsWithoutLogin.maxBytes" "zookeeper.sessionsWithoutLogin.maxBytes" int(1024, 1 << 20), "163840" "bytes" WORKS, "When SASL authentication is required, the maximum number of bytes that a connection may \
                  send before it has authenticated. At most 1 MiB. The default is enough for two large \
                  Active Directory tickets.";
+        CLOSE_EXPIRED_CREDENTIALS: bool =
+            "closeExpiredCredentials" "zookeeper.closeExpiredCredentials" BOOL, "false" "" WORKS, "Oxkeeper only. Close a client's connection within about a minute after its Kerberos ticket or \
+                 certificate has expired. The client authenticates again and keeps its session.";
+        SESSION_SECRET_FILE: PathBuf =
+            "sessionSecret.file" "zookeeper.sessionSecret.file" PATH, "" "" WORKS, "Oxkeeper only. File with the secrets from which session passwords are derived, one on each \
+                 line. It must be the same on all members. See security.md before you change it.";
         KERBEROS_ALLOWED_REALMS: Vec<String> =
             "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, "Realms whose principals may authenticate. The list must include the server's own realm. If \
                  unset, principals from every trusted realm may authenticate. In that case, a \

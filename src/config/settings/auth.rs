@@ -84,6 +84,10 @@ pub struct AuthSettings {
     /// `fips-mode`, or `None` if it is not set explicitly. Only an explicit `true` disables DIGEST-MD5,
     /// although the key defaults to `true`.
     pub explicit_fips_mode: Option<bool>,
+    /// `closeExpiredCredentials`.
+    pub close_expired_credentials: bool,
+    /// `sessionSecret.file`.
+    pub session_secret_file: Option<PathBuf>,
     /// `requireKerberosConfig`.
     pub require_kerberos_config: bool,
 }
@@ -130,6 +134,8 @@ impl AuthSettings {
             without_login_bytes: given.number(keys::SESSIONS_WITHOUT_LOGIN_MAX_BYTES),
             kerberos_allowed_realms: given.list(keys::KERBEROS_ALLOWED_REALMS),
             explicit_fips_mode: given.has(keys::FIPS_MODE).then(|| given.flag(keys::FIPS_MODE)),
+            close_expired_credentials: given.flag(keys::CLOSE_EXPIRED_CREDENTIALS),
+            session_secret_file: given.path(keys::SESSION_SECRET_FILE),
             require_kerberos_config: given.flag(keys::REQUIRE_KERBEROS_CONFIG),
         }
     }

@@ -41,9 +41,12 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applie
     let codes = shared.config.error_codes;
     let bytes = match origin.op {
         // A new session is answered with a connect response, which has no reply header.
-        OpCode::CreateSession if code == Code::Ok => {
-            Some(connect::send_response(&origin.conn, SessionId(pending.record.header.client_id), false))
-        }
+        OpCode::CreateSession if code == Code::Ok => Some(connect::send_response(
+            shared,
+            &origin.conn,
+            SessionId(pending.record.header.client_id),
+            false,
+        )),
         // The leader refused to create the session. The client sees the same response as for an expired
         // session.
         OpCode::CreateSession => {

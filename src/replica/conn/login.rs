@@ -20,6 +20,7 @@
 //!   otherwise reconnect in a tight loop.
 
 use super::{Conn, ConnPhase};
+use crate::auth::is_super;
 use crate::auth::policy::Grants;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
@@ -114,9 +115,13 @@ pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep
 
 fn log_in(shared: &Shared, conn: &Conn, login: SaslLogin) {
     let login = Arc::new(login);
+    let mut is_super_user = conn.login.is_super_user.lock();
     // Policies may name the principal, so it must be known before the identities change.
     *conn.login.login.write() = Some(Arc::clone(&login));
-    conn.authenticate(shared, shared.config.providers.login_identities(&login));
+    let identities = shared.config.providers.login_identities(&login);
+    *is_super_user = is_super(&identities);
+    conn.authenticate(shared, identities);
+    drop(is_super_user);
     let principal = Some(login.principal.as_str());
     shared.note(&Event::Authenticated { conn, scheme: "sasl", principal, refused: None });
 }
@@ -181,8 +186,13 @@ pub(crate) fn mark_rejected(conn: &Conn) {
 /// with it, so that the client keeps no lock.
 pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
     let Some(refusal) = conn.denial(shared) else { return false };
-    note_refusal(shared, conn, "", &refusal);
-    conn.login.rejected.store(has_required_scheme(shared, conn), Ordering::Release);
+    // A client that has not authenticated as required could not close a session that it has resumed either.
+    let owns_session = conn.login.new_session.load(Ordering::Relaxed) || has_required_scheme(shared, conn);
+    conn.login.rejected.store(owns_session, Ordering::Release);
+    // A connection stays in the table until its socket has closed, and must be reported only once.
+    if conn.phase() != ConnPhase::Closed {
+        note_refusal(shared, conn, "", &refusal);
+    }
     conn.close_after_flush();
     conn.wake();
     true

@@ -1,9 +1,9 @@
 //! The state of a connection's authentication, which [`super::login`] reads and updates.
 
 use crate::auth::sasl::SaslLogin;
-use parking_lot::RwLock;
-use std::sync::Arc;
+use parking_lot::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 #[derive(Default)]
 pub(crate) struct LoginState {
@@ -20,6 +20,11 @@ pub(crate) struct LoginState {
     /// The number of SASL failures that have counted against the allowance of `allowSaslFailedClients`.
     pub(super) tolerated_failures: AtomicU32,
     pub(super) login: RwLock<Option<Arc<SaslLogin>>>,
+    /// Whether `superUser` listed the client when that was last checked. This is locked before any other lock of
+    /// the connection, and throughout an authentication, which therefore cannot miss a reload.
+    pub(super) is_super_user: Mutex<bool>,
+    pub(super) certificate_expiry: OnceLock<i64>,
+    pub(super) secret_fingerprint: OnceLock<u32>,
 }
 
 impl LoginState {

@@ -30,6 +30,7 @@ mod login_state;
 mod permissions;
 mod policy;
 mod reconnect;
+mod review;
 mod verdicts;
 mod withheld;
 
@@ -370,7 +371,7 @@ impl Conn {
     }
 
     /// Returns whether the client opened a new session and was then rejected, because it failed the required
-    /// authentication or exceeded its connection limit. The node ends such a session on
+    /// authentication or exceeded its connection limit, or whether it is denied. The node ends such a session on
     /// [`Input::Disconnected`](super::Input::Disconnected).
     pub(crate) fn is_rejected(&self) -> bool {
         self.login.is_rejected()

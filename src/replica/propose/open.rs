@@ -58,7 +58,7 @@ impl Admitter {
         // session's timeout now, so that it does not expire only because the server is busy. A connect
         // request counts only if it has the right password.
         let heard = match &input {
-            Deferred::Client(Input::Connect { request, .. }) => verified_session_id(request),
+            Deferred::Client(Input::Connect { request, .. }) => verified_session_id(cx.shared, request),
             Deferred::Revalidation { touch, .. } => Some(touch.session),
             _ => None,
         };

@@ -24,7 +24,7 @@ use crate::replica::propose::Admitter;
 use crate::replica::request::{Origin, TxnSource};
 use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
 use crate::replica::shared::Shared;
-use crate::session::{Session, password};
+use crate::session::Session;
 use crate::types::{SessionId, Zxid, mutant};
 use std::sync::Arc;
 
@@ -156,7 +156,7 @@ fn resume(
 ) {
     // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
     // current connection.
-    let Some(id) = verified_session_id(request) else {
+    let Some(id) = verified_session_id(cx.shared, request) else {
         return refuse(cx, &conn, SessionId(request.session_id));
     };
     // This succeeds only if this server tracks the session and the session is not closing.
@@ -312,7 +312,7 @@ pub(crate) fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Sess
 fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     let id = session.id;
     conn.set_session(session);
-    send_response(&conn, id, cx.role.is_read_only());
+    send_response(cx.shared, &conn, id, cx.role.is_read_only());
     cx.wakeups.add(&conn);
     cx.sessions.set_holder(id, conn, since);
 }
@@ -327,12 +327,14 @@ fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
 }
 
 /// Queues the connect response that establishes the session, and returns its size in bytes.
-pub(crate) fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
+pub(crate) fn send_response(shared: &Shared, conn: &Conn, id: SessionId, read_only: bool) -> usize {
     let timeout = conn.session().map_or(0, |session| session.timeout_ms());
+    let (password, fingerprint) = shared.config.passwords.issue(id);
+    conn.set_secret_fingerprint(fingerprint);
     let response = ConnectResponse {
         timeout: i32::try_from(timeout).unwrap_or(i32::MAX),
         session_id: id.0,
-        password: password(id),
+        password,
         read_only: conn.read_only_byte().map(|_| read_only),
     };
     let queued = conn.push(|out| {
@@ -349,25 +351,7 @@ pub(crate) fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usiz
 
 /// Returns the id of the session that the client wants to resume, if the request has the right password for
 /// it.
-pub(crate) fn verified_session_id(request: &ConnectRequest) -> Option<SessionId> {
+pub(crate) fn verified_session_id(shared: &Shared, request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
-    constant_time_eq(&request.password, &password(id)).then_some(id)
-}
-
-/// Compares two byte strings in a time that does not depend on where they differ.
-fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |difference, (x, y)| difference | (x ^ y)) == 0
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn passwords_compare() {
-        assert!(constant_time_eq(b"abc", b"abc"));
-        assert!(!constant_time_eq(b"abc", b"abd"));
-        assert!(!constant_time_eq(b"abc", b"ab"));
-        assert!(!constant_time_eq(b"", b"a"));
-    }
+    shared.config.passwords.accepts(id, &request.password).then_some(id)
 }

@@ -9,7 +9,7 @@ use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness {
     NodeHarness::new(|config| {
         config.providers.sasl = true;
-        config.providers.super_users = vec!["zk@R".to_owned()];
+        config.providers.super_users = vec!["zk@R".to_owned()].into();
         let schemes = schemes.map(|list| list.iter().map(|s| (*s).to_owned()).collect());
         config.enforcement = Enforcement { schemes, keep_failed };
     })
@@ -217,4 +217,55 @@ fn a_session_that_was_renewed_outlives_the_refusal() {
     assert_eq!(response.map(|r| r.session_id), Some(id.0), "the session is still alive");
     log_in(&mut w, &c, "hdfs@R");
     assert_eq!(w.ask(&c, OpCode::GetData, &get("/mine", false)).0.err, 0);
+}
+
+/// Reports the connection as closed, and returns whether its session can then be resumed.
+fn session_outlives(w: &mut NodeHarness, conn: &Arc<Conn>) -> bool {
+    let id = conn.session_id();
+    w.node.handle(Input::Disconnected { conn: conn.clone() }, w.now);
+    w.connect_as(id.0, crate::session::password(id).to_vec()).1.unwrap().session_id == id.0
+}
+
+#[test]
+fn changed_super_users_apply_to_open_connections() {
+    let mut w = world(None, false);
+    let [former, future, rescued] = ["zk@R", "ann@R", "bob@R"].map(|principal| {
+        let conn = w.connect();
+        log_in(&mut w, &conn, principal);
+        conn
+    });
+    assert!(rescued.grant_super());
+    let clone = w.shared.config().providers.clone();
+    clone.super_users.set(&["ann@R".to_owned()]);
+    for conn in [&future, &rescued] {
+        conn.review_super_user(&w.shared);
+        assert!(conn.identities().contains(&Id::new("super", "")));
+        assert_eq!(conn.phase(), ConnPhase::Established);
+    }
+    former.review_super_user(&w.shared);
+    assert_eq!(former.phase(), ConnPhase::Closed);
+    assert!(session_outlives(&mut w, &former));
+}
+
+#[test]
+fn expired_credentials_close_connections_in_turn_and_keep_the_sessions() {
+    let mut w = world(None, false);
+    let conns = [w.connect(), w.connect(), w.connect()];
+    let [ticket, certificate, unlimited] = &conns;
+    let SaslStep::Done { last, mut login } = done("ann@R") else { unreachable!() };
+    login.expires_at = Some(100);
+    assert_eq!(finish_sasl(&w.shared, ticket, 1, SaslStep::Done { last, login }), SaslProgress::LoggedIn);
+    certificate.set_certificate_expiry(100);
+    log_in(&mut w, unlimited, "bob@R");
+    for (now, expected) in [(100, vec![0]), (101, vec![0, 1, 2])] {
+        let mut closed = Vec::new();
+        for round in 0..60 {
+            conns.iter().for_each(|conn| conn.close_if_expired(&w.shared, now, round));
+            closed.push(conns.iter().filter(|conn| conn.phase() == ConnPhase::Closed).count());
+        }
+        closed.dedup();
+        assert_eq!(closed, expected);
+    }
+    assert_eq!(unlimited.phase(), ConnPhase::Established);
+    assert!(session_outlives(&mut w, ticket) && session_outlives(&mut w, certificate));
 }

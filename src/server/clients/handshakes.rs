@@ -29,6 +29,7 @@ pub(crate) fn secured(
 ) {
     conn.set_encrypted();
     if let Some(identity) = identity {
+        conn.set_certificate_expiry(identity.not_after);
         conn.add_identities(x509_identities(&identity.name, tls.super_user.as_deref()));
         if let Some(audit) = audit {
             audit.trail().wait_for_unreserved_space();

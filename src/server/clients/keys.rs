@@ -1,8 +1,10 @@
 //! Tracks the TLS keys and certificates of all ports, so that they can be reloaded and their problems reported.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use tracing::warn;
 
 use super::tls::{CLIENT, SecureClients};
 use crate::os::clock;
@@ -46,10 +48,24 @@ impl TlsKeys {
     pub(crate) fn register_quorum_tls(&self, quorum: &Arc<QuorumTls>, is_watched: bool) {
         let tls = Arc::clone(self.quorum.get_or_init(|| Arc::clone(quorum)).acceptor());
         self.ports.lock().push(TlsPort { name: QUORUM, is_watched, tls });
+        self.enforce_revocations();
     }
 
     pub(crate) fn register_http_tls(&self, name: &'static str, tls: &Arc<ServerTls>) {
         self.ports.lock().push(TlsPort { name, is_watched: true, tls: Arc::clone(tls) });
+        self.enforce_revocations();
+    }
+
+    /// Applies the revocation lists of each port to the open and future connections of all ports.
+    fn enforce_revocations(&self) {
+        // The lock is held throughout, so that a concurrent call cannot bring older lists back.
+        let ports = self.ports.lock();
+        let trusts: Vec<_> = ports.iter().filter_map(|port| port.tls.trust()).collect();
+        for port in ports.iter() {
+            for subject in BTreeSet::from_iter(port.tls.peers().enforce(&trusts)) {
+                warn!(port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
+            }
+        }
     }
 
     pub(super) fn ports(&self) -> Vec<TlsPort> {
@@ -58,11 +74,13 @@ impl TlsKeys {
 
     /// Loads the changed files of a port. Ports that share the members' files also share their stricter test.
     pub(super) fn poll(&self, port: &TlsPort) -> ReloadOutcome {
-        match self.quorum.get() {
+        let outcome = match self.quorum.get() {
             Some(quorum) if Arc::ptr_eq(quorum.acceptor(), &port.tls) => quorum.poll(),
             Some(quorum) if quorum.acceptor().has_same_stores(&port.tls) => port.tls.poll(&quorum.audience()),
             _ => port.tls.poll(&Audience::Clients),
-        }
+        };
+        self.enforce_revocations();
+        outcome
     }
 
     /// Returns the name of each port that has a certificate, and that certificate's expiry as Unix time in

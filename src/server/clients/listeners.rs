@@ -1,6 +1,7 @@
 //! The state that the listeners of the two client ports share with the rest of the server.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -16,6 +17,8 @@ pub(crate) struct ClientListeners {
     secure: Arc<Registry<Conn>>,
     /// The address that the latest reconfiguration assigned to the plaintext client port.
     client_port_moves: watch::Sender<Option<ClientAddress>>,
+    /// `closeExpiredCredentials`.
+    closes_expired: AtomicBool,
 }
 
 impl ClientListeners {
@@ -23,14 +26,24 @@ impl ClientListeners {
         let client = &settings.client;
         let registry =
             || Registry::new(client.max_client_cnxns, client.max_cnxns, client.sessionless_cnxn_timeout);
-        ClientListeners { plain: registry(), secure: registry(), client_port_moves: watch::Sender::new(None) }
+        ClientListeners {
+            plain: registry(),
+            secure: registry(),
+            client_port_moves: watch::Sender::new(None),
+            closes_expired: AtomicBool::new(settings.auth.close_expired_credentials),
+        }
     }
 
-    /// Applies the connection limits (`maxClientCnxns` and `maxCnxns`) after a reload.
+    /// Applies `maxClientCnxns`, `maxCnxns` and `closeExpiredCredentials` after a reload.
     pub(crate) fn apply_settings(&self, settings: &Settings) {
+        self.closes_expired.store(settings.auth.close_expired_credentials, Ordering::Relaxed);
         for registry in self.registries() {
             registry.set_limits(settings.client.max_client_cnxns, settings.client.max_cnxns);
         }
+    }
+
+    pub(crate) fn closes_expired(&self) -> bool {
+        self.closes_expired.load(Ordering::Relaxed)
     }
 
     /// Returns the connections of the TLS port if `secure` is set, and those of the plaintext port otherwise.

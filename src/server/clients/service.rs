@@ -362,6 +362,12 @@ impl Service for ClientService {
     fn answer_word(&self, conn: &Arc<Conn>, word: [u8; 4], argument: &[u8]) -> WordAnswer {
         let Some(word) = Word::parse(word) else { return WordAnswer::default() };
         self.metrics.stats.packets_received.inc();
+        if let Some(shared) = self.state.shared()
+            && let Some(refusal) = conn.denial(shared)
+        {
+            note_refusal(shared, conn, "", &refusal);
+            return WordAnswer::default();
+        }
         let source = WordSource::new(&self.monitor, conn);
         let answer = self
             .audited_word(conn, word, || self.monitor.words().answer(word, argument, &source, clock::mono()));

@@ -1,22 +1,27 @@
 //! Watches the certificates, the keytabs and the permissions of secret files while the server runs, and records
-//! their problems.
+//! their problems. Also closes the connections whose credentials are no longer good.
 //!
 //! # Invariants
 //!
 //! * No check runs on a thread that serves connections, and an unreachable KDC does not delay a reload.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::task::{JoinHandle, spawn_blocking};
 
+use super::session_secrets;
 use crate::config::Settings;
 use crate::kerberos::poll_keytabs;
 use crate::limits::TLS_RELOAD_MS;
+use crate::os::clock;
 use crate::os::secrecy::exposed;
+use crate::replica::close_if_denied;
 use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::clients::key_reload;
 use crate::server::clients::keys::TlsKeys;
+use crate::server::state::ServerState;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
 use crate::types::problem::{Problem, ProblemKind};
 
@@ -41,6 +46,29 @@ pub(crate) fn watch(
     })];
     tasks.extend(logins.map(|logins| repeat(monitor, ProblemSource::Kerberos, move || logins.problems())));
     tasks
+}
+
+/// Starts the periodic check of the open connections, which runs until its task is aborted.
+pub(crate) fn watch_connections(state: Arc<ServerState>, monitor: &Arc<ServerMonitor>) -> JoinHandle<()> {
+    let rounds = Arc::new(AtomicU64::new(0));
+    repeat(monitor, ProblemSource::Connections, move || {
+        let Some(shared) = state.shared() else { return Vec::new() };
+        // A client can become denied without a reload, by joining a group.
+        if !shared.config().access.rules().settings.denied.is_empty() {
+            for conn in shared.connections() {
+                close_if_denied(shared, &conn);
+            }
+        }
+        // During an election, a disconnected client would have nowhere to resume its session.
+        if state.listeners().closes_expired() && state.serving().is_some() {
+            let round = rounds.fetch_add(1, Ordering::Relaxed);
+            let now = clock::wall_ms() / 1000;
+            for conn in shared.connections() {
+                conn.close_if_expired(shared, now, round);
+            }
+        }
+        session_secrets::problem(shared).into_iter().collect()
+    })
 }
 
 fn repeat(

@@ -10,6 +10,7 @@ pub(crate) mod ports;
 pub(crate) mod preflight;
 pub(crate) mod private_tmp;
 pub(crate) mod reload;
+pub(crate) mod session_secrets;
 pub(crate) mod systemd;
 pub(crate) mod warnings;
 pub(crate) mod watchdog;

@@ -23,7 +23,7 @@ use crate::server::admin;
 use crate::server::auth::access;
 use crate::server::clients::tls::SecureClients;
 use crate::server::failure::ServerFailure;
-use crate::server::lifecycle::warnings;
+use crate::server::lifecycle::{session_secrets, warnings};
 use crate::server::runtime::start;
 use crate::server::telemetry::scrape::port;
 use crate::storage::recover::precheck_dirs;
@@ -48,6 +48,7 @@ pub(crate) fn failures(settings: &Settings) -> Vec<String> {
         }
         Err(why) => found.push(Err(why)),
     }
+    found.push(session_secrets::read(settings).map(drop));
     found.push(port::load_tls(settings).map(drop));
     found.extend(directories.map(Err));
     found.extend(unresolved_addresses(settings).map(Err));

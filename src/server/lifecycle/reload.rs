@@ -5,12 +5,14 @@
 //!
 //! * If a file cannot be read or is invalid, its previous contents stay in use and a warning is logged.
 //! * A reload closes only the connections of clients whose access it takes away.
+//! * A SIGHUP that arrives during recovery is handled as soon as the core runs.
 //! * Every changed setting that needs a restart is named in the log.
 
 use std::sync::Arc;
 
 use tracing::{info, warn};
 
+use super::session_secrets;
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
@@ -26,11 +28,13 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub(crate) const RELOADABLE_KEYS: [&str; 11] = [
+pub(crate) const RELOADABLE_KEYS: [&str; 15] = [
     keys::ACCESS.id(),
     keys::ADMIN_AUTH_OPERATE.id(),
     keys::ADMIN_AUTH_READ.id(),
     keys::ADMIN_AUTH_RESTORE.id(),
+    keys::CLOSE_EXPIRED_CREDENTIALS.id(),
+    keys::EXTRA_SUPER_USERS.id(),
     keys::FOUR_LETTER_WHITELIST.id(),
     keys::GLOBAL_OUTSTANDING_LIMIT.id(),
     keys::LIMITS.id(),
@@ -38,6 +42,8 @@ pub(crate) const RELOADABLE_KEYS: [&str; 11] = [
     keys::MAX_CNXNS.id(),
     keys::MEMORY_MAX_DATA_MB.id(),
     keys::POLICIES.id(),
+    keys::SESSION_SECRET_FILE.id(),
+    keys::SUPER_USER.id(),
 ];
 
 /// The result of rereading the configuration.
@@ -78,33 +84,37 @@ impl Reloader {
     /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on
     /// file I/O.
     pub(crate) fn apply(&self, read: &mut dyn FnMut() -> ReloadedConfig) {
-        let Some(audit) = &self.audit else { return self.apply_changes(&read()) };
+        let Some(audit) = &self.audit else {
+            self.apply_changes(&read());
+            return;
+        };
         // The audit record must come first, because reading the configuration already changes the log level.
         if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
             return warn!("reload: nothing was changed, because {why}");
         }
         let fresh = read();
-        self.apply_changes(&fresh);
+        let changes = self.apply_changes(&fresh);
         let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
-        audit.admin(
-            None,
-            None,
-            "reload",
-            code,
-            &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")),
-        );
+        let applied = changes.applied.join(", ");
+        let pending = changes.need_restart.join(", ");
+        let detail = format!("SIGHUP; changed keys: [{applied}]; need a restart: [{pending}]");
+        audit.admin(None, None, "reload", code, &detail);
     }
 
     /// Applies the new settings. The key stores, the trust stores and the keytab are checked even if the
     /// configuration has errors.
-    fn apply_changes(&self, fresh: &ReloadedConfig) {
+    fn apply_changes<'a>(&self, fresh: &'a ReloadedConfig) -> KeyChanges<'a> {
+        let (applied, need_restart) =
+            fresh.changed.iter().map(String::as_str).partition(|key| is_reloadable(key));
+        let mut changes = KeyChanges { applied, need_restart };
         match &fresh.settings {
             None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
             Some(settings) => {
                 self.groups.before_reload(settings);
                 self.apply_settings(settings);
                 self.groups.after_reload(settings);
-                log_changed_keys(&fresh.changed);
+                self.reload_session_secrets(settings, &mut changes.applied);
+                changes.log();
             }
         }
         key_reload::reload_all(&self.keys, self.monitor.metrics());
@@ -114,6 +124,18 @@ impl Reloader {
             Some(Err(why)) => warn!("reload: {why}"),
         }
         info!("reloaded");
+        changes
+    }
+
+    /// Rereads `sessionSecret.file`, which counts as applied only if other secrets are now in effect.
+    fn reload_session_secrets(&self, settings: &Settings, applied: &mut Vec<&str>) {
+        let Some(shared) = self.state.shared() else { return };
+        let key = keys::SESSION_SECRET_FILE.id();
+        applied.retain(|name| *name != key);
+        match session_secrets::reload(settings, shared) {
+            Ok(has_changed) => applied.extend(has_changed.then_some(key)),
+            Err(why) => warn!("reload: {}; the previous secrets stay in effect", why.text),
+        }
     }
 
     /// Applies the settings in [`RELOADABLE_KEYS`].
@@ -126,8 +148,11 @@ impl Reloader {
             shared.config().subtree_limits.set(&settings.fair_share);
             shared.config().memory.configure(settings.safety.data_capacity);
             shared.config().access.configure(&settings.access);
+            shared.config().providers.super_users.set(&settings.auth.super_users);
             for conn in shared.connections() {
-                close_if_denied(shared, &conn);
+                if !close_if_denied(shared, &conn) {
+                    conn.review_super_user(shared);
+                }
             }
         }
     }
@@ -137,15 +162,20 @@ fn is_reloadable(key: &str) -> bool {
     by_name(key).is_some_and(|row| RELOADABLE_KEYS.contains(&row.id()))
 }
 
-/// Logs which of the changed keys have taken effect and which need a restart.
-fn log_changed_keys(changed: &[String]) {
-    let (taken, later): (Vec<&str>, Vec<&str>) =
-        changed.iter().map(String::as_str).partition(|key| is_reloadable(key));
-    if !taken.is_empty() {
-        info!("reload: now in effect: {}", taken.join(", "));
-    }
-    if !later.is_empty() {
-        warn!("reload: these changes take effect only after a restart: {}", later.join(", "));
+/// The keys that a reload has found changed.
+struct KeyChanges<'a> {
+    applied: Vec<&'a str>,
+    need_restart: Vec<&'a str>,
+}
+
+impl KeyChanges<'_> {
+    fn log(&self) {
+        if !self.applied.is_empty() {
+            info!("reload: now in effect: {}", self.applied.join(", "));
+        }
+        if !self.need_restart.is_empty() {
+            warn!("reload: these changes take effect only after a restart: {}", self.need_restart.join(", "));
+        }
     }
 }
 

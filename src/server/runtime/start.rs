@@ -67,6 +67,7 @@ use crate::server::lifecycle::audit;
 use crate::server::lifecycle::credentials;
 use crate::server::lifecycle::private_tmp;
 use crate::server::lifecycle::reload::Reloader;
+use crate::server::lifecycle::session_secrets;
 use crate::server::lifecycle::warnings;
 use crate::server::lifecycle::watchdog::Watchdog;
 use crate::server::state::{ServerState, Serving};
@@ -241,6 +242,7 @@ impl Starting {
         facts.set_bound_ports(plain.as_ref().map(|b| b.port), secure.as_ref().map(|b| b.port));
         warn_if_file_limit_is_low(&settings, open_files);
         let mut replica = replica_config(&settings)?;
+        replica.passwords = Arc::new(session_secrets::load(&settings)?);
         replica.output_pressure = Some(components.admission.output_budget().pressure());
         replica.providers.default_realm = names.default_realm().map(str::to_owned);
         warnings::warn_all(&settings, &metrics)?;
@@ -256,6 +258,7 @@ impl Starting {
             service.logins().cloned(),
             &components.monitor,
         );
+        tasks.push(credentials::watch_connections(Arc::clone(&components.state), &components.monitor));
         for bound in [plain, secure].into_iter().flatten() {
             tasks.extend(bound.open(&settings, &service)?);
         }

@@ -20,6 +20,7 @@ use crate::types::problem::{Problem, Urgency};
 pub(crate) enum ProblemSource {
     Files,
     Kerberos,
+    Connections,
 }
 
 /// Everything that is needed to report on the server. It works even before the server has begun to serve.

@@ -15,7 +15,7 @@ fn providers() -> Providers {
         super_digest: Some(Secret::new(generate_digest(DigestAlgorithm::Sha1, "super:the secret"))),
         x509: true,
         sasl: true,
-        super_users: vec!["admin@ZK.TEST".to_owned()],
+        super_users: vec!["admin@ZK.TEST".to_owned()].into(),
         ..Providers::default()
     }
 }

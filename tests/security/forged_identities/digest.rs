@@ -62,7 +62,8 @@ fn valid_login(user: &str, password: &str) -> SaslLogin {
 pub fn cases(table: &mut Table) {
     assert_eq!(valid_login("bob", "b secret").id, "bob");
     // As in ZooKeeper, the id `super` matches every `sasl` ACL entry, and `superUser` may name it.
-    let providers = Providers { sasl: true, super_users: vec!["super".into()], ..Providers::default() };
+    let providers =
+        Providers { sasl: true, super_users: vec!["super".to_owned()].into(), ..Providers::default() };
     let login = valid_login("super", "s secret");
     assert!(providers.matches("sasl", &login.id, "anybody@ELSE"));
     assert!(providers.login_identities(&login).iter().any(|id| id.scheme == "super"));

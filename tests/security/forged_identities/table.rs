@@ -90,7 +90,12 @@ impl Table {
 fn excess_privilege(login: &SaslLogin) -> Option<String> {
     let providers = Providers {
         sasl: true,
-        super_users: vec!["zookeeper/localhost@ZK.TEST".into(), "super".into(), "admin@ZK.TEST".into()],
+        super_users: vec![
+            "zookeeper/localhost@ZK.TEST".to_owned(),
+            "super".to_owned(),
+            "admin@ZK.TEST".to_owned(),
+        ]
+        .into(),
         ..Providers::default()
     };
     let ids = providers.login_identities(login);

@@ -28,10 +28,12 @@ impl Ports {
 }
 
 /// Starts a server that uses a different certificate on each of its three TLS ports.
-fn start(pki: &Pki) -> (Server, Ports) {
+fn start(pki: &Pki, lines: &[String]) -> (Server, Ports) {
     let (spec, client) = pki.spec("server.pem", "ca.pem");
     let ports = Ports { client, admin: ports::free(), metrics: ports::free() };
-    let mut spec = spec
+    let mut spec = lines
+        .iter()
+        .fold(spec, |spec, line| spec.cfg(line))
         .cfg("metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider")
         .cfg("metricsProvider.httpHost=127.0.0.1")
         .cfg(&format!("metricsProvider.httpsPort={}", ports.metrics))
@@ -78,7 +80,7 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
         pki.write(&format!("{name}.pem"), &pki.ca.issue(name, serial, |_| ()));
     }
     pki.write("stranger.pem", &Authority::new("another authority").issue("stranger", 9, |_| ()));
-    let (mut server, ports) = start(&pki);
+    let (mut server, ports) = start(&pki, &[]);
 
     let (status, text) = scrape(&pki, ports.metrics, Some("client.pem"));
     assert!(status == 200 && text.contains("\nznode_count "), "{status}: {text}");
@@ -121,4 +123,25 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
     for port in ["client", "admin", "metrics"] {
         assert!(days_left(&text, port).is_some_and(|days| days < 40_000.0), "{port}: {text}");
     }
+}
+
+#[test]
+fn a_revocation_closes_open_connections_and_applies_to_the_http_ports() {
+    need!("revocation on all ports", require_tool("curl"));
+    let pki = Pki::new();
+    for (name, serial) in [("admin", 2), ("metrics", 3), ("other", 8)] {
+        pki.write(&format!("{name}.pem"), &pki.ca.issue(name, serial, |_| ()));
+    }
+    let list = pki.write("list.pem", &pki.ca.revoke(1000));
+    let lines = [format!("ssl.crlPath={}", list.display()), "admin.needClientAuth=true".to_owned()];
+    let (server, ports) = start(&pki, &lines);
+    let answers = |key: &str| [ports.admin, ports.metrics].map(|port| scrape(&pki, port, Some(key)).0 != 0);
+    assert_eq!(answers("client.pem"), [true; 2]);
+    let _open = pki.connect("client.pem", ports.client).expect("not revoked yet");
+    pki.write("list.pem", &pki.ca.revoke(7));
+    server.logged("closed the connections of a revoked certificate");
+    // Only a client that has lost its connection makes another handshake.
+    server.logged("TLS_REVOKED");
+    eventually("both HTTP ports refuse", || answers("client.pem") == [false; 2]);
+    assert_eq!(answers("other.pem"), [true; 2]);
 }

@@ -17,6 +17,7 @@ use oxkeeper::peer::{
     PeerState,
 };
 use oxkeeper::tls::quorum::PeerStream;
+use oxkeeper::tls::revocable::Revocable;
 use oxkeeper::types::{LinkId, ServerId, Zxid};
 use rustls::pki_types::pem::PemObject as _;
 use tokio::net::TcpStream;
@@ -188,7 +189,7 @@ async fn tls_without_certificate(known: &ChildSite, stream: TcpStream) -> Result
         .with_no_client_auth();
     let name = rustls::pki_types::ServerName::try_from("localhost").expect("a name");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-    let stream = connector.connect(name, stream).await.map_err(|e| e.to_string())?;
+    let stream = connector.connect(name, Revocable::new(stream)).await.map_err(|e| e.to_string())?;
     Ok(PeerConnection::new(PeerStream::Tls(Box::new(tokio_rustls::TlsStream::Client(stream)))))
 }
 

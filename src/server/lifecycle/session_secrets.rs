@@ -1,0 +1,81 @@
+//! Reads `sessionSecret.file`, and reports the clients whose passwords come from an older secret.
+//!
+//! The configuration loader does not read this file, so that tools work for users who must not see it.
+
+use tracing::{info, warn};
+
+use crate::config::Settings;
+use crate::error::ExitCode;
+use crate::replica::Shared;
+use crate::server::failure::ServerFailure;
+use crate::session::{SessionPasswords, SessionSecrets};
+use crate::tls::store::read_bounded;
+use crate::types::problem::{Problem, ProblemKind};
+
+const MAX_FILE_BYTES: usize = 16 << 10;
+
+pub(super) fn read(settings: &Settings) -> Result<SessionSecrets, ServerFailure> {
+    let Some(file) = &settings.auth.session_secret_file else { return Ok(SessionSecrets::default()) };
+    let failure = |why: &str| {
+        ServerFailure::new(
+            ExitCode::Invocation,
+            format!("config: sessionSecret.file: {}: {why}", file.display()),
+        )
+    };
+    let bytes =
+        read_bounded(file, MAX_FILE_BYTES).map_err(|e| failure(&format!("{}: {}", e.problem, e.remedy)))?;
+    let text = std::str::from_utf8(&bytes)
+        .map_err(|_| failure("it is not text: generate a secret with `openssl rand -hex 32`"))?;
+    SessionSecrets::parse(text).map_err(|why| failure(&why.to_string()))
+}
+
+/// Reads the secrets at startup.
+pub(crate) fn load(settings: &Settings) -> Result<SessionPasswords, ServerFailure> {
+    let passwords = SessionPasswords::new(read(settings)?);
+    if settings.auth.session_secret_file.is_some() {
+        log_fingerprints(&passwords.fingerprints());
+    }
+    Ok(passwords)
+}
+
+/// Reads the secrets again, and returns whether they have changed. After an error the previous ones stay in use.
+pub(super) fn reload(settings: &Settings, shared: &Shared) -> Result<bool, ServerFailure> {
+    let passwords = &shared.config().passwords;
+    if !passwords.replace(read(settings)?) {
+        return Ok(false);
+    }
+    let accepted = passwords.fingerprints();
+    log_fingerprints(&accepted);
+    if let sessions @ 1.. = sessions_outside(shared, &accepted) {
+        warn!(
+            sessions,
+            "reload: a session secret that is still in use was removed, so these sessions end when their clients \
+             reconnect; to keep them, add the previous secret (`zookeeper` if there was none) as the last line of \
+             sessionSecret.file, and reload"
+        );
+    }
+    Ok(true)
+}
+
+/// Reports the connected clients that depend on a secret other than the first.
+pub(super) fn problem(shared: &Shared) -> Option<Problem> {
+    let passwords = Some(&shared.config().passwords).filter(|passwords| passwords.has_changed())?;
+    let sessions = sessions_outside(shared, &passwords.fingerprints()[..1]);
+    let what = format!("{sessions} sessions have a password from an older session secret");
+    (sessions > 0).then(|| Problem::new(ProblemKind::OldSessionSecret, what))
+}
+
+fn sessions_outside(shared: &Shared, fingerprints: &[u32]) -> usize {
+    let conns = shared.connections();
+    conns
+        .iter()
+        .filter_map(|conn| conn.secret_fingerprint())
+        .filter(|used| !fingerprints.contains(used))
+        .count()
+}
+
+fn log_fingerprints(fingerprints: &[u32]) {
+    info!(
+        "the session secrets have the fingerprints {fingerprints:08x?}; every member must accept the first"
+    );
+}
