@@ -86,6 +86,26 @@ fn report_mode_neither_refuses_nor_lifts_an_enforced_policy() {
 }
 
 #[test]
+fn the_totals_outlast_a_change_of_the_rules() {
+    let access = AccessControl::default();
+    for mode in ["report", "enforce", "report"] {
+        access.configure(&parse(&format!("policy.a.path=/a\npolicy.a.mode={mode}")).0);
+        let eve = grants(&access, "sasl:eve");
+        eve.record(eve.check("/a", READ), "/a", READ, [10, 0, 0, 1].into());
+    }
+    let totals = access.rules().violations.lock().totals.clone();
+    assert_eq!([&totals.refused, &totals.reported].map(|total| total.load(Ordering::Relaxed)), [1, 2]);
+}
+
+#[test]
+fn the_checksum_ignores_order_and_password_hashes() {
+    let checksum = |clients: &str| parse(&format!("access.deny.a={clients}")).0.checksum();
+    assert_eq!(checksum("sasl:a, digest:b:ONE"), checksum("digest:b:TWO,sasl:a"));
+    assert_ne!(checksum("sasl:a"), checksum("sasl:b"));
+    assert_eq!(AccessSettings::default().checksum(), None);
+}
+
+#[test]
 fn anonymous_clients_get_only_their_exemptions() {
     let access = control("access.anonymous.read=/hbase\naccess.anonymous.exempt=ip:10.1.0.0/16");
     assert!(

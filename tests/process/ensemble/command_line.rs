@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::run_exclusively;
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
-use crate::support::ensemble::site::available;
+use crate::support::ensemble::site::{REALM, available};
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::{Kind, java, ox, ports, process};
 
@@ -107,6 +107,51 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
     assert!(succeeds(&group, &format!("shell {options} ls /")).contains("a, b"));
     assert!(succeeds(&group, &format!("status --ensemble {options}")).contains("one at a time: 1, 2, 3"));
     assert_eq!(run(&group, "status --safe-to-stop 4 --config {config}").0, 2);
+}
+
+#[test]
+fn the_access_commands_see_every_member() {
+    need!("ensemble: Kerberos", available());
+    let _turn = run_exclusively();
+    let super_user = format!("superUser=alice@{REALM}");
+    let lines = [super_user.as_str(), "policy.survey.path=/", "policy.survey.mode=report"];
+    let plan = Plan {
+        lines: lines.map(str::to_owned).into(),
+        ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL)
+    };
+    let mut group = start_tls_only(plan);
+    let second = healthy(&group)["members"][1]["address"].as_str().expect("an address").to_owned();
+    succeeds(&group, "shell --config {config} create /a");
+    succeeds(&group, &format!("shell --config {{config}} --server {second} create /b"));
+
+    let (status, output) = run(&group, "acl report --config {config}");
+    assert!(status == 1 && output.contains("only a super user") && !output.contains("sasl:"), "{output}");
+    let keytab = group.site.client_keytab().expect("a keytab").display().to_string();
+    let report = format!("acl report --lines --config {{config}} --keytab {keytab} --principal alice");
+    let proposed = succeeds(&group, &report);
+    assert_eq!(proposed.trim(), "policy.a.path=/a, /b\npolicy.a.all=sasl:zookeeper");
+
+    let can = "acl can bob write /a --live --config {config}";
+    let audit = "acl audit /a --live --config {config}";
+    assert!(succeeds(&group, can).contains("policy.survey would refuse"));
+    assert_eq!(run(&group, audit).0, 1);
+    let configs = [0, 2].map(|index| group.members[index].config());
+    let [first, third] = configs.each_ref().map(|path| fs::read_to_string(path).expect("zoo.cfg"));
+    fs::write(&configs[0], first + &proposed).expect("zoo.cfg");
+    fs::write(&configs[1], third.replace("policy.", "#policy.")).expect("zoo.cfg");
+    for id in [1, 3] {
+        group.member(id).signal(Signal::HUP);
+    }
+    run_until(&group, can, |status, output| status == 1 && output.contains("refused by policy.a"));
+    assert!(succeeds(&group, audit).contains("policies protect 1 znode"));
+    run_until(&group, "status --ensemble --config {config}", |status, output| {
+        status == 1
+            && output.contains("member 2: its access policies differ")
+            && output.contains("member 3: it enforces no access policies")
+    });
+    run_until(&group, &report, |status, output| {
+        status == 1 && output.contains("member 3: it records nothing")
+    });
 }
 
 #[test]
