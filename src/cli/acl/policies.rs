@@ -8,7 +8,7 @@ use crate::auth::policy::{AccessControl, Client, Grants, Verdict};
 use crate::auth::{AclCaller, Providers};
 use crate::cli::doctor::context::DoctorContext;
 use crate::config::access::AccessSettings;
-use crate::kerberos;
+use crate::kerberos::{self, accounts};
 use crate::types::{Acl, Id, perms};
 
 /// Returns what the rules permit `subject`, with the groups that it has on this host.
@@ -37,7 +37,22 @@ pub(super) fn grants_of(subject: &AclSubject, context: &DoctorContext) -> Grants
         required_schemes: enforcement.schemes.as_deref(),
     };
     let access = AccessControl::new(&settings.access);
+    if let Some(user) = client.system_user() {
+        access.set_system_groups(user, &system_groups(user, &settings.access));
+    }
     access.grants(&client)
+}
+
+/// Returns the groups of `user` among those that the rules name.
+fn system_groups(user: &str, settings: &AccessSettings) -> Vec<String> {
+    let keys = settings.keys();
+    let named = keys.values().flatten().filter_map(|item| item.strip_prefix("group:"));
+    let is_member = |name: &&str| {
+        accounts::group(name).is_some_and(|(id, members)| {
+            members.contains(user) || accounts::group_ids(user).is_some_and(|ids| ids.contains(&id))
+        })
+    };
+    named.filter(is_member).map(str::to_owned).collect()
 }
 
 /// Returns what the policies permit a client that has authenticated, but that no rule names.
@@ -70,6 +85,16 @@ pub(super) fn is_protected(any_user: &Grants, path: &str, acl: &[Acl]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_subject_has_its_system_groups_and_super_user_rights() {
+        let properties = ["policy.a.path=/a", "policy.a.all=group:root", "superUser=zk-admin"];
+        let context = DoctorContext::new(None, &properties.map(|line| format!("zookeeper.{line}")), None);
+        for (user, is_refused) in [("root", false), ("zk-admin", false), ("no-such-user", true)] {
+            let grants = grants_of(&AclSubject { id: Id::new("sasl", user), principal: None }, &context);
+            assert_eq!(decide(&grants, "/a", perms::CREATE).is_refusal(), is_refused, "{user}");
+        }
+    }
 
     #[test]
     fn only_an_enforced_policy_for_specific_clients_protects_an_open_znode() {
