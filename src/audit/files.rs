@@ -21,6 +21,7 @@ use std::fs::{File, OpenOptions, remove_file, rename};
 use std::io::{self, BufReader, ErrorKind};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tracing::{error, info, warn};
 
@@ -35,7 +36,7 @@ use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// The approximate number of bytes that the `chain` field adds to a record.
-const CHAIN_FIELD_BYTES: usize = 96;
+pub(super) const CHAIN_FIELD_BYTES: usize = 96;
 
 /// The location, layout and rotation settings of the audit files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +71,8 @@ pub(crate) struct AuditFiles {
     /// `auditLost` record has reported them.
     missing_records: Option<(u64, u64)>,
     retention: Retention,
+    /// The age that the newest deleted record had when a rotation removed it.
+    deleted_age: Option<Duration>,
 }
 
 /// What happens to the records in the oldest file when a rotation removes that file.
@@ -109,6 +112,7 @@ impl AuditFiles {
             last: ChainLink::START,
             missing_records: None,
             retention,
+            deleted_age: None,
         };
         files.resume().map_err(|e| named(&files.config.path, e))?;
         Ok(files)
@@ -117,6 +121,11 @@ impl AuditFiles {
     /// Returns the link of the last record written.
     pub(crate) fn last_link(&self) -> ChainLink {
         self.last
+    }
+
+    /// Returns the age of the newest record that rotation has deleted since the previous call.
+    pub(super) fn take_deleted_age(&mut self) -> Option<Duration> {
+        self.deleted_age.take()
     }
 
     /// Appends `records` in order, rotating the files as needed, and removes each record from the queue once
@@ -332,6 +341,11 @@ impl AuditFiles {
         let path = self.config.path.clone();
         if path.try_exists()? {
             self.preserve_records_from_flood();
+            if let Ok(written) =
+                path_by_age(&path, self.config.keep).metadata().and_then(|file| file.modified())
+            {
+                self.deleted_age = Some(written.elapsed().unwrap_or_default());
+            }
             // Rename from oldest to newest, so that only the oldest file is overwritten.
             for n in (1..self.config.keep).rev() {
                 let _ = rename(numbered(&path, n), numbered(&path, n + 1)); // Some numbers may not exist yet.

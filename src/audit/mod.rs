@@ -14,6 +14,7 @@
 //! | [`chain`] | computes the hash chain that links the lines of the files |
 //! | [`files`] | appends to the files, rotates them and repairs them after a crash |
 //! | `retention` | selects the records to preserve when one client fills the files |
+//! | [`throttle`] | limits the share of the files that one client can fill |
 //! | [`scan`], [`verify`] | check the files for `oxkeeper audit verify` |
 //! | [`records`] | finds the records of one znode |
 //!
@@ -33,6 +34,7 @@ pub(crate) mod records;
 mod retention;
 pub(crate) mod scan;
 pub(crate) mod shorten;
+pub(crate) mod throttle;
 pub(crate) mod trail;
 pub mod verify;
 

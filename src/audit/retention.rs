@@ -1,6 +1,6 @@
 //! Prevents one busy client from rotating the records of other clients out of the audit files.
 //!
-//! The audit files receive every record in order. A busy client is not throttled, and none of its records are
+//! The audit files receive every record in order. Even if a busy client is throttled, none of its records are
 //! omitted. The protection only applies when a rotation is about to remove the oldest file. If one client has
 //! caused more than half of the bytes in all files, its records count as a *flood*. The other records in the
 //! oldest file are then copied to a second chain of files, `<audit.file>.kept`, before the file is removed.

@@ -22,12 +22,13 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
-use super::files::{AuditFiles, FilesConfig};
+use super::files::{AuditFiles, CHAIN_FIELD_BYTES, FilesConfig};
 use super::layout::{Layout, is_error};
 use super::queue::{AuditBacklog, AuditQueue, RecordBatch, WhenFull};
 use super::shorten::bounded;
+use super::throttle::{AuditThrottle, payer};
 use crate::config::settings;
 use crate::error::Code;
 use crate::limits::AUDIT_RETRY_MS;
@@ -56,6 +57,7 @@ pub(crate) struct Trail {
     metrics: Arc<Metrics>,
     /// `None` if records go to the server's main log.
     files: Option<WriterHandle>,
+    throttle: Option<AuditThrottle>,
 }
 
 /// The handle to the writer thread, used when `audit.file` is set.
@@ -83,6 +85,8 @@ impl Trail {
         notices: Arc<dyn TrailListener>,
     ) -> Result<Trail, String> {
         let layout = Layout::from_name(&audit.layout).unwrap_or_default();
+        let retention = Duration::from_secs(u64::from(audit.min_retention_hours) * 3600);
+        let mut throttle = None;
         let files = match &audit.file {
             None => None,
             Some(path) => {
@@ -92,16 +96,23 @@ impl Trail {
                     max_bytes: u64::from(audit.file_max_size_mb) << 20,
                     keep: audit.file_max_count.saturating_sub(1),
                 };
+                // The current file does not count, because it is empty when the oldest one is deleted.
+                let capacity = config.max_bytes * u64::from(config.keep);
+                throttle = audit.throttle_floods.then(|| AuditThrottle::new(capacity, retention));
                 let when_full = if audit.drop_when_full { WhenFull::Drop } else { WhenFull::Block };
-                Some(WriterHandle::start(config, when_full, audit.required, &metrics, notices)?)
+                Some(WriterHandle::start(config, when_full, audit.required, retention, &metrics, notices)?)
             }
         };
-        Ok(Trail { layout, account, metrics, files })
+        Ok(Trail { layout, account, metrics, files, throttle })
     }
 
     /// Returns the path of the current audit file, or `None` if records go to the server's main log.
     pub(crate) fn file(&self) -> Option<&Path> {
         self.files.as_ref().map(|files| files.path.as_path())
+    }
+
+    pub(crate) fn throttle(&self) -> Option<&AuditThrottle> {
+        self.throttle.as_ref()
     }
 
     pub(crate) fn backlog(&self) -> AuditBacklog {
@@ -143,6 +154,10 @@ impl Trail {
             return None;
         };
         let line = bounded(&decision, |decision| self.layout.line(decision));
+        if let (Some(throttle), Some(address)) = (&self.throttle, decision.who.address) {
+            let client = payer(decision.who.identities, address);
+            throttle.charge_record(&client, line.len() + CHAIN_FIELD_BYTES, clock::mono());
+        }
         // A write cannot start until its `writeRequest` record is durable, and later requests queue up after
         // that write. Dropping the record would block them all.
         let is_awaited = decision.operation == Operation::WriteRequest;
@@ -181,6 +196,7 @@ impl WriterHandle {
         config: FilesConfig,
         when_full: WhenFull,
         required: bool,
+        retention: Duration,
         metrics: &Arc<Metrics>,
         notices: Arc<dyn TrailListener>,
     ) -> Result<WriterHandle, String> {
@@ -197,6 +213,7 @@ impl WriterHandle {
             files,
             layout,
             required,
+            retention,
             metrics: Arc::clone(metrics),
             notices,
             failing: false,
@@ -218,6 +235,8 @@ struct AuditWriter {
     files: AuditFiles,
     layout: Layout,
     required: bool,
+    /// `audit.minRetentionHours`.
+    retention: Duration,
     metrics: Arc<Metrics>,
     notices: Arc<dyn TrailListener>,
     /// Whether the last attempt to write failed. This flag ensures that each failure and each recovery is
@@ -237,6 +256,7 @@ impl AuditWriter {
                 batch.records.push_back(self.lost_record(batch.lost));
             }
             self.write(&mut batch);
+            self.check_retention();
             if batch.closed {
                 if let Err(e) = self.files.sync() {
                     error!(
@@ -248,6 +268,21 @@ impl AuditWriter {
                 return;
             }
         }
+    }
+
+    /// Raises the problem `audit_dropped_early` for one retention period if rotation has deleted young records.
+    fn check_retention(&mut self) {
+        let Some(age) = self.files.take_deleted_age().filter(|age| *age < self.retention) else { return };
+        let now = clock::wall_ms().unsigned_abs() / 1000;
+        let until = &self.metrics.own.audit_dropped_early_until_seconds;
+        if until.get() <= now {
+            warn!(
+                age_seconds = age.as_secs(),
+                "rotation deleted audit records that were younger than audit.minRetentionHours; raise \
+                 audit.file.maxCount, or set audit.whenFlooded=throttle"
+            );
+        }
+        until.set(now + self.retention.as_secs());
     }
 
     /// Builds the `auditLost` record for `count` records that the queue dropped.

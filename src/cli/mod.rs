@@ -137,6 +137,12 @@ enum Command {
 }
 
 impl Command {
+    /// Returns whether the site decides who can read the command's files, as it does for ZooKeeper's data
+    /// directories. The files of all other commands are private, because they may hold a copy of the data.
+    fn keeps_umask(&self) -> bool {
+        matches!(self, Command::Serve(_) | Command::Container(_) | Command::Init(_) | Command::Generate(_))
+    }
+
     fn run(&self) -> i32 {
         match self {
             // clap does not handle `--help` for commands with raw arguments, so it is handled here.
@@ -200,7 +206,12 @@ pub fn main() -> i32 {
     }
     let matches = help::grouped(CommandLine::command()).try_get_matches();
     match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
-        Ok(line) => line.command.run(),
+        Ok(line) => {
+            if !line.command.keeps_umask() {
+                rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+            }
+            line.command.run()
+        }
         Err(e) => {
             let _ = e.print(); // A failure to print does not affect the exit status.
             e.exit_code()

@@ -13,6 +13,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::limits::SNAPSHOT_RECORD_BYTES;
@@ -227,7 +228,12 @@ struct LogCopy(BufWriter<File>);
 
 impl LogCopy {
     fn create(path: &Path) -> io::Result<LogCopy> {
-        OpenOptions::new().write(true).create_new(true).open(path).map(|file| LogCopy(BufWriter::new(file)))
+        OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)
+            .map(|file| LogCopy(BufWriter::new(file)))
     }
 
     fn add(&mut self, entry: &RawLogRecord) -> io::Result<()> {

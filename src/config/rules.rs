@@ -175,9 +175,18 @@ fn check_four_letter_words(given: &ParsedValues, findings: &mut Findings) {
     }
 }
 
-/// Checks that `audit.required` is used only with auditing enabled and an audit file configured.
+/// Checks that `audit.required` and `audit.whenFlooded` have the settings that they depend on.
 fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let audit = &settings.audit;
+    let can_retain = audit.enable && audit.file.is_some() && audit.file_max_count > 1;
+    if audit.throttle_floods && !(can_retain && audit.min_retention_hours > 0) {
+        findings.error(
+            &location_of(given, keys::AUDIT_WHEN_FLOODED),
+            keys::AUDIT_WHEN_FLOODED.id(),
+            "throttling cannot preserve any audit records with these settings",
+            "set audit.enable=true, audit.file, audit.file.maxCount above 1 and audit.minRetentionHours above 0",
+        );
+    }
     let key = keys::AUDIT_REQUIRED;
     let missing = match (audit.enable, &audit.file) {
         (false, _) => keys::AUDIT_ENABLE.id(),

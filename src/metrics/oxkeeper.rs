@@ -77,6 +77,7 @@ macro_rules! own {
 own! {
     audit_records Counter "Number of records that the audit log has accepted.";
     audit_lost Counter "Number of audit records that were lost because the queue was full or a disk write failed.";
+    audit_dropped_early_until_seconds Gauge "Unix time at which the problem `audit_dropped_early` ends, or 0 if it has not occurred.";
     audit_unwritable Gauge "1 while the audit file cannot be written, otherwise 0.";
     secrets_readable_by_others Gauge "Number of files that contain secrets and are readable by users other than their owner.";
     super_digest_enabled Gauge "1 if `superDigest` is set, which gives one user all permissions, otherwise 0.";

@@ -201,6 +201,10 @@ fn report_failure(
 /// Calls `report` with the audit decisions that must be recorded before `request` is passed to the node. Does
 /// nothing if the request is neither a write nor a `closeSession`.
 pub(crate) fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
+    // A refused write cannot take effect, and listing the parts of a refused multi would only fill the files.
+    if request.refusal.is_some() {
+        return;
+    }
     let Some(op) = request.op.filter(|op| op.is_ordered() && *op != OpCode::Sync) else { return };
     let write = ClientWrite {
         conn: &request.conn,

@@ -153,6 +153,9 @@ kinds! {
     OldSessionSecret "old_session_secret" Warning Advisory
         "some sessions have a password from an older session secret",
         "keep that secret in sessionSecret.file until their clients have reconnected, as in a rolling restart";
+    AuditDroppedEarly "audit_dropped_early" Warning Advisory
+        "audit records were deleted before audit.minRetentionHours had passed",
+        "find the busiest client in the audit log; raise audit.file.maxCount, or set audit.whenFlooded=throttle";
     AclsDisabled "acls_disabled" Warning Advisory
         "ACLs are not checked, so every client has full access",
         "remove skipACL from the configuration";
@@ -168,7 +171,13 @@ impl ProblemKind {
 
     /// Returns whether the problem is a missing protection, which a client should not be able to ask about.
     pub(crate) fn is_confidential(self) -> bool {
-        matches!(self, ProblemKind::AuditUnwritable | ProblemKind::AclsDisabled | ProblemKind::SecretsExposed)
+        matches!(
+            self,
+            ProblemKind::AuditUnwritable
+                | ProblemKind::AuditDroppedEarly
+                | ProblemKind::AclsDisabled
+                | ProblemKind::SecretsExposed
+        )
     }
 }
 

@@ -20,7 +20,7 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::raw_client::{Wire, create_record};
-use crate::support::{Kind, Spec, ox, process};
+use crate::support::{Kind, Server, Spec, ox, process};
 
 const SEQUENTIAL: i32 = 2;
 
@@ -333,6 +333,7 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
         for _ in 0..6 {
             expect(&mut wire, OpCode::Multi, &Request::Multi((0..200).map(|_| part()).collect()), Code::Ok);
         }
+        wait_until("the early deletion is reported", || reports_early_deletion(&server));
         let found = audit_command(&["znode", "/evidence"], &folder.join("audit.log"));
         let created = |line: &str| {
             line.contains(",owner\t") && line.contains("\tcreate") && line.contains("\tsuccess\t")
@@ -349,4 +350,29 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
             "{verdict}"
         );
     }
+}
+
+fn reports_early_deletion(server: &Server) -> bool {
+    server.ask("hlth").contains("audit_dropped_early")
+}
+
+#[test]
+fn a_throttled_client_keeps_its_session_and_cannot_push_out_its_own_records() {
+    let home = Dir::new("audit-throttle");
+    let folder = home.path().join("audit");
+    let spec = required_audit_spec(&folder, "json").cfg("audit.whenFlooded=throttle");
+    let server = ox::start(&spec.cfg("audit.file.maxCount=2")).expect("a server");
+    let mut wire = Wire::connect(server.port(), 10_000).expect("a session");
+    expect(&mut wire, OpCode::Create, &plain("/a", 1), Code::Ok);
+    let multi = |parts: usize| {
+        Request::Multi((0..parts).map(|_| MultiOp { op: OpCode::SetData, request: set("/a", -1) }).collect())
+    };
+    for _ in 0..10 {
+        assert_ne!(wire.request(OpCode::Multi, &multi(10_000)).expect("a reply").err, 0);
+    }
+    // This takes more than a quarter of the files, so the next write waits until it is overdue.
+    expect(&mut wire, OpCode::Multi, &multi(680), Code::Ok);
+    expect(&mut wire, OpCode::SetData, &set("/a", 680), Code::Ok);
+    assert_eq!(audit_files(&folder).len(), 1);
+    assert!(!reports_early_deletion(&server));
 }

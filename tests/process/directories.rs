@@ -101,3 +101,28 @@ fn check_warns_about_data_in_temporary_directories() {
         assert!(output.contains(&format!("{key}: the data is in a temporary directory")), "{output}");
     }
 }
+
+#[test]
+fn copies_of_the_data_are_private_whatever_the_umask() {
+    let mut server = ox::start(&Spec::new()).unwrap();
+    let mut wire = Wire::connect(server.port(), 30_000).unwrap();
+    for number in 0..30 {
+        assert_eq!(wire.create(&format!("/{number}"), &[b'x'; 100], 0).unwrap(), 0);
+    }
+    server.stop();
+    let home = Dir::new("private-copies");
+    let script = r#"umask 0; mkdir backup
+        "$0" backup --config "$1" --to backup
+        "$0" restore --from backup --data-dir restored
+        cp "$2/version-2/log.1" .
+        "$0" txnlog -r -y log.1
+        printf damage | dd of="$2/version-2/log.1" bs=1 seek=2500 conv=notrunc
+        "$0" fsck "$2" --repair --backup copy || test -d copy
+        find backup/* restored log.1.fixed copy -perm /077 > exposed"#;
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-ec", script]).arg(ox::binary()).arg(server.config()).arg(server.data_dir());
+    shell.current_dir(home.path());
+    let (status, output) = process::run(shell, None, Duration::from_secs(60)).unwrap();
+    assert!(status.success(), "{output}");
+    assert_eq!(fs::read_to_string(home.path().join("exposed")).unwrap(), "");
+}

@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use super::authority::KeyType;
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
-use super::plan::{Issuer, Preset, SetupPlan};
+use super::plan::{GeneratedPolicies, Issuer, Preset, SetupPlan};
 
 /// Write and maintain the files of an ensemble with Kerberos and TLS
 ///
@@ -49,6 +49,12 @@ pub(crate) struct SetupArgs {
     /// Open the console to other hosts on port 8080, with HTTPS and Kerberos
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     console: Option<bool>,
+    /// Reserve /zookeeper and the components' znodes for their owners [default in a new directory: enforce]
+    #[arg(long, value_name = "MODE", value_enum)]
+    policies: Option<GeneratedPolicies>,
+    /// Derive session passwords from a generated secret [default in a new directory: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    session_secret: Option<bool>,
 
     /// Add a host to the output directory of an earlier run
     #[arg(long, value_name = "HOST", group = "task", help_heading = MEMBERS)]
@@ -127,6 +133,8 @@ impl SetupArgs {
                 days: None,
                 observers: Vec::new(),
                 rotation: None,
+                policies: GeneratedPolicies::Enforce,
+                session_secret: true,
             },
             (None, None) => return Err(SetupError::NoEnsemble(self.out.clone())),
         };
@@ -135,6 +143,8 @@ impl SetupArgs {
         }
         plan.remote_metrics = self.remote_metrics.unwrap_or(plan.remote_metrics);
         plan.console = self.console.unwrap_or(plan.console);
+        plan.policies = self.policies.unwrap_or(plan.policies);
+        plan.session_secret = self.session_secret.unwrap_or(plan.session_secret);
         plan.key_type = self.key_type.or(plan.key_type);
         plan.days = self.days.or(plan.days);
         Ok(plan)

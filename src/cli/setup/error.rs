@@ -69,6 +69,11 @@ pub(crate) enum SetupError {
          installed ones would reject this member; use the directory that the ensemble was installed from"
     )]
     UnrelatedAuthority,
+    #[error(
+        "sessions may still depend on the secret in {}; first rotate to the single line `zookeeper`, as \
+         security.md describes", .0.display()
+    )]
+    SecretInUse(PathBuf),
     #[error("the next step of the rotation is --rotate-ca {0}")]
     StepOutOfOrder(&'static str),
     #[error("{0} (--force overrides this check)")]

@@ -5,7 +5,8 @@ use std::path::Path;
 use super::directory::{Directory, File};
 use super::error::SetupError;
 use super::layout::InstallLayout;
-use super::plan::{MRS_PORT, Member, Preset, SetupPlan, TLS_PORT};
+use super::plan::{GeneratedPolicies, MRS_PORT, Member, Preset, SetupPlan, TLS_PORT};
+use super::session_secret::SESSION_SECRET;
 use super::template::fill;
 use super::{clients, site_settings};
 
@@ -30,6 +31,11 @@ pub(super) fn files(
     let principal = plan.server_principal(&member.host);
     let jaas = fill(include_str!("templates/jaas.conf"), &[("conf", layout.conf), ("principal", &principal)]);
     let mut config = settings(plan, layout, member);
+    if plan.session_secret {
+        config += "\n# Session passwords derive from this secret, which must be the same on all members.\n";
+        config += &format!("sessionSecret.file={}/{SESSION_SECRET}\n", layout.conf);
+    }
+    config += &policies(plan);
     if let Some(directory) = site {
         config = site_settings::apply(directory, member, config)?;
     }
@@ -128,8 +134,23 @@ fn settings(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String
     )
 }
 
+fn policies(plan: &SetupPlan) -> String {
+    let mode = match plan.policies {
+        GeneratedPolicies::Enforce => "enforce",
+        GeneratedPolicies::Report => "report",
+        GeneratedPolicies::Off => return String::new(),
+    };
+    let yarn = match plan.preset {
+        Preset::Standard => "sasl:yarn",
+        // The ResourceManagers of MRS authenticate as mapred.
+        Preset::Mrs => "sasl:yarn, sasl:mapred",
+    };
+    format!("\n{}", fill(include_str!("templates/policies.cfg"), &[("mode", mode), ("yarn", yarn)]))
+}
+
 fn install_script(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String {
-    let keytabs: Vec<&str> = services(plan).into_iter().map(|(_, keytab)| keytab).collect();
+    let mut secrets: Vec<&str> = services(plan).into_iter().map(|(_, keytab)| keytab).collect();
+    secrets.extend(plan.session_secret.then_some(SESSION_SECRET));
     fill(
         include_str!("templates/install.sh"),
         &[
@@ -138,7 +159,7 @@ fn install_script(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> 
             ("ownership", layout.ownership),
             ("conf", layout.conf),
             ("data", layout.data),
-            ("keytabs", &keytabs.join(" ")),
+            ("secrets", &secrets.join(" ")),
             ("mrs", &(plan.preset == Preset::Mrs).to_string()),
             ("reconfig", &plan.reconfig.to_string()),
         ],

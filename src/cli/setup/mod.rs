@@ -17,6 +17,7 @@ mod layout;
 mod names;
 mod plan;
 mod report;
+mod session_secret;
 mod site_settings;
 mod stores;
 mod template;
@@ -83,6 +84,7 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
     }
     trust::update(&mut directory, args, &mut plan, &members, warnings)?;
     certificates::update(&mut directory, args, &plan, &members, warnings)?;
+    session_secret::update(&mut directory, saved.as_ref(), &plan, &members)?;
     site_settings::create(&mut directory)?;
     let files = derive(Some(&directory), &plan, &members)?;
     checksums.update(&mut directory, files, warnings)?;

@@ -31,6 +31,19 @@ pub(crate) enum Preset {
     Mrs,
 }
 
+/// The mode of the generated policies. The default applies to the directories of earlier releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum GeneratedPolicies {
+    /// Refuse the requests that the policies do not permit
+    Enforce,
+    /// Only record those requests, for "oxkeeper acl report"
+    Report,
+    /// Write no policies
+    #[default]
+    Off,
+}
+
 /// The certificate authority that signs the hosts' certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -72,6 +85,10 @@ pub(crate) struct SetupPlan {
     pub observers: Vec<Host>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub rotation: Option<Rotation>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub policies: GeneratedPolicies,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub session_secret: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

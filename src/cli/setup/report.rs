@@ -7,6 +7,7 @@ use super::directory::{CERTIFICATE, CLIENTS, NEXT_KEY, REQUEST, TRUST_STORE};
 use super::error::SetupError;
 use super::hosts;
 use super::plan::{HOSTS, Member, Preset, Rotation, SetupPlan};
+use super::session_secret::SESSION_SECRET;
 
 pub(super) struct Warnings {
     lines: Vec<String>,
@@ -106,10 +107,15 @@ impl Outcome<'_> {
                 steps.push(self.install_step(""));
                 steps.push(format!("Restart one member at a time, {host} first and the leader last"));
             }
-        } else if self.has_changed_host_file(&["zoo.cfg", "jaas.conf"]) {
+        } else if self.has_changed_host_file(&["zoo.cfg", "jaas.conf", SESSION_SECRET]) {
             steps.push(self.install_step(""));
         } else if self.has_changed_host_file(&[CERTIFICATE, TRUST_STORE]) {
             steps.push(self.install_step(" (with --certificates if the member is already installed)"));
+        }
+        if self.plan.session_secret && self.changed.iter().any(|path| path.as_os_str() == SESSION_SECRET) {
+            steps.push(format!(
+                "Put the secret in {out}/{SESSION_SECRET} into use, as described in tutorial.md"
+            ));
         }
         if self.changed.iter().any(|path| path.starts_with(CLIENTS)) {
             steps.push(format!("Copy the changed files in {out}/{CLIENTS} to the clients"));

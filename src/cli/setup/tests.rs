@@ -12,8 +12,11 @@ use openssl::x509::{X509, X509Req};
 
 use super::names::{Host, Realm, User};
 use super::*;
+use crate::auth::policy::{AccessControl, Client};
+use crate::auth::{AclCaller, Providers};
 use crate::cli::configuration::ConfigArgs;
 use crate::config::Settings;
+use crate::types::{Id, perms};
 
 const THREE: &str = "--realm EXAMPLE.COM ZK1.example.com zk2.example.com zk3.example.com";
 const ZK1: &str = "hosts/zk1.example.com";
@@ -352,4 +355,72 @@ fn a_components_own_jaas_file_stays_in_effect() {
             assert_eq!(effective(&format!("{variable}=-Djava.security.auth.login.config=own")), "own");
         }
     }
+}
+
+#[test]
+fn the_policies_reserve_each_subtree_for_its_component() {
+    for (preset, suffix) in [("standard", ""), ("mrs", "/hadoop.example.com@EXAMPLE.COM")] {
+        let out = tempfile::tempdir().unwrap();
+        fs::write(out.path().join("site.cfg"), "policy.kafka.all=sasl:broker").unwrap();
+        setup(out.path(), &format!("--preset {preset} {THREE}")).unwrap();
+        let access = AccessControl::new(&load(out.path(), "zk1.example.com").access);
+        let providers = Providers { default_realm: Some("EXAMPLE.COM".into()), ..Providers::default() };
+        let may = |user: &str, path: &str, bits: i32| {
+            let identities = [Id::new("sasl", format!("{user}{suffix}").as_str())];
+            let caller = AclCaller { providers: &providers, identities: &identities };
+            let client = Client { caller, principal: None, required_schemes: None };
+            !access.grants(&client).check(path, bits).is_refusal()
+        };
+        for (owner, path) in [
+            ("hdfs", "/hadoop-ha"),
+            ("yarn", "/rmstore"),
+            ("yarn", "/yarn-leader-election"),
+            ("hbase", "/hbase"),
+            ("broker", "/kafka"),
+        ] {
+            assert!(may(owner, path, perms::CREATE) && !may("alice", path, perms::CREATE), "{preset} {path}");
+            assert_eq!(may("alice", path, perms::READ), path != "/rmstore");
+        }
+        assert_eq!(may("mapred", "/rmstore", perms::WRITE), preset == "mrs");
+        assert!(may("alice", "/zookeeper/config", perms::READ) && may("alice", "/other", perms::CREATE));
+        assert!(
+            !may("alice", "/zookeeper", perms::ADMIN) && !may("alice", "/zookeeper/quota/a", perms::CREATE)
+        );
+    }
+}
+
+#[test]
+fn all_members_share_a_session_secret_that_is_never_replaced() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    setup(out, THREE).unwrap();
+    let original = out.join("session.secret");
+    let secret = fs::read_to_string(&original).unwrap();
+    assert_eq!((secret.len(), fs::metadata(&original).unwrap().permissions().mode() & 0o777), (65, 0o600));
+    setup(out, "--add zk4.example.com").unwrap();
+    assert_eq!(contents(out).values().filter(|content| content.as_slice() == secret.as_bytes()).count(), 5);
+    assert_refused(out, "--session-secret=false", "first rotate");
+    fs::remove_file(&original).unwrap();
+    assert_refused(out, "", "the file is missing");
+    fs::write(&original, "zookeeper\n").unwrap();
+    setup(out, "--session-secret=false").unwrap();
+    assert!(contents(out).keys().all(|path| !path.ends_with("session.secret")));
+}
+
+#[test]
+fn an_earlier_directory_gets_policies_and_a_secret_only_on_request() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    setup(out, &format!("--policies off --session-secret=false {THREE}")).unwrap();
+    let plan = fs::read_to_string(out.join("setup.json")).unwrap();
+    assert!(!plan.contains("policies") && !plan.contains("secret"), "{plan}");
+    assert_unchanged(out, THREE);
+    let read = |name: &str| fs::read_to_string(out.join(ZK1).join(name)).unwrap();
+    assert!(!read("zoo.cfg").contains("policy.") && !read("zoo.cfg").contains("sessionSecret"));
+    setup(out, "--policies report --session-secret").unwrap();
+    assert!(read("zoo.cfg").contains("mode=report") && !read("zoo.cfg").contains("mode=enforce"));
+    assert!(
+        read("session.secret").starts_with("zookeeper\n") && read("install.sh").contains("session.secret")
+    );
+    assert_unchanged(out, "");
 }

@@ -138,6 +138,13 @@ table! {
                  deleted. If one client floods the log, the records of other clients are copied to \
                  additional files before the oldest file is deleted. The maximum number of additional \
                  files is half of this value, plus one.";
+        AUDIT_MIN_RETENTION_HOURS: i64 =
+            "audit.minRetentionHours" "zookeeper.audit.minRetentionHours" int(0, 100_000), "1" "hours" WORKS, "Time that the audit files should cover. If rotation deletes younger records, the server \
+                 reports the problem `audit_dropped_early`. 0 disables this. At most 100000.";
+        AUDIT_WHEN_FLOODED: String =
+            "audit.whenFlooded" "zookeeper.audit.whenFlooded" word(&["warn", "throttle"]), "warn" "" WORKS, "What happens to a client that would fill the audit files within audit.minRetentionHours. \
+                 `warn` lets it proceed. `throttle` delays its requests, and refuses a multi that is too \
+                 large for its share of the files.";
         AUDIT_WHEN_FULL: String =
             "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "What happens when too many audit records are waiting to be written. `block` makes requests \
                  wait, and `drop` discards records and counts them. With audit.required, requests always \

@@ -278,6 +278,10 @@ pub struct AuditSettings {
     pub file_max_size_mb: u32,
     /// `audit.file.maxCount`, which includes the current file.
     pub file_max_count: u32,
+    /// `audit.minRetentionHours`.
+    pub min_retention_hours: u32,
+    /// `audit.whenFlooded` is `throttle`.
+    pub throttle_floods: bool,
     /// `audit.whenFull` is `drop`. This is always false with `audit.required`, because a reply would wait
     /// forever for a dropped record.
     pub drop_when_full: bool,
@@ -293,6 +297,8 @@ impl AuditSettings {
             file: given.path(keys::AUDIT_FILE),
             file_max_size_mb: given.number(keys::AUDIT_FILE_MAX_SIZE_MB),
             file_max_count: given.number(keys::AUDIT_FILE_MAX_COUNT),
+            min_retention_hours: given.number(keys::AUDIT_MIN_RETENTION_HOURS),
+            throttle_floods: given.word(keys::AUDIT_WHEN_FLOODED) == "throttle",
             drop_when_full: given.word(keys::AUDIT_WHEN_FULL) == "drop" && !given.flag(keys::AUDIT_REQUIRED),
             required: given.flag(keys::AUDIT_REQUIRED),
         }

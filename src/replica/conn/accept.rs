@@ -39,8 +39,8 @@ use std::sync::atomic::Ordering;
 
 /// Handles the body of one frame.
 ///
-/// `received` is the time at which its last byte was read. `over_limit` is set if the request would add a
-/// watch beyond the client's limit. Such a request is refused, in order with the client's other requests.
+/// `received` is the time at which its last byte was read. `over_limit` is set if the request would exceed a
+/// limit on watches or audit records. It is then refused, in order with the client's other requests.
 pub fn accept(
     shared: &Shared,
     conn: &Arc<Conn>,

@@ -57,7 +57,7 @@ impl AdmissionControl {
             input_budget: InputBudget::new(memory),
             output_budget: OutputBudget::new(memory),
             outstanding_limit: AtomicUsize::new(outstanding_limit(settings)),
-            fair_share: FairShare::new(&settings.fair_share),
+            fair_share: FairShare::new(&settings.fair_share, settings.audit.throttle_floods),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::monitor::ServerMonitor;
 use crate::admin::console::units;
 use crate::disk::Disk as _;
+use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::types::problem::{Problem, ProblemKind};
 use crate::types::usage::is_near_max_buffer;
@@ -36,6 +37,7 @@ pub(crate) fn kinds(monitor: &ServerMonitor) -> Vec<ProblemKind> {
 /// server unavailable.
 pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
     let own = &monitor.metrics().own;
+    let now = clock::wall_ms().unsigned_abs() / 1000;
     let values = [
         (ProblemKind::StorageFailed, monitor.metrics().unrecoverable_error_count.get()),
         (ProblemKind::CutOff, own.cut_off.get()),
@@ -44,6 +46,7 @@ pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
         (ProblemKind::SiteUnconfirmed, own.site_unconfirmed.get()),
         (ProblemKind::Relearning, own.relearning.get()),
         (ProblemKind::AuditUnwritable, own.audit_unwritable.get()),
+        (ProblemKind::AuditDroppedEarly, own.audit_dropped_early_until_seconds.get().saturating_sub(now)),
         (ProblemKind::Lagging, own.lagging.get()),
         (ProblemKind::MemoryLow, own.memory_low.get()),
         (ProblemKind::DamagedFilesKept, own.damaged_sets_kept.get()),

@@ -54,20 +54,36 @@ fn the_tutorial_ends_with_an_elector_that_authenticates_with_its_keytab() {
     assert!(audit.contains("hdfs/nn1.example.com@EXAMPLE.COM"), "{audit}");
     let owners = site.run(
         "zk1",
-        "stat -c '%U %G %a' /etc/oxkeeper/{server.pem,zookeeper.keytab} /var/lib/oxkeeper/version-2",
+        "stat -c '%U %G %a' /etc/oxkeeper/{server.pem,zookeeper.keytab,session.secret} /var/lib/oxkeeper/version-2",
     );
-    assert_eq!(owners, "root oxkeeper 640\nroot oxkeeper 640\noxkeeper oxkeeper 700\n");
+    assert_eq!(owners, "root oxkeeper 640\nroot oxkeeper 640\nroot oxkeeper 640\noxkeeper oxkeeper 700\n");
     let anonymous = "oxkeeper shell -server zk1.example.com:2281 -Dzookeeper.client.secure=true \
                      -Dzookeeper.ssl.trustStore.location=ensemble/clients/ca.pem ls /";
     let refusal = site.try_run(ADMIN, anonymous).unwrap_err();
     assert!(refusal.to_lowercase().contains("auth"), "{refusal}");
+    a_component_cannot_claim_the_znodes_of_others(&site);
     scripts_leave_existing_keys_and_data_alone(&site);
+}
+
+/// The ACLs permit all of these requests, so only the generated policies refuse them.
+fn a_component_cannot_claim_the_znodes_of_others(site: &Site) {
+    site.run(ADMIN, "kadmin.local addprinc -randkey kafka; kadmin.local ktadd -k kafka.keytab kafka");
+    let shell = "oxkeeper shell -server zk1.example.com:2281 --tls-ca ensemble/clients/ca.pem \
+                 --keytab kafka.keytab --principal kafka@EXAMPLE.COM";
+    site.run(ADMIN, &format!("{shell} create /kafka"));
+    for command in
+        ["create /hbase", "create /zookeeper/quota/hadoop-ha", "setAcl /zookeeper sasl:kafka:cdrwa"]
+    {
+        let refusal = site.try_run(ADMIN, &format!("{shell} {command}")).unwrap_err();
+        assert!(refusal.contains("Insufficient permission"), "{refusal}");
+    }
 }
 
 fn no_tool_reports_a_problem(site: &Site) {
     let run = |tool: &str| site.run("zk1", &format!("oxkeeper {tool} --config /etc/oxkeeper/zoo.cfg"));
     let report = run("check");
     assert!(report.contains("checked as the user oxkeeper") && report.contains("warnings: 0"), "{report}");
+    run("acl audit");
     for tool in ["doctor kerberos", "doctor keytab", "doctor jaas", "doctor tls", "status --ensemble"] {
         assert!(run(tool).contains("healthy"), "{tool}");
     }

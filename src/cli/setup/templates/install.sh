@@ -10,7 +10,7 @@ cd "$(dirname "$0")"
 host='{{host}}'
 conf='{{conf}}'
 data='{{data}}'
-keytabs='{{keytabs}}'
+secrets='{{secrets}}'
 mrs='{{mrs}}'
 reconfig='{{reconfig}}'
 drop_ins=/etc/systemd/system/oxkeeper.service.d
@@ -37,7 +37,7 @@ each_file() {
     "$1" ca.pem "$conf" secret
     "$1" server.pem "$conf" secret
     [ "$scope" = all ] || return 0
-    for name in jaas.conf $keytabs; do "$1" "$name" "$conf" secret; done
+    for name in jaas.conf $secrets; do "$1" "$name" "$conf" secret; done
     "$1" myid "$data" service
     if $mrs; then "$1" mrs.conf "$drop_ins" public; fi
     if $reconfig; then
@@ -161,7 +161,7 @@ for option; do
 done
 
 [ "$(id -u)" = 0 ] || fail "run this as root"
-oxkeeper setup --help 2> /dev/null | grep -e --rotate-ca > /dev/null || fail "install or upgrade the Oxkeeper package first"
+oxkeeper setup --help 2> /dev/null | grep -e --session-secret > /dev/null || fail "install or upgrade the Oxkeeper package first"
 [ -s server.crt ] || fail "server.crt is missing: have server.csr signed, and run oxkeeper setup --import"
 [ -s ca.pem ] || fail "ca.pem is missing: name the certificate of your authority with oxkeeper setup --ca"
 [ "$scope" = all ] || [ -e "$conf/server.pem" ] || fail "this member is not installed yet: omit --certificates"

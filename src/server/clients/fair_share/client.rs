@@ -83,11 +83,11 @@ pub(crate) enum Turn {
     Now,
     /// The request has to wait. The caller must ask again at this time.
     NotBefore(Instant),
-    /// The request is refused, because it would exceed the limit on watches.
+    /// The request is refused, because it would exceed the limit on watches or on audit records.
     Refused,
     /// The connection has to be closed, because the request restores far more watches than the limit allows.
     /// An error reply would not help: clients ignore errors from setWatches, and would wait for events that
-    /// never come.
+    /// never come. The audit throttle also uses this, because each error reply would be another record.
     Disconnect,
 }
 

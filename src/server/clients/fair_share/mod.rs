@@ -72,9 +72,9 @@ pub(crate) struct FairShare {
 }
 
 impl FairShare {
-    pub(crate) fn new(limits: &[Limit]) -> FairShare {
+    pub(crate) fn new(limits: &[Limit], throttles_audit: bool) -> FairShare {
         FairShare {
-            is_on: AtomicBool::new(!limits.is_empty()),
+            is_on: AtomicBool::new(throttles_audit || !limits.is_empty()),
             rules: RwLock::new(Arc::new(ActiveLimits::new(limits))),
             clients: std::array::from_fn(|_| Mutex::default()),
             total_waiting_bytes: Arc::default(),
@@ -99,7 +99,7 @@ impl FairShare {
         }
     }
 
-    /// Returns whether any limit has been configured since the server started.
+    /// Returns whether any limit, or the audit throttle, has been configured since the server started.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)

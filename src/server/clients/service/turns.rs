@@ -1,7 +1,8 @@
 //! Applies the per-client limits to incoming requests.
 //!
 //! Each request either proceeds immediately or waits in its connection's queue, from which a release loop
-//! passes it on when its turn comes. The only requests that can be refused are those that set watches.
+//! passes it on when its turn comes. A request is refused only if it sets too many watches, or would cause too
+//! many audit records.
 //!
 //! # Invariants
 //!
@@ -18,21 +19,25 @@ use tokio::task::JoinSet;
 use tracing::warn;
 
 use super::ClientService;
+use crate::audit::throttle::{AuditThrottle, payer};
 use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
 use crate::net::{CloseReason, FrameOutcome, Service as _};
 use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::{Accepted, Conn, accept, mark_rejected};
-use crate::server::clients::fair_share::client::{ClientState, LimitedClient, Turn};
+use crate::server::clients::fair_share::client::{ClientState, LimitedClient, Turn, next_release};
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::clients::fair_share::keep_alive::KeepAlive;
-use crate::server::clients::fair_share::request;
+use crate::server::clients::fair_share::request::{self, RequestDemand};
 use crate::server::clients::fair_share::watches::WatchUsage;
 use crate::server::runtime::CoreMessage;
 use crate::types::{Instant, Now};
 
 /// How long the release loop sleeps when no connection is scheduled.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
+
+/// The typical size of an audit record without its path.
+const AUDIT_RECORD_BYTES: u64 = 400;
 
 /// The reason why the oldest request in a queue was not passed on.
 enum QueueBlocked {
@@ -132,8 +137,17 @@ impl ClientService {
         if request::is_free(op) {
             return Ok(Turn::Now);
         }
-        let asked = request::demand_of(body, self.fair_share().rules().has_paths());
-        Ok(client.decide_turn(state, &asked, || self.watch_usage(conn), is_overdue, now.mono))
+        // Clients restore their watches before they authenticate, when they are known only by their address.
+        let throttle = self.audit.as_ref().and_then(|audit| audit.trail().throttle());
+        let throttle = throttle.filter(|_| !matches!(op, Some(OpCode::SetWatches | OpCode::SetWatches2)));
+        let mut apply_limits = |asked: &RequestDemand| {
+            let turn = client.decide_turn(state, asked, || self.watch_usage(conn), is_overdue, now.mono);
+            (turn, state.decided_turn(is_overdue, now.mono).is_some())
+        };
+        Ok(match throttle {
+            Some(throttle) => throttled_turn(throttle, conn, body, is_overdue, now.mono, apply_limits),
+            None => apply_limits(&request::demand_of(body, self.fair_share().rules().has_paths())).0,
+        })
     }
 
     fn watch_usage(&self, conn: &Conn) -> WatchUsage {
@@ -163,9 +177,9 @@ impl ClientService {
         verdict
     }
 
-    /// Refuses a request that would set too many watches. The node produces the error reply, so that this
+    /// Refuses a request that exceeds a limit. The node produces the error reply, so that this
     /// reply keeps its position among the connection's other replies.
-    fn refuse_watch(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
+    fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.state.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
             Accepted::ToCore(input) => batch.push(CoreMessage::Input(input)),
@@ -300,7 +314,7 @@ impl ClientService {
             Turn::NotBefore(at) => Err(QueueBlocked::Until(at)),
             Turn::Disconnect => Err(QueueBlocked::Closed),
             Turn::Refused => {
-                self.refuse_watch(conn, body, now, batch);
+                self.refuse(conn, body, now, batch);
                 state.mark_dispatched(now.mono);
                 Ok(())
             }
@@ -322,4 +336,35 @@ impl ClientService {
         }
         Ok(())
     }
+}
+
+/// Applies the audit throttle, and then the other limits. `apply_limits` also returns whether its decision is
+/// final. If it is not, the request will be offered again and must not be charged yet.
+fn throttled_turn(
+    throttle: &AuditThrottle,
+    conn: &Conn,
+    body: &[u8],
+    is_overdue: bool,
+    now: Instant,
+    apply_limits: impl FnOnce(&RequestDemand) -> (Turn, bool),
+) -> Turn {
+    let who = payer(&conn.identities(), conn.peer.ip());
+    match throttle.wait(&who, now) {
+        Some(wait) if !is_overdue => return Turn::NotBefore(next_release(now + wait)),
+        // Overdue requests pass to keep the session alive, but a long queue of them must not defeat the limit.
+        Some(_) if !throttle.check_room(&who, 0, now) => return Turn::Disconnect,
+        _ => {}
+    }
+    let asked = request::demand_of(body, true);
+    let bytes: u64 =
+        asked.paths.iter().map(|(path, cost)| cost.writes * (AUDIT_RECORD_BYTES + path.len() as u64)).sum();
+    if asked.cost.writes > 1 && !throttle.check_room(&who, bytes, now) {
+        throttle.charge_estimate(&who, AUDIT_RECORD_BYTES, now);
+        return Turn::Refused;
+    }
+    let (turn, is_final) = apply_limits(&asked);
+    if is_final {
+        throttle.charge_estimate(&who, bytes, now);
+    }
+    turn
 }
