@@ -3,6 +3,7 @@
 //!
 //! Every server listens on a free loopback port and has its own directory, so the tests can run in parallel.
 
+mod access;
 mod admin;
 mod audit;
 mod audit_complete;

@@ -20,6 +20,7 @@ mod field;
 mod hbase;
 mod kafka;
 mod limits;
+mod policies;
 mod rm;
 mod shells;
 mod zkfc;

@@ -82,6 +82,13 @@ impl Response {
 /// A watch event, as its type and path.
 pub type Event = (i32, String);
 
+pub const READ: i32 = 1;
+pub const WRITE: i32 = 2;
+pub const CREATE: i32 = 4;
+pub const DELETE: i32 = 8;
+pub const ADMIN: i32 = 16;
+pub const ALL: i32 = 31;
+
 pub const CREATED: i32 = 1;
 pub const DELETED: i32 = 2;
 pub const CHANGED: i32 = 3;

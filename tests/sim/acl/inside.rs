@@ -9,7 +9,8 @@ use super::make::{Credential, SUPER, digest};
 use super::model::Rules;
 use super::run::Target;
 use oxkeeper::auth::DigestAlgorithm;
-use oxkeeper::config::{Secret, Settings};
+use oxkeeper::auth::policy::AccessControl;
+use oxkeeper::config::{ConfigFileReader, LoadRequest, Secret, Settings, load};
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, Durable};
 use oxkeeper::jute::Reader;
@@ -30,10 +31,21 @@ impl Wake for NoWake {
     fn wake(&self) {}
 }
 
+const CONFIG_PATH: &str = "/c/zoo.cfg";
+
+/// The contents of the file at `CONFIG_PATH`.
+struct ConfigText(String);
+impl ConfigFileReader for ConfigText {
+    fn read(&self, path: &Path, _: usize) -> Result<Option<Vec<u8>>, String> {
+        Ok((path == Path::new(CONFIG_PATH)).then(|| self.0.clone().into_bytes()))
+    }
+}
+
 /// A standalone node and its client connections.
 pub struct InProcess {
     node: Node,
     shared: Arc<Shared>,
+    access: Arc<AccessControl>,
     disk: MemDisk,
     now: Now,
     conns: Vec<Option<Arc<Conn>>>,
@@ -60,12 +72,23 @@ impl InProcess {
         config.providers.any_sasl_user = rules.any_sasl_user.clone();
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
         let recovered = RecoveredDatabase { tree: Tree::new(config.tree), sessions: HashMap::new() };
+        let access = config.access.clone();
         let node = Node::new(config, recovered, now, Arc::new(NoopObserver));
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/d")).expect("a folder in memory");
         let conns = (0..sessions).map(|_| None).collect();
         let shared = node.shared();
-        InProcess { node, shared, disk, now, conns, last_conn_id: 0, appends: Vec::new(), out: Vec::new() }
+        InProcess {
+            node,
+            shared,
+            access,
+            disk,
+            now,
+            conns,
+            last_conn_id: 0,
+            appends: Vec::new(),
+            out: Vec::new(),
+        }
     }
 
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) {
@@ -110,6 +133,13 @@ impl InProcess {
 }
 
 impl Target for InProcess {
+    fn set_policies(&mut self, lines: &[String]) {
+        let text = ConfigText(format!("dataDir=/d\nclientPort=2181\n{}\n", lines.join("\n")));
+        let loaded = load(&LoadRequest::file(CONFIG_PATH), &text);
+        let settings = loaded.settings.unwrap_or_else(|| panic!("{lines:#?}: {:?}", loaded.findings));
+        self.access.configure(&settings.access);
+    }
+
     fn open(&mut self, who: usize, from: IpAddr) {
         self.last_conn_id += 1;
         let peer = SocketAddr::new(from, 4000);

@@ -1,6 +1,7 @@
 //! Compares the model with real server processes, over sockets and with real authentication.
 //!
-//! The run against Java ZooKeeper validates the model. The run against Oxkeeper covers the network path.
+//! The run against Java ZooKeeper validates the model. The run against Oxkeeper covers the network path, and
+//! the run against an ensemble covers policies at members of every role.
 
 use super::answer::{Frame, decode_frame, decode_response};
 use super::ask::{Event, Request, Response, put_bytes, put_int, put_string};
@@ -10,7 +11,9 @@ use super::run::{Coverage, Plan, SESSIONS, Target, run_history};
 use crate::need;
 use crate::support::digest_md5::Answer;
 use crate::support::dirs::Dir;
-use crate::support::{Kind, Server, Spec, java};
+use crate::support::ensemble::member::Mode;
+use crate::support::ensemble::{self, Group};
+use crate::support::{Kind, Server, Spec, java, ox};
 use oxkeeper::proto::ConnectRequest;
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use std::io::{Read, Write};
@@ -24,15 +27,22 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Password of every user who authenticates with DIGEST-MD5.
 const PASSWORD: &str = "a secret";
 
+enum Servers {
+    /// The client port of a standalone server.
+    Standalone(u16),
+    /// The sessions are assigned to the members in turn.
+    Ensemble(Box<Group>),
+}
+
 struct Live {
-    port: u16,
+    servers: Servers,
     streams: Vec<Option<TcpStream>>,
     pending_events: Vec<(usize, Event)>,
 }
 
 impl Live {
-    fn new(port: u16) -> Live {
-        Live { port, streams: (0..SESSIONS).map(|_| None).collect(), pending_events: Vec::new() }
+    fn new(servers: Servers) -> Live {
+        Live { servers, streams: (0..SESSIONS).map(|_| None).collect(), pending_events: Vec::new() }
     }
 
     fn send(&mut self, who: usize, xid: i32, op: i32, record: &[u8]) {
@@ -69,11 +79,15 @@ impl Live {
     }
 
     /// Pings every session and waits for the replies. A server sends earlier events before the reply, so
-    /// afterwards all events have been collected.
+    /// afterwards all events have been collected. In an ensemble that takes a sync, because a member may lag.
     fn fence(&mut self) {
+        let ask = match self.servers {
+            Servers::Standalone(_) => Request::Ping,
+            Servers::Ensemble(_) => Request::Sync("/".to_owned()),
+        };
         for who in 0..SESSIONS {
             if self.streams[who].is_some() {
-                self.request(who, 11, &[]);
+                self.request(who, ask.op(), &ask.encode());
             }
         }
     }
@@ -91,10 +105,21 @@ impl Live {
 }
 
 impl Target for Live {
+    fn set_policies(&mut self, lines: &[String]) {
+        let Servers::Ensemble(group) = &mut self.servers else { panic!("only the ensemble is reloaded") };
+        group.lines.retain(|line| !line.starts_with("policy.") && !line.starts_with("access."));
+        group.lines.extend_from_slice(lines);
+        group.reload().unwrap();
+    }
+
     fn open(&mut self, who: usize, from: IpAddr) {
+        let port = match &self.servers {
+            Servers::Standalone(port) => *port,
+            Servers::Ensemble(group) => group.members[who % group.members.len()].port(),
+        };
         let fd = socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
         bind(&fd, &SocketAddr::new(from, 0)).expect("an address of loopback");
-        connect(&fd, &SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))).expect("the server accepts");
+        connect(&fd, &SocketAddr::from((Ipv4Addr::LOCALHOST, port))).expect("the server accepts");
         let mut wire = TcpStream::from(fd);
         wire.set_nodelay(true).expect("an option");
         wire.set_read_timeout(Some(READ_TIMEOUT)).expect("an option");
@@ -169,6 +194,26 @@ fn spec(dir: &Dir) -> Spec {
         .flag(&format!("-Dzookeeper.DigestAuthenticationProvider.superDigest={}", digest(SUPER)))
 }
 
+fn plan(seed: u64) -> Plan {
+    let rules = Rules { sasl: true, x509: true, ..Rules::default() };
+    let from = &["127.0.0.1", "127.0.0.2", "127.0.0.9"];
+    Plan { seed, rules, steps: 6000, from, all_identity_kinds: false, has_policies: false }
+}
+
+/// Starts two voters and an observer.
+fn start_ensemble(spec: &Spec) -> Result<Group, String> {
+    let voters = ensemble::Plan::of(&[Kind::Oxkeeper; 2]);
+    let mut group =
+        Group::new(&ensemble::Plan { observers: vec![Kind::Oxkeeper], lines: spec.cfg.clone(), ..voters })?;
+    let servers = group.server_lines();
+    for member in &mut group.members {
+        let config = member.write_config(&group.site, &servers, &group.lines)?;
+        member.launch_command(ox::serve_command(spec, &config))?;
+    }
+    group.wait_all()?;
+    Ok(group)
+}
+
 /// Runs histories, each on a fresh server, until `DECISIONS` decisions have been compared.
 fn compare_with_model(kind: Kind) {
     let dir = Dir::new("acl");
@@ -176,11 +221,8 @@ fn compare_with_model(kind: Kind) {
     let mut seed = 1000;
     while all.decisions < DECISIONS {
         let mut server = Server::start(kind, &spec(&dir)).unwrap_or_else(|why| panic!("{why}"));
-        let rules = Rules { sasl: true, x509: true, ..Rules::default() };
-        let from = &["127.0.0.1", "127.0.0.2", "127.0.0.9"];
-        let plan = Plan { seed, rules, steps: 6000, from, all_identity_kinds: false };
-        let mut live = Live::new(server.port());
-        match run_history(&plan, &mut live) {
+        let mut live = Live::new(Servers::Standalone(server.port()));
+        match run_history(&plan(seed), &mut live) {
             Ok(seen) => all.add(seen),
             Err(why) => panic!("{kind:?}, seed {seed}: {why}"),
         }
@@ -202,4 +244,23 @@ fn java_decides_as_the_model_does() {
 #[test]
 fn oxkeeper_behind_a_socket_decides_as_the_model_does() {
     compare_with_model(Kind::Oxkeeper);
+}
+
+#[test]
+fn a_leader_a_follower_and_an_observer_apply_policies_as_the_model_does() {
+    let dir = Dir::new("acl");
+    let group = start_ensemble(&spec(&dir).cfg("forceSync=no")).unwrap_or_else(|why| panic!("{why}"));
+    let roles: Vec<Mode> = group.members.iter().map(|member| member.mode().expect("a role")).collect();
+    let mut live = Live::new(Servers::Ensemble(Box::new(group)));
+    let seen = run_history(&Plan { has_policies: true, ..plan(2000) }, &mut live)
+        .unwrap_or_else(|why| panic!("{roles:?}: {why}"));
+    seen.assert_covers_policies();
+    for role in [Mode::Leader, Mode::Follower, Mode::Observer] {
+        for refusals in [&seen.refused, &seen.withheld] {
+            assert!(
+                refusals.iter().any(|(who, _)| roles[who % roles.len()] == role),
+                "{role:?}: {refusals:?}"
+            );
+        }
+    }
 }

@@ -152,6 +152,20 @@ impl Generator {
         Acl { perms, id: Id::new(scheme, id) }
     }
 
+    /// Returns a random selector for a policy. It is valid, and is not a group.
+    pub fn selector(&mut self) -> String {
+        match self.rng.below(12) {
+            0 => "world:anyone".to_owned(),
+            1 => format!("{}:*", self.rng.pick(&["sasl", "x509", "ip"])),
+            2 => format!("sasl:{}", self.rng.pick(&["hdfs", "bob"])),
+            3 | 4 => format!("sasl:{}", self.rng.pick(SASL)),
+            5 => format!("x509:{}", self.rng.pick(X509)),
+            6 if self.ipv6 => format!("ip:{}", self.rng.pick(NETWORKS6)),
+            7 | 8 => format!("ip:{}", self.rng.pick(NETWORKS)),
+            _ => format!("digest:{}", self.rng.pick(&self.users).0),
+        }
+    }
+
     /// Returns a random request of any type.
     pub fn request(&mut self) -> Request {
         let path = self.path();

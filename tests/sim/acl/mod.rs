@@ -4,10 +4,12 @@
 //! user). The sessions send random requests of every op code, on their own and inside multis, to znodes with
 //! random ACLs. The error codes, the masked ACLs that getACL returns, the results of multis and the watch
 //! events must all match the model. The `live` module checks the model itself against Java ZooKeeper 3.9.6.
+//! Further histories add random access policies.
 //!
 //! Environment variables:
 //!
-//! * `OXKEEPER_ACL_DECISIONS`: the number of decisions to compare (default: 1,000,000)
+//! * `OXKEEPER_ACL_DECISIONS`: the number of decisions to compare (default: 1,000,000). A tenth as many are
+//!   compared with policies.
 //! * `OXKEEPER_ACL_SEED`: the seed whose history the `replay` test runs
 
 mod answer;
@@ -16,6 +18,7 @@ mod inside;
 mod live;
 mod make;
 mod model;
+mod policy;
 mod run;
 mod watching;
 
@@ -26,6 +29,8 @@ use std::thread;
 
 /// Default number of decisions to compare, which `make test` uses.
 const DECISIONS: u64 = 1_000_000;
+/// The histories of this seed and all higher ones have policies.
+const FIRST_POLICY_SEED: u64 = 1_000_000_000;
 /// Number of random steps in one history.
 const STEPS: usize = 4000;
 /// The op codes that the random requests must cover. `ops_of_the_server_itself_are_refused_to_everybody`
@@ -49,7 +54,14 @@ fn plan(seed: u64) -> Plan {
         _ => {}
     }
     let from = &["127.0.0.1", "127.0.0.2", "10.1.3.77", "10.200.0.1", "::1", "fe80::1:2"];
-    Plan { seed, rules, steps: STEPS, from, all_identity_kinds: true }
+    Plan {
+        seed,
+        rules,
+        steps: STEPS,
+        from,
+        all_identity_kinds: true,
+        has_policies: seed >= FIRST_POLICY_SEED,
+    }
 }
 
 fn run_in_process(seed: u64) -> Result<Coverage, String> {
@@ -93,6 +105,14 @@ fn a_million_decisions_equal_the_models() {
     assert_eq!(all.ops.into_iter().collect::<Vec<_>>(), OPS, "every op code is covered");
 }
 
+#[test]
+fn decisions_under_policies_equal_the_models() {
+    let decisions = env_number("OXKEEPER_ACL_DECISIONS").unwrap_or(DECISIONS) / 10;
+    let all = run_seeds(FIRST_POLICY_SEED, 1, decisions).unwrap_or_else(|why| panic!("{why}"));
+    all.assert_covers_policies();
+    assert_eq!(all.ops.into_iter().collect::<Vec<_>>(), OPS, "every op code is covered");
+}
+
 /// Internal op codes, and `check` outside a multi, are rejected even for the super user.
 #[test]
 fn ops_of_the_server_itself_are_refused_to_everybody() {
@@ -117,16 +137,17 @@ fn replay() {
     println!("seed {seed}: {} decisions, every one equal", seen.decisions);
 }
 
-/// Shows that the comparison can fail: it must detect each mutant of the ACL check.
+/// Shows that the comparison can fail: it must detect each mutant of the ACL check and of the policies.
 #[cfg(feature = "mutants")]
 #[test]
 fn every_acl_mutant_is_detected() {
     use oxkeeper::types::mutant;
     const MUTANTS: [&str; 6] =
         ["acl-ignored", "event-unfiltered", "hash-unmasked", "part-unchecked", "network-wide", "auth-empty"];
-    for name in MUTANTS {
+    let of_policies = ["policy-ignores-multi", "policy-ignores-events"].map(|name| (name, FIRST_POLICY_SEED));
+    for (name, first) in MUTANTS.map(|name| (name, 1)).into_iter().chain(of_policies) {
         assert!(mutant::ALL.iter().any(|(n, _)| *n == name), "{name} is not a known mutant");
-        let found = (1..=20).find_map(|seed| {
+        let found = (first..first + 20).find_map(|seed| {
             mutant::here(Some(name));
             let outcome = run_in_process(seed);
             mutant::here(None);

@@ -7,19 +7,17 @@
 //!
 //! * [`Model::execute`] handles every request type explicitly. No request is allowed by default.
 //! * The checks run in the same order as in ZooKeeper, because the order decides which error code the client
-//!   sees.
+//!   sees. The policies come before all of them.
 
-use super::ask::{CHANGED, CHILDREN, CREATED, CreateKind, DELETED, Event, Request, Response};
+use super::ask::{
+    ADMIN, CHANGED, CHILDREN, CREATE, CREATED, CreateKind, DELETE, DELETED, Event, READ, Request, Response,
+    WRITE,
+};
+use super::policy::{Policies, requirements};
 use super::watching::{WatchKind, Watches};
 use oxkeeper::types::{Acl, Id};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-
-pub const READ: i32 = 1;
-pub const WRITE: i32 = 2;
-pub const CREATE: i32 = 4;
-pub const DELETE: i32 = 8;
-pub const ADMIN: i32 = 16;
 
 const NO_NODE: i32 = -101;
 const NO_AUTH: i32 = -102;
@@ -59,6 +57,11 @@ pub struct Model {
     watching: Watches,
     /// Number of ACL checks made so far.
     pub decisions: u64,
+    pub policies: Policies,
+    /// The sessions and op codes of the requests that the policies have refused.
+    pub refused: BTreeSet<(usize, i32)>,
+    /// The sessions and types of the events that only the policies have withheld.
+    pub withheld: BTreeSet<(usize, i32)>,
     events: Vec<(usize, Event)>,
 }
 
@@ -75,6 +78,9 @@ impl Model {
             identities: vec![Vec::new(); sessions],
             watching: Watches::default(),
             decisions: 0,
+            policies: Policies::default(),
+            refused: BTreeSet::new(),
+            withheld: BTreeSet::new(),
             events: Vec::new(),
         }
     }
@@ -106,6 +112,10 @@ impl Model {
 
     /// Executes a request and returns the response that the server should give.
     pub fn execute(&mut self, who: usize, ask: &Request) -> Response {
+        if !requirements(ask).into_iter().all(|(path, bits)| self.policies_permit(who, path, bits)) {
+            self.refused.insert((who, ask.op()));
+            return Response::code(NO_AUTH);
+        }
         match ask {
             Request::Create { .. }
             | Request::Delete(_)
@@ -148,7 +158,7 @@ impl Model {
             Request::SetWatches(path) => {
                 match self.nodes.contains_key(path) {
                     true => self.watching.add(who, WatchKind::Data, path),
-                    false => self.events.push((who, (DELETED, path.clone()))),
+                    false => self.notify(who, DELETED, path),
                 }
                 Response::code(0)
             }
@@ -184,10 +194,11 @@ impl Model {
 
     fn get_acl(&mut self, who: usize, path: &str) -> Response {
         let Some(acl) = self.nodes.get(path).map(|n| n.acl.clone()) else { return Response::code(NO_NODE) };
-        let whole = self.check_permission(who, &acl, ADMIN);
-        if !whole && !self.check_permission(who, &acl, READ) {
+        let is_admin = self.check_permission(who, &acl, ADMIN);
+        if !is_admin && !self.check_permission(who, &acl, READ) {
             return Response::code(NO_AUTH);
         }
+        let whole = is_admin && self.policies_permit(who, path, ADMIN);
         let mut shown: Vec<(i32, String, String)> = acl
             .into_iter()
             .map(|entry| match (whole, entry.id.id.find(':')) {
@@ -297,10 +308,28 @@ impl Model {
         for (kind, path, acl) in changes {
             for who in self.watching.fire(kind, &path) {
                 if self.check_permission(who, &acl, READ) {
-                    self.events.push((who, (kind, path.clone())));
+                    self.notify(who, kind, &path);
                 }
             }
         }
+    }
+
+    fn notify(&mut self, who: usize, kind: i32, path: &str) {
+        if self.policies_permit(who, path, READ) {
+            self.events.push((who, (kind, path.to_owned())));
+        } else {
+            self.withheld.insert((who, kind));
+        }
+    }
+
+    fn policies_permit(&self, who: usize, path: &str, bits: i32) -> bool {
+        let held = &self.identities[who];
+        self.policies.permit(
+            held,
+            |selector| held.iter().any(|id| self.rules.selects(selector, id)),
+            path,
+            bits,
+        )
     }
 
     /// Returns whether `acl` grants the permission `bit` to the session.
@@ -343,6 +372,20 @@ impl Model {
 }
 
 impl Rules {
+    /// Returns whether a selector of a policy means the session's identity `held`.
+    fn selects(&self, selector: &str, held: &Id) -> bool {
+        match selector.split_once(':').expect("a scheme") {
+            ("world", _) => true,
+            (scheme, _) if scheme != held.scheme => false,
+            (_, "*") => true,
+            ("ip", network) => in_network(&held.id, network),
+            ("sasl", name) if !name.contains(['/', '@']) => {
+                same_short_name(&held.id, name, self.short_names.as_deref().unwrap_or_default())
+            }
+            (_, id) => id == held.id,
+        }
+    }
+
     /// Returns whether the session's identity `held` matches the id `named` of an ACL entry.
     fn id_matches(&self, held: &Id, named: &Id) -> bool {
         if held.scheme != named.scheme {

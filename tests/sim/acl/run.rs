@@ -5,18 +5,25 @@
 //!
 //! * The requests depend only on the plan and its seed, never on the replies.
 
-use super::ask::{CreateKind, Event, Request, Response};
+use super::ask::{CHANGED, CHILDREN, CREATED, CreateKind, DELETED, Event, Request, Response};
 use super::make::{Credential, Generator, SUPER, collect_op_codes, digest};
 use super::model::{Model, Rules};
+use super::policy::Policies;
 use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// Number of concurrent sessions in a history. Session 0 is the super user.
 pub const SESSIONS: usize = 6;
+/// Number of steps after which the policies are replaced.
+const POLICY_STEPS: usize = 250;
+/// The op codes of the requests that a policy can refuse as a whole.
+const REFUSABLE_OPS: [i32; 15] = [1, 2, 3, 4, 5, 6, 7, 8, 12, 14, 15, 16, 19, 21, 104];
 
 /// A server that is compared with the model. The `who` arguments are session indexes.
 pub trait Target {
+    /// Replaces the policies with those in these lines of zoo.cfg.
+    fn set_policies(&mut self, lines: &[String]);
     /// Opens a new session from the address `from`.
     fn open(&mut self, who: usize, from: IpAddr);
     /// Returns whether this target can authenticate with the credential.
@@ -40,6 +47,8 @@ pub struct Plan {
     pub from: &'static [&'static str],
     /// Whether to include certificates, IPv6 entries and several SASL identities per session.
     pub all_identity_kinds: bool,
+    /// Whether random policies apply, and change while the sessions are open.
+    pub has_policies: bool,
 }
 
 /// Counts of what the histories exercised.
@@ -51,6 +60,10 @@ pub struct Coverage {
     pub denied: u64,
     pub events: u64,
     pub ops: BTreeSet<i32>,
+    /// See [`Model::refused`].
+    pub refused: BTreeSet<(usize, i32)>,
+    /// See [`Model::withheld`].
+    pub withheld: BTreeSet<(usize, i32)>,
 }
 
 impl Coverage {
@@ -60,6 +73,21 @@ impl Coverage {
         self.denied += other.denied;
         self.events += other.events;
         self.ops.extend(other.ops);
+        self.refused.extend(other.refused);
+        self.withheld.extend(other.withheld);
+    }
+
+    /// Asserts that the policies have refused every type of request that they can, and every type of event.
+    pub fn assert_covers_policies(&self) {
+        println!(
+            "with policies: {} requests ({} refused), {} events delivered",
+            self.requests, self.denied, self.events
+        );
+        let types =
+            |pairs: &BTreeSet<(usize, i32)>| pairs.iter().map(|(_, kind)| *kind).collect::<BTreeSet<_>>();
+        assert_eq!(types(&self.refused), BTreeSet::from(REFUSABLE_OPS));
+        assert_eq!(types(&self.withheld), BTreeSet::from([CREATED, DELETED, CHANGED, CHILDREN]));
+        assert!(self.events * 200 > self.requests, "too few events were delivered");
     }
 }
 
@@ -81,7 +109,11 @@ pub fn run_history(plan: &Plan, target: &mut dyn Target) -> Result<Coverage, Str
         let room = Request::Create { make: CreateKind::Plain(false), path: format!("/t/{room}"), acl };
         run.compare(0, &room, target)?;
     }
-    for _ in 0..plan.steps {
+    for step in 0..plan.steps {
+        if plan.has_policies && step % POLICY_STEPS == 0 {
+            run.model.policies = Policies::random(&mut run.generator);
+            target.set_policies(&run.model.policies.lines());
+        }
         let who = run.generator.below(SESSIONS);
         match run.generator.below(100) {
             0 => {
@@ -102,6 +134,8 @@ pub fn run_history(plan: &Plan, target: &mut dyn Target) -> Result<Coverage, Str
         run.close_session(who, target)?;
     }
     run.coverage.decisions = run.model.decisions;
+    run.coverage.refused = run.model.refused;
+    run.coverage.withheld = run.model.withheld;
     Ok(run.coverage)
 }
 
@@ -129,7 +163,7 @@ impl Run<'_> {
             self.model.add_identity(who, Id::new("super", ""));
         }
         proofs.retain(|proof| target.supports(proof));
-        if !self.plan.all_identity_kinds {
+        if !self.plan.all_identity_kinds || self.plan.has_policies {
             // A real connection authenticates with SASL only once.
             let mut logins = 0;
             proofs.retain(|proof| {
@@ -178,6 +212,7 @@ impl Run<'_> {
             || format!("{ask:?} from session {who} with the identities {:?}", self.model.identities[who]);
         expect_equal(&context(), &found, &wanted)
             .and_then(|()| expect_equal(&format!("events caused by {}", context()), &server, &model))
+            .map_err(|why| format!("{why}\n  policies: {:#?}", self.model.policies.lines()))
     }
 }
 

@@ -79,6 +79,6 @@ fn kinds_of_watcher_type(number: i32) -> &'static [WatchKind] {
 }
 
 /// Returns whether `path` is `top` or one of its descendants.
-fn in_subtree(path: &str, top: &str) -> bool {
+pub fn in_subtree(path: &str, top: &str) -> bool {
     top == "/" || path == top || path.strip_prefix(top).is_some_and(|rest| rest.starts_with('/'))
 }

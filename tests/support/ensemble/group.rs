@@ -16,6 +16,7 @@ use super::site::{Security, Site};
 use super::state::{self, State};
 use crate::support::Kind;
 use crate::support::dirs::Dir;
+use crate::support::pki::eventually;
 
 /// How long to wait for an ensemble to have a serving leader. Java servers on a busy machine can be slow.
 pub const SETTLE: Duration = Duration::from_secs(90);
@@ -183,6 +184,21 @@ impl Group {
         let member = &mut self.members[at];
         let config = member.write_config(site, &servers, &lines)?;
         member.launch(site, &config)
+    }
+
+    /// Rewrites the configuration of every member, and waits until each has reloaded it.
+    ///
+    /// # Errors
+    /// Fails if a configuration cannot be written.
+    pub fn reload(&mut self) -> Result<(), String> {
+        let servers = self.server_lines();
+        for member in &mut self.members {
+            let before = member.log().matches("reloaded").count();
+            member.write_config(&self.site, &servers, &self.lines)?;
+            member.signal(rustix::process::Signal::HUP);
+            eventually("the reload", || member.log().matches("reloaded").count() > before);
+        }
+        Ok(())
     }
 
     /// Starts a member and waits until it is serving.

@@ -17,13 +17,14 @@ use crate::support::ensemble::site::REALM;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::{Kind, cache, ox, ports, process};
 
-/// The short name and principal of each user. The last one, `bob`, belongs to none of the services.
-const PRINCIPALS: [(&str, &str); 5] = [
+/// The short name and principal of each user. The last two belong to none of the services.
+const PRINCIPALS: [(&str, &str); 6] = [
     ("hdfs", "hdfs/nn.zk.test"),
     ("yarn", "yarn/rm.zk.test"),
     ("hbase", "hbase/rs.zk.test"),
     ("kafka", "kafka/broker.zk.test"),
     ("bob", "bob"),
+    ("operator", "operator"),
 ];
 
 /// Session timeout of the client programs. It is short because some tests wait for a session to expire.
@@ -218,16 +219,25 @@ impl<'a> Testbed<'a> {
         Actor::start(name, java, self.dir.path())
     }
 
+    /// Makes an `oxkeeper` command authenticate as the user `who`.
+    pub fn add_credentials(&self, command: &mut Command, who: &str) {
+        command.arg("--keytab").arg(self.keytab(who)).arg("--principal").arg(Self::principal(who));
+        command.envs(self.group.site.env()).env_remove("JVMFLAGS").env_remove("CLIENT_JVMFLAGS");
+    }
+
+    /// Returns the command that starts `oxkeeper shell` as the user `who`.
+    pub fn shell(&self, who: &str) -> Command {
+        let servers = self.group.addresses().join(",");
+        let mut command = ox::command(&["shell", "-server", &servers, "-waitforconnection"]);
+        self.add_credentials(&mut command, who);
+        command
+    }
+
     /// Runs one `oxkeeper shell` command as the user `who`, and returns its output without the connection
     /// messages.
     pub fn run_shell(&self, who: &str, words: &[&str]) -> String {
-        let servers = self.group.addresses().join(",");
-        let keytab = self.keytab(who).display().to_string();
-        let principal = Self::principal(who);
-        let login = ["--keytab", &keytab, "--principal", &principal];
-        let mut command = ox::command(&["shell", "-server", &servers, "-waitforconnection"]);
-        command.args(login).args(words).envs(self.group.site.env());
-        command.env_remove("JVMFLAGS").env_remove("CLIENT_JVMFLAGS");
+        let mut command = self.shell(who);
+        command.args(words);
         let (_, said) = process::run(command, None, LIMIT).unwrap_or_else(|why| panic!("{words:?}: {why}"));
         let noise = ["Connecting to ", "WATCHER::", "WatchedEvent "];
         let lines =

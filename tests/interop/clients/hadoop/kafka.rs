@@ -16,7 +16,7 @@ impl Kafka {
     /// Starts the broker, waits until it has registered, and checks that another principal cannot change its
     /// znodes.
     pub fn begin(field: &mut Testbed<'_>) -> Kafka {
-        let mut broker = start(field);
+        let mut broker = start(field, "", true);
         field.wait_until("the broker is registered and leads", |field| {
             assert!(broker.ended().is_none(), "the broker ended:\n{}", broker.log());
             let controls = field.run_shell("kafka", &["get", "/controller"]).contains("\"brokerid\":0");
@@ -63,15 +63,15 @@ impl Kafka {
     }
 }
 
-fn start(field: &Testbed<'_>) -> Process {
+pub fn start(field: &Testbed<'_>, chroot: &str, sets_acls: bool) -> Process {
     let mut lines = vec![
         "broker.id=0".to_owned(),
         format!("listeners=PLAINTEXT://127.0.0.1:{}", ports::free()),
         format!("log.dirs={}", field.dir.path().join("kafka-logs").display()),
-        format!("zookeeper.connect={}", field.servers()),
+        format!("zookeeper.connect={}{chroot}", field.servers()),
         format!("zookeeper.session.timeout.ms={SESSION_MS}"),
         "zookeeper.connection.timeout.ms=60000".to_owned(),
-        "zookeeper.set.acl=true".to_owned(),
+        format!("zookeeper.set.acl={sets_acls}"),
         "log.cleaner.enable=false".to_owned(),
     ];
     let few = ["num.network.threads", "num.io.threads", "background.threads", "num.replica.fetchers"];

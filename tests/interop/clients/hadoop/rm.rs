@@ -16,8 +16,10 @@ pub struct Yarn {
     pair: Pair,
 }
 
-/// The first port of each ResourceManager. Each one has to know the addresses of both.
-struct Pair {
+/// The settings that both ResourceManagers share.
+pub struct Pair {
+    acl: &'static str,
+    /// The first port of each ResourceManager.
     ports: [u16; 2],
 }
 
@@ -25,7 +27,7 @@ impl Yarn {
     /// Runs the first election, checks that unauthorized requests are denied, and kills the server that the
     /// active ResourceManager is connected to. Leaves the active process paused, ready for `check_fencing`.
     pub fn begin(field: &mut Testbed<'_>) -> Yarn {
-        let pair = Pair { ports: [ports::block(5), ports::block(5)] };
+        let pair = Pair::new("sasl:yarn:rwcda");
         let mut one = pair.start(field, "rm1");
         one.wait_for_line("active");
         let two = pair.start(field, "rm2");
@@ -101,7 +103,11 @@ impl Yarn {
 }
 
 impl Pair {
-    fn start(&self, field: &Testbed<'_>, id: &str) -> Actor {
+    pub fn new(acl: &'static str) -> Pair {
+        Pair { acl, ports: [ports::block(5), ports::block(5)] }
+    }
+
+    pub fn start(&self, field: &Testbed<'_>, id: &str) -> Actor {
         let mut conf: Vec<(String, String)> = Vec::new();
         let mut set =
             |key: &str, value: &str| conf.push((format!("yarn.resourcemanager.{key}"), value.to_owned()));
@@ -120,7 +126,7 @@ impl Pair {
         set("scheduler.class", "org.apache.hadoop.yarn.server.resourcemanager.scheduler.fifo.FifoScheduler");
         let zk = [
             ("hadoop.zk.address", field.servers()),
-            ("hadoop.zk.acl", "sasl:yarn:rwcda".to_owned()),
+            ("hadoop.zk.acl", self.acl.to_owned()),
             ("hadoop.zk.timeout-ms", SESSION_MS.to_string()),
             ("hadoop.zk.retry-interval-ms", "200".to_owned()),
         ];
@@ -132,7 +138,7 @@ impl Pair {
 
 /// Stores `key` through the active ResourceManager and asserts that the store then contains exactly the keys
 /// in `all`.
-fn store(rm: &mut Actor, key: u32, all: &str) {
+pub fn store(rm: &mut Actor, key: u32, all: &str) {
     rm.ask(&format!("store {key}"), "asked");
     assert_eq!(rm.ask("keys", "keys"), all);
 }

@@ -110,11 +110,15 @@ impl Hdfs {
 }
 
 fn elector(field: &Testbed<'_>, name: &str) -> Actor {
+    elector_with_acl(field, name, "sasl:hdfs:rwcda")
+}
+
+pub fn elector_with_acl(field: &Testbed<'_>, name: &str, acl: &str) -> Actor {
     let conf = [
         ("name", name.to_owned()),
         ("parent", PARENT.to_owned()),
         ("ha.zookeeper.quorum", field.servers()),
-        ("ha.zookeeper.acl", "sasl:hdfs:rwcda".to_owned()),
+        ("ha.zookeeper.acl", acl.to_owned()),
         ("ha.zookeeper.session-timeout.ms", SESSION_MS.to_string()),
     ];
     field.actor(name, "hdfs", true, "Zkfc", &conf)
