@@ -4,6 +4,7 @@
 //! Every server listens on a free loopback port and has its own directory, so the tests can run in parallel.
 
 mod admin;
+mod alerts;
 mod audit;
 mod audit_complete;
 mod audit_many;

@@ -141,7 +141,7 @@ fn slow_disks(plan: &Plan) {
 const SYNC_DELAY: Duration = Duration::from_secs(2);
 
 /// Uses `strace` to delay the syncs of a process, normally by [`SYNC_DELAY`], until it is dropped.
-pub(super) struct SlowDisk(Child);
+pub struct SlowDisk(Child);
 
 impl SlowDisk {
     fn trace(process: &[&str], calls: &str, delay: Duration) -> Command {
@@ -152,7 +152,7 @@ impl SlowDisk {
         command
     }
 
-    pub(super) fn possible() -> Result<(), String> {
+    pub fn possible() -> Result<(), String> {
         let tried = SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)
             .output()
             .map_err(|e| format!("strace: {e}"))?;
@@ -160,12 +160,12 @@ impl SlowDisk {
         if tried.status.success() { Ok(()) } else { Err(said()) }
     }
 
-    fn of(pid: u32) -> SlowDisk {
+    pub fn of(pid: u32) -> SlowDisk {
         SlowDisk::attach(pid, "fdatasync", SYNC_DELAY)
     }
 
     /// Simulates a disk on which syncs of files and directories never return.
-    pub(super) fn frozen(pid: u32) -> SlowDisk {
+    pub fn frozen(pid: u32) -> SlowDisk {
         SlowDisk::attach(pid, "fsync,fdatasync", Duration::from_secs(1000))
     }
 

@@ -11,17 +11,17 @@ mod addresses;
 mod command_line;
 mod conflicts;
 mod failover;
-mod faults;
+pub mod faults;
 mod handover;
 mod last_copy;
 mod memory;
 mod network;
 mod operations;
-mod quarantine;
+pub mod quarantine;
 mod restored;
-mod second_site;
+pub mod second_site;
 mod upgrade;
-mod wan;
+pub mod wan;
 
 use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -39,7 +39,7 @@ pub fn rounds(few: usize, many: usize) -> usize {
 }
 
 /// Takes the lock that lets only one ensemble run at a time.
-fn run_exclusively() -> MutexGuard<'static, ()> {
+pub fn run_exclusively() -> MutexGuard<'static, ()> {
     static ONE: Mutex<()> = Mutex::new(());
     ONE.lock().unwrap_or_else(PoisonError::into_inner)
 }

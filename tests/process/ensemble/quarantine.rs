@@ -66,7 +66,7 @@ fn divergence_reports(member: &Member) -> Vec<PathBuf> {
 
 /// Changes the data of the load's last create in the transaction log and recomputes the record's checksum, so
 /// that only the transaction digests can reveal the change. Returns the file and offset of the changed byte.
-fn alter_last_create(data_dir: &Path) -> String {
+pub fn alter_last_create(data_dir: &Path) -> String {
     let folder = data_dir.join("version-2");
     let entries = std::fs::read_dir(&folder).expect("a folder").flatten();
     let mut logs: Vec<PathBuf> = entries

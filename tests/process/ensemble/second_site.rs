@@ -29,7 +29,7 @@ pub(super) fn site_members(generation: usize) -> RangeInclusive<u64> {
 }
 
 /// Configures two sites and the simulated WAN between them, without starting the members.
-pub(super) fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
+pub fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
     let mut plan = Plan { observers: vec![Kind::Oxkeeper; 3], own_addresses: true, security, ..plan() };
     let lines = [
         "secondSite.servers=4,5,6",
@@ -92,7 +92,7 @@ pub(super) fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&m
 }
 
 /// Waits until a dry run succeeds, then promotes the site through member `at`. Returns the command's output.
-pub(super) fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
+pub fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
     let dry = [flags, &["--dry-run"]].concat();
     wait_until(group, "no objection", |group| promote(group, at, &dry).0 == Some(0));
     let (code, said) = promote(group, at, flags);

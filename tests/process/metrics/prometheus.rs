@@ -1,7 +1,6 @@
-//! Tests the packaged alert rules with promtool and a real Prometheus. The rules must fire when they should,
-//! and must query only metrics that the server exports.
+//! Lets a real Prometheus scrape three members and evaluate the packaged rules. The tests in `alerts` cover
+//! each rule.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -19,27 +18,8 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/prometheus")
 }
 
-fn promtool(args: &[&str], input: Option<&Path>) -> Result<(), String> {
-    let tool = cache::prometheus("promtool")?;
-    let mut command = Command::new(tool);
-    command.args(args).current_dir(folder());
-    if let Some(input) = input {
-        command.stdin(std::fs::File::open(input).map_err(|e| e.to_string())?);
-    }
-    let done = command.output().map_err(|e| e.to_string())?;
-    let said = [done.stdout, done.stderr].concat();
-    assert!(done.status.success(), "promtool {args:?}:\n{}", String::from_utf8_lossy(&said));
-    Ok(())
-}
-
 #[test]
-fn the_alert_rules_load_and_fire_when_they_should() {
-    need!("alert rules (promtool)", promtool(&["check", "rules", "rules.yml"], None));
-    promtool(&["test", "rules", "tests.yml"], None).expect("promtool is there");
-}
-
-#[test]
-fn a_real_prometheus_scrapes_three_members_and_no_rule_is_without_data() {
+fn a_real_prometheus_scrapes_three_members_and_evaluates_the_rules() {
     let prometheus = need!("scrapes by Prometheus", cache::prometheus("prometheus"));
     let mut scraped = MetricsEnsemble::start();
     scraped.generate_traffic();
@@ -82,32 +62,17 @@ fn a_real_prometheus_scrapes_three_members_and_no_rule_is_without_data() {
     }
     let rules = query(port, "/api/v1/rules").expect("rules");
     let groups = rules["data"]["groups"].as_array().cloned().unwrap_or_default();
-    assert_eq!(groups.len(), 3, "{rules}");
+    assert_eq!(groups.len(), 2, "{rules}");
     for rule in groups.iter().flat_map(|g| g["rules"].as_array().cloned().unwrap_or_default()) {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
-    let documented = groups.iter().find(|g| g["name"] == "zookeeper").expect("ZooKeeper's own rules");
-    let documented = documented["rules"].as_array().expect("rules");
-    assert_eq!(documented.len(), 11);
-    for rule in documented {
-        for metric in metrics_of(rule["query"].as_str().unwrap_or_default()) {
-            let have = query_value(port, &format!("count({metric})"));
-            assert!(have >= Some(3.0), "{}: {metric} has {have:?} series", rule["name"]);
-        }
-    }
+    assert_eq!(query_value(port, "sum(oxkeeper:up)"), Some(3.0));
 }
 
 /// Returns whether a lint warning concerns one of Oxkeeper's own metrics and is not caused by following
 /// ZooKeeper's naming.
 fn is_relevant_lint(line: &str) -> bool {
     line.starts_with("oxkeeper_") && !line.contains("_total") && !line.contains("non-counter")
-}
-
-/// Returns the metric names that appear in a PromQL expression.
-fn metrics_of(expression: &str) -> BTreeSet<String> {
-    let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let words = expression.split(|c| !word(c)).filter(|w| w.contains('_') || *w == "up");
-    words.map(str::to_owned).collect()
 }
 
 fn query(port: u16, target: &str) -> Option<Value> {
