@@ -58,11 +58,11 @@ pub fn a_quota_is_used_up() -> Recording {
 }
 
 pub fn a_client_exceeds_its_limits() -> Recording {
-    let limits = ["limit.jobs.path=/jobs", "limit.jobs.znodes=1", "limit.all.who=ip:*", "limit.all.writes=2"];
-    let mut lab = Lab::plain(1, &limits);
+    let mut lab = Lab::plain(1, &["limit.all.who=ip:*", "limit.all.writes=2", "limit.all.sessions=1"]);
     let mut client = lab.connect(1);
-    assert_eq!(client.create("/jobs", b"", 0).unwrap(), 0);
-    (0..5).for_each(|_| assert_eq!(client.create("/jobs/a", b"", 0).unwrap(), QUOTA_EXCEEDED));
+    (0..6).for_each(|n| assert_eq!(client.create(&format!("/{n}"), b"", 0).unwrap(), 0));
+    let _refused = Wire::connect(lab.group.member(1).port(), 120_000);
+    lab.wait_until(1, "oxkeeper_limit_refused", |count| count > 0.0);
     lab.record_repeating(32);
     lab.clears_within(10)
 }

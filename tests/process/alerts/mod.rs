@@ -56,6 +56,7 @@ cases! {
         OxkeeperBothSitesLead OxkeeperSiteUnconfirmed"
         + "OxkeeperMemberOutOfSync OxkeeperQuorumAtItsEdge OxkeeperFrequentElections",
     storage::backups_fail => "OxkeeperBackupTooOld",
+    storage::backups_stop => "OxkeeperBackupTooOld",
     storage::files_are_damaged => "OxkeeperMemberRelearns OxkeeperFilesWereDamaged"
         + "ALM-13000 OxkeeperNoLeader OxkeeperMemberDown",
     storage::a_tree_differs => "OxkeeperDigestMismatch",
@@ -69,7 +70,7 @@ cases! {
     capacity::watches_fill_the_memory => "OxkeeperWatchesRefused OxkeeperNearMemoryLimit",
     capacity::connections_run_out => "ALM-13001 ALM-13007 OxkeeperNearFileLimit",
     capacity::a_quota_is_used_up => "ALM-13005 ALM-13008 ALM-13009",
-    capacity::a_client_exceeds_its_limits => "OxkeeperLimitDelays OxkeeperLimitRefuses ALM-13005",
+    capacity::a_client_exceeds_its_limits => "OxkeeperLimitDelays OxkeeperLimitRefuses" + "ALM-13001",
     security::a_certificate_expires => "ALM-12055 ALM-12054 OxkeeperAuthenticationUnavailable ALM-13000",
     security::the_members_certificate_expires => "OxkeeperProblem ALM-12054",
     security::a_key_store_is_broken => "OxkeeperTlsFilesUnusable",

@@ -39,6 +39,22 @@ pub fn backups_fail() -> Recording {
     lab.clears_within(0)
 }
 
+pub fn backups_stop() -> Recording {
+    let mut lab = Lab::plain(1, &[]);
+    let data = lab.group.member(1).data_dir().to_owned();
+    let root = Dir::new("backups");
+    wait_for_sync_note(&data);
+    back_up(&data, root.path(), 0);
+    let report = data.join("oxkeeper/last-backup");
+    let made: u64 = fs::read_to_string(&report).unwrap().trim().parse().unwrap();
+    fs::write(report, (made - 3 * 3_600_000).to_string()).unwrap();
+    lab.wait_until(1, "oxkeeper_backup_age_seconds", |age| (age / 3600.0).floor() == 3.0);
+    lab.record(31);
+    back_up(&data, root.path(), 0);
+    lab.wait_until(1, "oxkeeper_backup_age_seconds", |age| age < 3600.0);
+    lab.clears_within(0)
+}
+
 pub fn files_are_damaged() -> Recording {
     let mut lab = Lab::plain(3, &[]);
     write(&mut lab.connect(1), 5);
