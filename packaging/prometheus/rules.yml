@@ -333,7 +333,9 @@ groups:
           summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} has expired"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-12054
       - alert: ALM-12055 Certificate is about to expire
-        expr: oxkeeper_certificate_expiry_seconds < 30 * 86400 and oxkeeper_certificate_expiry_seconds > 0
+        expr: >
+          oxkeeper_certificate_expiry_seconds < 30 * 86400 and oxkeeper_certificate_expiry_seconds > 0
+          and on (job, instance) oxkeeper_problem{kind="certificate_expiring"} > 0
         labels: {severity: minor, alarm: "12055"}
         annotations:
           summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
