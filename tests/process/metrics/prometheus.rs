@@ -70,9 +70,10 @@ fn a_real_prometheus_scrapes_three_members_and_evaluates_the_rules() {
 }
 
 /// Returns whether a lint warning concerns one of Oxkeeper's own metrics and is not caused by following
-/// ZooKeeper's naming.
+/// ZooKeeper's naming. The name of the clock skew has been released, so it keeps its abbreviated unit.
 fn is_relevant_lint(line: &str) -> bool {
-    line.starts_with("oxkeeper_") && !line.contains("_total") && !line.contains("non-counter")
+    line.starts_with("oxkeeper_")
+        && !["_total", "non-counter", "clock_skew_ms"].iter().any(|it| line.contains(it))
 }
 
 fn query(port: u16, target: &str) -> Option<Value> {

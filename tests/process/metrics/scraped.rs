@@ -166,6 +166,8 @@ fn assert_mntr_matches_scrape(scraped: &mut MetricsEnsemble, id: u64) {
             ["packets", "uptime", "latency", "connections", "request", "response", "descriptor", "process_"]
                 .iter()
                 .chain(&["queue", "pause", "bytes_received", "proc", "ack", "prep", "sync", "read", "memory"])
+                // Heartbeats pass through these queues.
+                .chain(&["learner_handler_qp"])
                 .any(|word| key.contains(word));
         let (Some(scraped), Ok(said)) = (value(&text, key), said.parse::<f64>()) else { continue };
         if !moves && !said.is_nan() {
