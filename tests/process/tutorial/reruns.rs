@@ -82,7 +82,7 @@ fn replace_the_link(site: &Site) {
     assert_refused(site, INSTALL, "no longer a link");
     let report = site.try_run("zk1", check).unwrap_err();
     let (_, remedy) = report.lines().find_map(|line| line.split_once("and run: ")).expect(&report);
-    site.run("zk1", &format!("{remedy}; {check}"));
+    site.run("zk1", &format!("{}; {check}", remedy.trim_end_matches(')')));
     assert_eq!(site.run("zk1", INSTALL), UNCHANGED);
 }
 

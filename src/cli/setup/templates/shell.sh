@@ -7,6 +7,7 @@ for myid in "$dir"/hosts/*/myid; do
     folder=${myid%/myid}
     servers="$servers,${folder##*/}:{{port}}"
 done
-exec oxkeeper shell -server "${servers#,}" \
+# Without -waitforconnection, a command fails if the first server that the shell tries is down.
+exec oxkeeper shell -waitforconnection -server "${servers#,}" \
     {{flags}} \
     --keytab "{{keytab}}" --principal '{{principal}}' "$@"
