@@ -25,7 +25,7 @@ make_configuration() { # make_configuration <first client port> <first TLS port>
     local port=$1 tls_port=$2 n lines= quorum=2888 election admin=8080 metrics=7000
     for n in $members; do
         quorum=$(free_port "$quorum") && election=$(free_port $((quorum + 1000)))
-        lines+="server.$n=localhost:$quorum:$election"$'\n'
+        lines+="server.$n=localhost:$quorum:$election;localhost:$((port + n - 1))"$'\n'
         quorum=$((quorum + 1))
     done
     { krb Server zookeeper; krb QuorumServer zkquorum; krb QuorumLearner zkquorum; } > "$dir/jaas.conf"
@@ -53,7 +53,7 @@ initLimit=10
 syncLimit=5
 dataDir=$dir/server.$n/data
 clientPort=$((port + n - 1))
-clientPortAddress=127.0.0.1
+clientPortAddress=localhost
 4lw.commands.whitelist=srvr,stat,mntr,ruok,conf,cons,dump,wchs,envi,isro
 $lines
 # Clients must authenticate with Kerberos.
@@ -160,7 +160,7 @@ Clients authenticate with Kerberos, and servers with Kerberos over TLS. alice ow
   metrics            curl http://127.0.0.1:$(key_of 1 metricsProvider.httpPort)/metrics
   backup             $ox backup --config $dir/server.1/zoo.cfg --to $dir/backup
   check              $ox check $dir/server.1/zoo.cfg --against $servers ${alice[*]}
-  status             $ox status $dir/server.1/zoo.cfg
+  status             $ox status --ensemble --config $dir/server.1/zoo.cfg
   kill the leader    kill -9 <its pid>, then check the status of the others; start it again with
                      $ox serve $dir/server.<n>/zoo.cfg
 
