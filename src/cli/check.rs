@@ -350,7 +350,7 @@ mod tests {
     fn report_lists_every_key_flag_and_jaas_section() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
-        let zoo = "dataDir=not-created\nclientPort=2181\nnio.numWorkerThreads=4\nsnapCount=7\ntickTme=5\n\
+        let zoo = "dataDir=./not-there\nclientPort=2181\nnio.numWorkerThreads=4\nsnapCount=7\ntickTme=5\n\
                    DigestAuthenticationProvider.superDigest=super:hunter2\n";
         fs::write(dir.join("zoo.cfg"), zoo).unwrap();
         let flags =
@@ -366,7 +366,7 @@ mod tests {
         let said = text(&report, dir);
         for line in [
             "DIR/zoo.cfg:\n",
-            "    1  dataDir=not-created                         works\n",
+            "    1  dataDir=./not-there                         works\n",
             "    3  nio.numWorkerThreads=4                      has no effect: connections run as tasks",
             "    4  snapCount=7                                 overridden by command line\n",
             "    5  tickTme=***                                 unknown; did you mean tickTime?\n",

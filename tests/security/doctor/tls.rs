@@ -1,6 +1,8 @@
 //! Checks that `doctor tls` describes the certificates of TLS ports and key stores, and reports their
 //! problems.
 
+use std::fs::{Permissions, set_permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, UNIX_EPOCH};
 
 use oxkeeper::os::clock;
@@ -22,7 +24,9 @@ fn store(dir: &Dir, name: &str, hosts: &[&str], days: u32) -> String {
     let whole = day * days;
     params.not_after = (now + whole).into();
     let certificate = params.self_signed(&key).unwrap();
-    dir.write(name, &format!("{}{}", key.serialize_pem(), certificate.pem())).display().to_string()
+    let path = dir.write(name, &format!("{}{}", key.serialize_pem(), certificate.pem()));
+    set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+    path.display().to_string()
 }
 
 fn spec(store: &str, port: u16) -> Spec {
