@@ -14,6 +14,7 @@
 mod addresses;
 pub(crate) mod ensemble;
 mod kerberos;
+mod key_warning;
 mod limits;
 mod names;
 mod ports;

@@ -4,9 +4,10 @@
 //! server's credentials. The answers come from the same code that the server uses to authenticate, so no rule
 //! is duplicated here.
 
-use super::names::{self, uses_principals, warn_about_key};
+use super::key_warning::warn_about_key;
+use super::names::{self, uses_principals};
 use crate::auth::names::NamePolicy;
-use crate::config::{ConfigLocation, LoadedConfig, Settings};
+use crate::config::{ConfigLocation, LoadedConfig};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::{library_warning, name_policy, quorum};
 
@@ -28,7 +29,7 @@ pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
             warn_about_key(loaded, "security.auth_to_local", warning.to_string(), "");
         }
     }
-    if accepts_kerberos(&settings) {
+    if settings.accepts_kerberos() {
         note_realms(loaded, &conf, &policy);
     }
 }
@@ -68,12 +69,6 @@ fn describe_realm(names: &NamePolicy, realm: &str) -> String {
         Ok(id) => format!("users of {realm} can authenticate: alice@{realm} is sasl:{id} in ACLs"),
         Err(refusal) => format!("users of {realm} are refused: {}", refusal.detail),
     }
-}
-
-/// Returns whether clients can authenticate with Kerberos.
-pub(crate) fn accepts_kerberos(settings: &Settings) -> bool {
-    let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
-    settings.auth.kerberos_keytab.is_some() || section.is_some_and(|section| section.kerberos().is_some())
 }
 
 #[cfg(test)]

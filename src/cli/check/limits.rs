@@ -12,8 +12,7 @@ use crate::config::{LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::name_policy;
 
-use super::kerberos::accepts_kerberos;
-use super::names::warn_about_key;
+use super::key_warning::warn_about_key;
 
 /// The reason why a rule matches no client, and how to fix the rule.
 #[derive(Debug, PartialEq, Eq)]
@@ -51,10 +50,12 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
 pub(super) fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
     let has_tls = settings.client.secure_client_port.is_some() || settings.client.port_unification;
     match scheme {
-        "sasl" if !accepts_kerberos(settings) && settings.password_users().is_empty() => Some(Mismatch::new(
-            "this server does not accept SASL authentication",
-            "set kerberos.keytab, configure a JAAS file, or use another scheme",
-        )),
+        "sasl" if !settings.accepts_kerberos() && settings.password_users().is_empty() => {
+            Some(Mismatch::new(
+                "this server does not accept SASL authentication",
+                "set kerberos.keytab, configure a JAAS file, or use another scheme",
+            ))
+        }
         "x509" if !has_tls || settings.tls.client.client_auth == ClientAuth::None => Some(Mismatch::new(
             "clients are not asked for certificates",
             "use a TLS port with ssl.clientAuth=need or want, or use another scheme",
@@ -101,7 +102,7 @@ fn impossible_acl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Optio
     if auth.compare_short_name && (realm.is_none() || realm == names.default_realm()) {
         return None;
     }
-    if !accepts_kerberos(settings) {
+    if !settings.accepts_kerberos() {
         return Some(Mismatch::new(
             "the JAAS file has no such user",
             "use one of the users in the JAAS file",

@@ -3,11 +3,11 @@
 
 use std::net::IpAddr;
 
-use super::kerberos::accepts_kerberos;
+use super::key_warning::{bare_key, warn_about_key};
 use super::limits::{Mismatch, impossible_id, impossible_sasl_id, unavailable_scheme};
 use crate::auth::generate_digest;
 use crate::auth::names::{NamePolicy, Principal, SUPER};
-use crate::config::report::{KeyReport, KeyVerdict};
+use crate::config::report::KeyVerdict;
 use crate::config::{ConfigLocation, ConfiguredId, LoadedConfig, Settings, Severity};
 
 /// Adds a warning for each name that can match nothing.
@@ -40,24 +40,6 @@ fn check_admin_users(loaded: &mut LoadedConfig, settings: &Settings) {
             "set admin.serverAddress=127.0.0.1, or assign a role with admin.auth.read.<n>",
         );
     }
-}
-
-/// Adds a warning at the line that sets `key`, and withdraws the verdict that this line works.
-pub(super) fn warn_about_key(loaded: &mut LoadedConfig, key: &str, what: String, remedy: impl Into<String>) {
-    let mut in_effect =
-        loaded.keys.iter_mut().filter(|k| !matches!(k.verdict, KeyVerdict::Overridden { .. }));
-    let location = match in_effect.rfind(|report| bare_key(report) == key) {
-        Some(report) => {
-            report.verdict = KeyVerdict::Wrong { why: "see the warning below".to_owned() };
-            ConfigLocation { source: report.source.clone(), line: report.line }
-        }
-        None => ConfigLocation::whole("configuration"),
-    };
-    loaded.findings.warn(&location, key, what, remedy);
-}
-
-fn bare_key(report: &KeyReport) -> &str {
-    report.key.strip_prefix("zookeeper.").unwrap_or(&report.key)
 }
 
 fn find_mismatch(settings: &Settings, names: &NamePolicy, key: &str, value: &str) -> Option<Mismatch> {
@@ -115,7 +97,7 @@ fn find_mismatch(settings: &Settings, names: &NamePolicy, key: &str, value: &str
 
 /// Returns whether any user's name passes through the mapping rules.
 pub(super) fn uses_principals(settings: &Settings) -> bool {
-    accepts_kerberos(settings)
+    settings.accepts_kerberos()
         || settings.admin.auth.kerberos
         || settings.password_users().iter().any(|user| user.contains('@'))
 }

@@ -90,6 +90,12 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns whether clients can authenticate with Kerberos.
+    pub(crate) fn accepts_kerberos(&self) -> bool {
+        let section = self.jaas.as_ref().and_then(|jaas| jaas.section(&self.auth.sasl_serverconfig));
+        self.auth.kerberos_keytab.is_some() || section.is_some_and(|section| section.kerberos().is_some())
+    }
+
     /// Returns the users as which clients can authenticate with DIGEST-MD5.
     pub(crate) fn password_users(&self) -> Vec<&str> {
         let section = self.jaas.as_ref().and_then(|jaas| jaas.section(&self.auth.sasl_serverconfig));
