@@ -5,6 +5,7 @@
 
 mod access;
 mod admin;
+mod alerts;
 mod audit;
 mod audit_complete;
 mod audit_many;

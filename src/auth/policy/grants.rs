@@ -50,7 +50,7 @@ impl Verdict {
 enum Standing {
     /// The client has authenticated, or does not have to.
     Regular,
-    Anonymous,
+    Anonymous(PolicyMode),
     /// The client is listed in the `access.deny` key of this name.
     Denied(String),
 }
@@ -78,12 +78,16 @@ impl Grants {
         let settings = &rules.settings;
         let is_super = client.is_super();
         let matches = |selector: &Selector| client.matches(selector, settings, groups);
-        let must_authenticate =
-            settings.anonymous.as_ref().is_some_and(|rule| !rule.exempt.iter().any(matches));
-        let standing = match settings.denied.iter().find(|(_, clients)| clients.iter().any(matches)) {
-            Some((name, _)) => Standing::Denied(name.clone()),
-            None if must_authenticate && !is_super && !client.is_authenticated() => Standing::Anonymous,
-            None => Standing::Regular,
+        let is_anonymous = !is_super && !client.is_authenticated();
+        let restriction =
+            settings.anonymous.as_ref().filter(|rule| is_anonymous && !rule.exempt.iter().any(matches));
+        let denial = settings.denied.iter().find(|(_, clients)| clients.iter().any(matches));
+        let standing = match (denial, restriction) {
+            (Some((name, _)), _) => Standing::Denied(name.clone()),
+            // Report mode must not lift a requirement that ZooKeeper's settings already enforce.
+            (None, Some(_)) if client.required_schemes.is_some() => Standing::Anonymous(PolicyMode::Enforce),
+            (None, Some(rule)) => Standing::Anonymous(rule.mode),
+            (None, None) => Standing::Regular,
         };
         let permissions_under = |policy: &Policy| {
             let entries = policy.entries.iter().filter(|(selector, _)| matches(selector));
@@ -110,7 +114,7 @@ impl Grants {
     pub(crate) fn denied_by(&self) -> Option<&str> {
         match &self.standing {
             Standing::Denied(name) => Some(name),
-            Standing::Regular | Standing::Anonymous => None,
+            Standing::Regular | Standing::Anonymous(_) => None,
         }
     }
 
@@ -119,7 +123,7 @@ impl Grants {
     pub(crate) fn waives_authentication(&self) -> bool {
         self.rules.settings.anonymous.as_ref().is_some_and(|rule| match self.standing {
             Standing::Regular => true,
-            Standing::Anonymous => rule.mode == PolicyMode::Report || !rule.readable.is_empty(),
+            Standing::Anonymous(_) => !rule.readable.is_empty(),
             Standing::Denied(_) => false,
         })
     }
@@ -127,11 +131,23 @@ impl Grants {
     /// The fast path for reads. If it returns false, [`Grants::check`] has to decide.
     #[inline]
     pub(crate) fn is_known_readable(&self, path: &[u8]) -> bool {
-        let subtree = self.rules.subtrees.get(self.readable.load(Ordering::Relaxed));
-        matches!(
-            subtree.and_then(|subtree| path.strip_prefix(subtree.root.as_bytes())),
-            Some([] | [b'/', ..])
-        )
+        let recent = self.rules.subtrees.get(self.readable.load(Ordering::Relaxed));
+        let rest = recent.and_then(|subtree| path.strip_prefix(subtree.root.as_bytes()));
+        matches!(rest, Some([] | [b'/', ..])) || self.look_up_readable(path)
+    }
+
+    /// The path need not be decoded, because no root contains the character that replaces malformed UTF-8.
+    fn look_up_readable(&self, path: &[u8]) -> bool {
+        if !matches!(self.standing, Standing::Regular) || path.starts_with(b"/zookeeper") {
+            return false;
+        }
+        let Some((index, subtree)) = self.rules.subtrees.find(path) else { return true };
+        let permits = |policy: usize| i32::from(self.permissions[policy]) & perms::READ != 0;
+        let is_readable = subtree.enforced.is_none_or(permits) && subtree.reported.is_none_or(permits);
+        if is_readable && !subtree.has_nested {
+            self.readable.store(index, Ordering::Relaxed);
+        }
+        is_readable
     }
 
     /// Decides on an operation that needs one of the permission `bits`. Unlike with an ACL, `path` is that of the
@@ -152,23 +168,24 @@ impl Grants {
     }
 
     fn check_standing(&self, path: &str, bits: i32) -> Verdict {
-        let rule = match (&self.standing, &self.rules.settings.anonymous) {
+        let (mode, rule) = match (&self.standing, &self.rules.settings.anonymous) {
             (Standing::Denied(_), _) => return Verdict::Refused(Objection::Denied),
-            (Standing::Anonymous, Some(rule)) => rule,
+            (Standing::Anonymous(mode), Some(rule)) => (mode, rule),
             _ => return Verdict::Permitted,
         };
         if bits & perms::READ != 0 && rule.readable.iter().any(|root| is_at_or_below(path, root)) {
             return Verdict::Permitted;
         }
-        match rule.mode {
+        match mode {
             PolicyMode::Enforce => Verdict::Refused(Objection::Anonymous),
             PolicyMode::Report => Verdict::Reported(Objection::Anonymous),
         }
     }
 
     fn check_policies(&self, path: &str, bits: i32) -> Verdict {
-        let Some(index) = self.rules.subtrees.position(path) else { return Verdict::Permitted };
-        let subtree = self.rules.subtrees.get(index).expect("the index comes from the same table");
+        let Some((index, subtree)) = self.rules.subtrees.find(path.as_bytes()) else {
+            return Verdict::Permitted;
+        };
         let objection = |policy: Option<usize>| {
             let policy = policy.filter(|policy| i32::from(self.permissions[*policy]) & bits == 0)?;
             Some(Objection::Policy { policy, subtree: index })
@@ -176,14 +193,7 @@ impl Grants {
         if let Some(objection) = objection(subtree.enforced) {
             return Verdict::Refused(objection);
         }
-        if let Some(objection) = objection(subtree.reported) {
-            return Verdict::Reported(objection);
-        }
-        let has_quotas = || subtree.root == "/" || is_at_or_below(&subtree.root, "/zookeeper");
-        if bits == perms::READ && self.standing == Standing::Regular && !subtree.has_nested && !has_quotas() {
-            self.readable.store(index, Ordering::Relaxed);
-        }
-        Verdict::Permitted
+        objection(subtree.reported).map_or(Verdict::Permitted, Verdict::Reported)
     }
 
     /// A quota can stop all writes to its subtree, so changing one needs ADMIN wherever the quota applies.

@@ -21,7 +21,7 @@ pub(super) struct Subtree {
 pub(super) struct Subtrees {
     /// Sorted by root, so that a subtree comes after those that contain it.
     all: Vec<Subtree>,
-    by_root: HashMap<String, usize, FixedState>,
+    by_root: HashMap<Box<[u8]>, usize, FixedState>,
     /// The number of components of the deepest root. It bounds the cost of a lookup.
     depth: usize,
 }
@@ -40,24 +40,27 @@ impl Subtrees {
         }
         let mut subtrees = Subtrees::default();
         for (root, mut subtree) in roots {
-            if let Some(outer) = split(root).and_then(|(parent, _)| subtrees.position(parent)) {
+            if let Some((outer, _)) = split(root).and_then(|(parent, _)| subtrees.find(parent.as_bytes())) {
                 subtrees.all[outer].has_nested = true;
                 subtree.enforced = subtree.enforced.or(subtrees.all[outer].enforced);
             }
             subtrees.depth = subtrees.depth.max(root.matches('/').count());
-            subtrees.by_root.insert(root.to_owned(), subtrees.all.len());
+            subtrees.by_root.insert(root.as_bytes().into(), subtrees.all.len());
             subtrees.all.push(Subtree { root: root.to_owned(), ..subtree });
         }
         subtrees
     }
 
-    /// Returns the index of the subtree that contains `path`, which need not be valid.
-    pub(super) fn position(&self, path: &str) -> Option<usize> {
-        let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/').map(|(at, _)| at);
-        let mut innermost = self.all.first().filter(|first| first.root == "/").map(|_| 0);
-        for end in slashes.chain([path.len()]).take(self.depth) {
+    /// Returns the subtree that contains `path`, and its index. The path need not be valid.
+    #[inline]
+    pub(super) fn find(&self, path: &[u8]) -> Option<(usize, &Subtree)> {
+        let mut innermost = self.all.first().filter(|first| first.root == "/").map(|whole| (0, whole));
+        let mut end = 0;
+        for _ in 0..self.depth {
+            let Some(rest) = path.get(end + 1..) else { break };
+            end += 1 + rest.iter().position(|byte| *byte == b'/').unwrap_or(rest.len());
             if let Some(&index) = self.by_root.get(&path[..end]) {
-                innermost = Some(index);
+                innermost = Some((index, &self.all[index]));
                 if !self.all[index].has_nested {
                     break;
                 }

@@ -44,11 +44,21 @@ fn the_innermost_policy_decides_and_covers_its_own_root() {
 
 #[test]
 fn the_fast_path_does_not_reach_beyond_a_uniform_subtree() {
-    let bob = grants(&control(NESTED), "sasl:bob");
-    assert_eq!(bob.check("/a/x", READ), Verdict::Permitted);
-    assert!(!bob.is_known_readable(b"/a/x"));
-    assert_eq!(bob.check("/a/b", READ), Verdict::Permitted);
-    assert!(bob.is_known_readable(b"/a/b/y") && !bob.is_known_readable(b"/a/bb"));
+    let ann = grants(&control(NESTED), "sasl:ann");
+    assert!(ann.is_known_readable(b"/a/x") && !ann.is_known_readable(b"/a/b"));
+    let access = control("policy.a.path=/\npolicy.b.path=/b, /zookeeper\npolicy.b.read=sasl:bob");
+    let bob = grants(&access, "sasl:bob");
+    assert!(bob.is_known_readable(b"/b/y") && !bob.is_known_readable(b"/bb"));
+    assert!(!bob.is_known_readable(b"/zookeeper") && !bob.is_known_readable(b"/zookeeper/quota/a"));
+}
+
+#[test]
+fn report_mode_does_not_lift_required_authentication() {
+    let caller = AclCaller { providers: &Providers::default(), identities: &[] };
+    let client = Client { caller, principal: None, required_schemes: Some(&["sasl".to_owned()]) };
+    assert!(!control("access.anonymous.mode=report").grants(&client).waives_authentication());
+    let reader = control("access.anonymous.mode=report\naccess.anonymous.read=/a").grants(&client);
+    assert!(reader.waives_authentication() && reader.check("/b", READ).is_refusal());
 }
 
 #[test]

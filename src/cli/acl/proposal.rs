@@ -128,6 +128,10 @@ impl RuleDraft {
             });
             let name = names.entry(needed.clone()).or_insert_with(|| self.unused_name(&subtree));
             self.add(format!("policy.{name}.path"), &subtree);
+            // The owner of these subtrees was idle, and an enforced policy would lock it out.
+            if needed.iter().all(|(permission, _)| *permission == "read") {
+                self.add(format!("policy.{name}.mode"), "report");
+            }
             for (permission, client) in needed {
                 self.add(format!("policy.{name}.{permission}"), &client);
             }
@@ -263,6 +267,15 @@ mod tests {
             "policy.rmstore.all=sasl:yarn",
         ];
         assert_eq!(sufficient_lines(SURVEY, &requests), expected);
+    }
+
+    #[test]
+    fn a_subtree_without_a_known_writer_stays_in_report_mode() {
+        let lines = sufficient_lines(SURVEY, &[("sasl:kafka", "/admin", READ)]);
+        assert_eq!(
+            lines,
+            ["policy.admin.path=/admin", "policy.admin.mode=report", "policy.admin.read=sasl:kafka"]
+        );
     }
 
     #[test]

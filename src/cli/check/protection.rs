@@ -1,7 +1,8 @@
 //! The part of `oxkeeper check` that warns about settings that look like protection and give none.
 
+use super::key_warning::{bare_key, warn_about_key};
 use super::limits::{Mismatch, impossible_id, unavailable_scheme};
-use super::names::{admin_accepts, bare_key, digest_length, sasl_user, uses_principals, warn_about_key};
+use super::names::{admin_accepts, digest_length, sasl_user, uses_principals};
 use crate::auth::enforce::Enforcement;
 use crate::auth::names::NamePolicy;
 use crate::config::access::{Policy, PolicyMode, parse_clients};
@@ -44,7 +45,7 @@ fn weakness(settings: &Settings, key: &str) -> Option<Mismatch> {
     let (reason, remedy) = match key {
         "access.anonymous.mode" if anonymous?.mode == PolicyMode::Report => match required {
             Some(_) => {
-                ("report mode admits anonymous clients, although other keys require authentication", ENFORCE)
+                ("report mode has no effect, because other keys require authentication", "remove this key")
             }
             None => ("report mode refuses no anonymous client", ENFORCE),
         },
@@ -132,7 +133,7 @@ mod tests {
         for (lines, expected) in [
             ("policy.a.mode=report", "refuses nothing"),
             ("policy.a.all=world:anyone", "everything"),
-            ("sessionRequireClientSASLAuth=true\naccess.anonymous.mode=report", "admits anonymous"),
+            ("sessionRequireClientSASLAuth=true\naccess.anonymous.mode=report", "has no effect"),
             ("access.anonymous.exempt=ip:0.0.0.0/0", "every client is exempt"),
             ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl,digest", "any password"),
             ("access.deny.a=sasl:ann, sasl:eve@r", "write sasl:eve@R"),
