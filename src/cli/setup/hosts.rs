@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use super::clients;
 use super::directory::{Directory, File};
 use super::error::SetupError;
 use super::layout::InstallLayout;
 use super::plan::{MRS_PORT, Member, Preset, SetupPlan, TLS_PORT};
+use super::site_settings;
 use super::template::fill;
-use super::{clients, site_settings};
 
 /// Returns the Kerberos services that each host provides, and the names of their keytabs.
 pub(super) fn services(plan: &SetupPlan) -> Vec<(&'static str, &'static str)> {
