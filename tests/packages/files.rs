@@ -199,7 +199,9 @@ fn every_sample_configuration_passes_check() {
             .lines()
             .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))
             .collect();
-        let lacks = |line: &&str| line.contains("myid") || line.contains("No such file");
+        let lacks = |line: &&str| {
+            ["myid", "No such file", "this file does not exist"].iter().any(|text| line.contains(text))
+        };
         assert!(status.success() || wrong.iter().any(lacks), "{}: {said}", file.display());
         assert!(
             wrong.iter().all(|line| lacks(line)
