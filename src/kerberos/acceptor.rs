@@ -29,7 +29,6 @@ use tracing::info;
 use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
 use super::errors::{KerberosError, RejectedApReq, wrong_service};
-use super::krb5_ffi;
 use super::names;
 use super::outdated::{KeyHealth, OutdatedKeyDetector};
 use super::server::{KerberosMetrics, NameMapper};
@@ -115,7 +114,7 @@ impl Acceptor {
         let keys = self.keytab.current();
         self.detector.assess(&keys, clock::mono(), || {
             let principal = self.keytab.own_key(&keys).principal();
-            krb5_ffi::login_with_keys(&principal, &keys).is_err_and(|error| error.is_wrong_key())
+            self.keytab.login(&principal).is_err_and(|error| error.is_wrong_key())
         })
     }
 }
@@ -211,6 +210,7 @@ impl GssapiExchange {
             RejectedApReq { error, request, keytab, decrypted: opened.as_ref(), service, now_ms }.explain()
         })?;
         detector.ticket_accepted(clock::mono());
+        self.acceptor.keytab.confirm_by_ticket(|keys| skew::decrypt_ap_req(request, keys, service).is_some());
         // The server never acts on behalf of a client, so it discards any credential that the client has
         // delegated.
         drop(context.take_delegated_cred());

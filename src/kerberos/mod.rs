@@ -43,6 +43,7 @@ pub mod quorum;
 mod realms;
 mod replay;
 pub(crate) mod resolver;
+mod rotation;
 pub mod server;
 mod skew;
 pub(crate) mod spnego;

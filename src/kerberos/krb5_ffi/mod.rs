@@ -46,6 +46,11 @@ impl KrbError {
         const BAD_INTEGRITY: i32 = -1_765_328_353;
         matches!(self.code, PREAUTH_FAILED | BAD_INTEGRITY)
     }
+
+    pub(super) fn is_kdc_unreachable(&self) -> bool {
+        const KDC_UNREACH: i32 = -1_765_328_228;
+        self.code == KDC_UNREACH
+    }
 }
 
 impl fmt::Display for KrbError {

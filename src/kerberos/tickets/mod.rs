@@ -338,9 +338,9 @@ impl SharedTickets {
         let spelled = held.find_principal(principal).map_or(principal.to_owned(), |entry| {
             if principal.contains('@') { entry.principal() } else { entry.name.clone() }
         });
-        let result = match self.keytab.get().map(|file| file.refresh()) {
-            Some(Err(_)) => krb5_ffi::login_with_keys(&spelled, &held),
-            _ => krb5_ffi::login(&spelled, path),
+        let result = match self.keytab.get() {
+            Some(file) => file.login(&spelled),
+            None => krb5_ffi::login(&spelled, path),
         };
         let what = format!("authenticating as {principal} with the keytab {}", path.display());
         result.map(|(cache, tgt)| (Arc::new(cache), tgt)).map_err(|e| failure(&e, &what))

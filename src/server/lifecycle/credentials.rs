@@ -39,11 +39,11 @@ pub(crate) fn watch(
         key_reload::reload_watched(&keys, &metrics);
         let open = secrets.iter().filter_map(|file| exposed(&file.path));
         metrics.own.secrets_readable_by_others.set(open.count() as u64);
-        let mut problems = keys.problems(requires_tls);
-        problems
-            .extend(poll_keytabs().iter().map(|why| Problem::caused_by(ProblemKind::KeytabRejected, why)));
-        problems
+        keys.problems(requires_tls)
     })];
+    tasks.push(repeat(monitor, ProblemSource::Keytabs, || {
+        poll_keytabs().iter().map(|why| Problem::caused_by(ProblemKind::KeytabRejected, why)).collect()
+    }));
     tasks.extend(logins.map(|logins| repeat(monitor, ProblemSource::Kerberos, move || logins.problems())));
     tasks
 }

@@ -19,6 +19,7 @@ use crate::types::problem::{Problem, Urgency};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ProblemSource {
     Files,
+    Keytabs,
     Kerberos,
     Connections,
 }

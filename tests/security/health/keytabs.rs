@@ -7,6 +7,7 @@ use std::net::TcpStream;
 use super::{can_authenticate, run, shell};
 use crate::login::site::{SERVICE, Site, start};
 use crate::need;
+use crate::support::kdc::Realm;
 use crate::support::pki::eventually;
 use crate::support::process::Process;
 use crate::support::{Kind, Server, ox, ports};
@@ -82,4 +83,21 @@ fn a_server_whose_key_was_replaced_at_the_kdc_is_not_ready_until_it_has_the_new_
     site.realm.export(SERVICE, site.keytab()).unwrap();
     observed.expect("authentication_unavailable", "new clients cannot authenticate", false);
     assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
+}
+
+#[test]
+fn a_key_that_the_kdc_rejects_is_reported_until_the_kdc_has_it() {
+    let site = need!("a lagging KDC", Site::new("ZK.TEST", &["alice"]));
+    let observed = Observed::start(&site);
+    let change = format!("cpw -pw rotated-password {SERVICE}");
+    let primary = Realm::start("ZK.TEST").unwrap();
+    primary.principals(&[SERVICE]).unwrap();
+    primary.kadmin(&change).unwrap();
+    fs::write(site.keytab(), fs::read(primary.keytab(&[SERVICE]).unwrap()).unwrap()).unwrap();
+    observed.expect("keytab_rejected", "a changed keytab was refused", true);
+    assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
+    site.realm.kadmin(&change).unwrap();
+    assert!(can_authenticate(&site, &observed.server));
+    observed.expect("keytab_rejected", "a changed keytab was refused", false);
+    assert_eq!(observed.server.log().matches("the KDC rejects the changed keytab").count(), 1);
 }

@@ -12,6 +12,8 @@ use crate::support::ensemble::history::now;
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::kdc::Realm;
+use crate::support::pki::eventually;
 use crate::support::platform::give_to_server;
 
 /// Waits until a write that was issued after this call is acknowledged.
@@ -78,6 +80,11 @@ fn members_elect_a_leader_after_their_keytabs_have_lost_the_old_keys() {
         group.site.issue_keytab(&member.host).expect("a keytab with the new key alone");
         give_to_server(&group.site.host_keytab(&member.host));
     }
+    for member in &group.members {
+        eventually("the old keys are discarded", || {
+            member.log().lines().any(|line| line.contains("the KDC confirmed") && line.contains("zkquorum"))
+        });
+    }
     for _ in 0..2 {
         let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
         group.member(leader).kill();
@@ -130,4 +137,20 @@ fn members_that_are_older_than_their_first_tickets_elect_a_leader_without_the_kd
     let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     group.member(leader).kill();
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+}
+
+#[test]
+fn members_elect_a_leader_after_their_keytabs_got_wrong_keys() {
+    need!("an ensemble with Kerberos", available());
+    let mut group = Group::start(&kerberized()).unwrap_or_else(|why| panic!("{why}"));
+    let namesake = Realm::start(group.site.realm().expect("a realm").name()).expect("another KDC");
+    for member in &group.members {
+        let names = ["zkquorum", "zookeeper"].map(|service| format!("{service}/{}", member.host));
+        let wrong = namesake.keytab(&names.each_ref().map(String::as_str)).expect("a keytab");
+        std::fs::write(group.site.host_keytab(&member.host), std::fs::read(wrong).unwrap()).unwrap();
+        eventually("a report", || member.ask("hlth").is_ok_and(|list| list.contains("keytab_rejected")));
+    }
+    let leader = group.leader(SETTLE).expect("a leader");
+    group.member(leader).kill();
+    assert_ne!(group.leader(SETTLE).expect("a successor"), leader);
 }
