@@ -253,6 +253,20 @@ fn what_zookeeper_cut_or_wrote_overrides_the_marks() {
 }
 
 #[test]
+fn logs_that_end_before_the_committed_zxid_are_older_but_can_be_opened() {
+    let disk = MemDisk::new();
+    let (_, mut r) = open(&disk).unwrap();
+    append(&mut r.storage, 1..=4);
+    r.storage.sync_marks().unwrap();
+    r.storage.refresh(Some(Zxid(4))).unwrap();
+    let older = || super::recover::find_older_state(&disk, &dirs()).unwrap();
+    assert_eq!(older(), None);
+    disk.damage(&at("log.1"), |f| f.truncate(16 + 2 * 49));
+    assert_eq!(older().map(|state| (state.last, state.previous_last)), Some((Zxid(2), Zxid(4))));
+    assert_eq!(open(&disk).unwrap().0.zxids, [1, 2]);
+}
+
+#[test]
 fn an_empty_database_needs_autocreate_or_the_initialize_file() {
     let no = StorageRules { db_autocreate: false, ..rules() };
     let disk = MemDisk::new();

@@ -169,3 +169,21 @@ fn a_member_without_a_leader_does_not_vouch_for_its_data() {
     }
     assert!(back_up(&data, root.path(), 0).contains(STALE));
 }
+
+#[test]
+fn a_flipped_bit_starts_a_new_archive_and_retention_continues() {
+    let server = start(Spec::new());
+    let root = Dir::new("backups");
+    let [expired, .., kept] = old_archives(server.data_dir(), root.path());
+    back_up(server.data_dir(), root.path(), 0);
+    let damaged = entries(root.path()).pop().unwrap();
+    let snapshot = damaged.join("version-2/snapshot.0");
+    let mut bytes = fs::read(&snapshot).unwrap();
+    bytes[40] ^= 1;
+    fs::write(snapshot, bytes).unwrap();
+    copy_into(&kept, &expired).unwrap();
+
+    assert!(back_up(server.data_dir(), root.path(), 0).contains("starting a new archive"));
+    assert!(damaged.join(".oxkeeper-backup-damaged").exists() && kept.exists() && !expired.exists());
+    assert!(!back_up(server.data_dir(), root.path(), 0).contains("starting a new archive"));
+}

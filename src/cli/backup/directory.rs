@@ -1,6 +1,5 @@
 //! Writes a backup into a directory. The backup is incremental if the directory already has a manifest.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -42,9 +41,9 @@ impl<'a> PendingBackup<'a> {
         snapshots.chain(self.plan.logs.iter().map(|(_, member)| member.size())).sum()
     }
 
-    /// Returns the names of the members that earlier runs have written.
-    pub(super) fn existing_members(&self) -> BTreeSet<String> {
-        self.manifest.files().map(|file| file.name.clone()).collect()
+    /// Returns the manifest that earlier runs have written.
+    pub(super) fn manifest(&self) -> &Manifest {
+        &self.manifest
     }
 
     pub(super) fn copy(self, backup: &mut Backup) -> Result<Outcome, CommandError> {

@@ -4,6 +4,7 @@
 //! # Invariants
 //!
 //! * A complete archive is deleted only after a newer one with current data has been verified as a whole.
+//! * An archive that has failed a verification is not extended, and does not count as a day.
 //! * Only files that a backup writes are deleted, and only in directories that are named like a
 //!   [`DailyArchive`]. Links are not followed.
 //! * Archives are ordered by their numbers and counted by their days, so neither a wrong clock nor a long
@@ -18,7 +19,7 @@ use std::{fs, io};
 use super::directory::{self, IN_PROGRESS_MARKER, PendingBackup};
 use super::job::{Backup, Outcome};
 use crate::admin::console::units::bytes;
-use crate::cli::archive::manifest::{FOLDER, MANIFEST};
+use crate::cli::archive::manifest::{FOLDER, MANIFEST, Manifest};
 use crate::cli::archive::{open, verify};
 use crate::cli::directories::owner::act_as_owner;
 use crate::cli::fault::CommandError;
@@ -29,6 +30,13 @@ use crate::limits::{BACKUP_RESERVE_BYTES, BACKUP_RESERVE_PERCENT};
 use crate::storage::{backup_status, names};
 use crate::types::backup::LastBackup;
 use crate::types::java::rfc3339;
+
+/// Marks an archive that has failed a verification. It is kept, because parts of it may still be of use.
+const DAMAGED_MARKER: &str = ".oxkeeper-backup-damaged";
+/// Every run verifies the whole of an archive up to this size.
+const SMALL_ARCHIVE_BYTES: u64 = 256 << 20;
+/// A larger archive is verified as a whole once in each period of this length.
+const VERIFY_PERIOD_HOURS: u8 = 6;
 
 /// A directory with a name such as `auto-000012-2026-11-20`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,9 +86,9 @@ impl DailyArchive {
     fn remove_files(&self) -> io::Result<()> {
         // With the marker in place of the manifest, the next run finishes an interrupted deletion.
         let marker = self.path.join(IN_PROGRESS_MARKER);
-        for manifest in [MANIFEST, &format!("{MANIFEST}.tmp")] {
-            if self.has(manifest) {
-                fs::rename(self.path.join(manifest), &marker)?;
+        for file in [MANIFEST, &format!("{MANIFEST}.tmp"), DAMAGED_MARKER] {
+            if self.has(file) {
+                fs::rename(self.path.join(file), &marker)?;
             }
         }
         let members = self.path.join(FOLDER.trim_end_matches('/'));
@@ -109,14 +117,17 @@ pub(super) fn run(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Resul
     let _lock = directory::create_and_lock(root)?;
     let list = || DailyArchive::list(root).map_err(|e| CommandError::io("cannot list", root, &e));
     list()?.iter().filter(|archive| archive.has(IN_PROGRESS_MARKER)).for_each(DailyArchive::delete);
-    let (archive, outcome) = extend_or_start(backup, root, &list()?)?;
+    let (mut archive, mut outcome) = extend_or_start(backup, root, &list()?)?;
+    let is_deleting = !expired(list()?, days).is_empty() && backup.start.is_current(&outcome.manifest);
+    if is_deleting && let Err(e) = verify_except(backup, &archive.path, &BTreeSet::new()) {
+        eprintln!("note: starting a new archive, because the last one is damaged: {e}");
+        (archive, outcome) = start_archive(backup, root, &list()?)?;
+    }
     let _name = backup.disk.sync_dir(root).map_err(|e| CommandError::io("cannot sync", root, &e))?;
     println!("backed up to {}", archive.path.display());
     outcome.print(&backup.start, &mut output::stdout())?;
-    let expired = expired(list()?, days);
-    if !expired.is_empty() && backup.start.is_current(&outcome.manifest) {
-        verify_except(backup, &archive.path, &BTreeSet::new())?;
-        for old in expired.iter().filter(|old| **old != archive) {
+    if is_deleting && backup.start.is_current(&outcome.manifest) {
+        for old in expired(list()?, days).iter().filter(|old| **old != archive) {
             println!("deleting {}", old.path.display());
             old.delete();
         }
@@ -130,9 +141,9 @@ fn extend_or_start(
     root: &Path,
     existing: &[DailyArchive],
 ) -> Result<(DailyArchive, Outcome), CommandError> {
-    let now = rfc3339(backup.start.at_ms);
-    let today = now.split('T').next().unwrap_or_default();
+    let today = day_of(backup);
     let newest = existing.iter().rfind(|archive| archive.is_complete());
+    let newest = newest.filter(|archive| !archive.has(DAMAGED_MARKER));
     if let Some(newest) = newest.filter(|newest| newest.day == today || !backup.start.is_in_sync()) {
         match add_verified(backup, &newest.path) {
             // Daily copies of a stopped member's data would push the earlier history out.
@@ -143,8 +154,20 @@ fn extend_or_start(
             Err(e) => eprintln!("note: starting a new archive, because the last one cannot be extended: {e}"),
         }
     }
+    start_archive(backup, root, existing)
+}
+
+fn day_of(backup: &Backup) -> String {
+    rfc3339(backup.start.at_ms).split('T').next().unwrap_or_default().to_owned()
+}
+
+fn start_archive(
+    backup: &mut Backup,
+    root: &Path,
+    existing: &[DailyArchive],
+) -> Result<(DailyArchive, Outcome), CommandError> {
     let number = existing.last().map_or(1, |last| last.number.saturating_add(1));
-    let archive = DailyArchive::new(root, number, today);
+    let archive = DailyArchive::new(root, number, &day_of(backup));
     let outcome = add_verified(backup, &archive.path).inspect_err(|_| {
         if archive.has(IN_PROGRESS_MARKER) {
             archive.delete();
@@ -157,19 +180,40 @@ fn add_verified(backup: &mut Backup, path: &Path) -> Result<Outcome, CommandErro
     let _lock = directory::create_and_lock(path)?;
     let pending = PendingBackup::plan(backup, path)?;
     check_space(backup, path, pending.bytes())?;
-    let verified = pending.existing_members();
+    let verified = recently_verified(pending.manifest(), backup.start.at_ms);
     let outcome = pending.copy(backup)?;
     verify_except(backup, path, &verified)?;
     directory::mark_complete(path)?;
     Ok(outcome)
 }
 
-/// Verifies an archive. Of the members in `verified`, it checks only the lengths.
+/// Returns the names of the members that this run need not read again.
+fn recently_verified(manifest: &Manifest, now_ms: i64) -> BTreeSet<String> {
+    let size: u64 = manifest.files().map(|file| file.size).sum();
+    if size <= SMALL_ARCHIVE_BYTES || verify_period(&manifest.made) != verify_period(&rfc3339(now_ms)) {
+        return BTreeSet::new();
+    }
+    manifest.files().map(|file| file.name.clone()).collect()
+}
+
+/// Returns the day of an RFC 3339 time, and the number of its period within that day.
+fn verify_period(time: &str) -> Option<(&str, u8)> {
+    let (day, clock) = time.split_once('T')?;
+    Some((day, clock.get(..2)?.parse::<u8>().ok()? / VERIFY_PERIOD_HOURS))
+}
+
+/// Verifies an archive, and marks it if that fails. Of the members in `verified`, it checks only the lengths.
 fn verify_except(backup: &mut Backup, path: &Path, verified: &BTreeSet<String>) -> Result<(), CommandError> {
-    let mut archive = open(&backup.disk, path)?;
-    archive.manifest.snapshots.retain(|member| !verified.contains(&member.file.name));
-    archive.manifest.logs.retain(|member| !verified.contains(&member.file.name));
-    verify::verify(&archive, &mut backup.pace, &mut Progress::on_terminal())
+    let result = open(&backup.disk, path).and_then(|mut archive| {
+        archive.manifest.snapshots.retain(|member| !verified.contains(&member.file.name));
+        archive.manifest.logs.retain(|member| !verified.contains(&member.file.name));
+        verify::verify(&archive, &mut backup.pace, &mut Progress::on_terminal())
+    });
+    if result.is_err() {
+        // Even without the marker, the archive that is started next supersedes this one.
+        let _ = fs::File::create_new(path.join(DAMAGED_MARKER));
+    }
+    result
 }
 
 /// Refuses a copy that would take the last free space of a file system on which the server keeps its data.
@@ -194,7 +238,9 @@ fn check_space(backup: &Backup, path: &Path, needed: u64) -> Result<(), CommandE
 fn expired(all: Vec<DailyArchive>, days: NonZeroUsize) -> Vec<DailyArchive> {
     let mut seen = BTreeSet::new();
     let is_kept = |archive: &DailyArchive| {
-        seen.insert(archive.day.clone());
+        if !archive.has(DAMAGED_MARKER) {
+            seen.insert(archive.day.clone());
+        }
         seen.len() <= days.get()
     };
     all.into_iter().rev().filter(DailyArchive::is_complete).skip_while(is_kept).collect()
@@ -209,4 +255,17 @@ fn report_to_server(backup: &Backup, current_at_ms: Option<i64>) -> Result<(), C
     let _owner = act_as_owner(&backup.dirs)?;
     backup_status::write_last_backup(&backup.disk, &backup.dirs, current_at_ms)
         .map_err(|e| CommandError::io("the backup is complete, but cannot be recorded in", &folder, &e))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::verify_period;
+
+    #[test]
+    fn a_verification_period_lasts_six_hours() {
+        let first = verify_period("2026-11-20T00:00:00.000Z");
+        assert_eq!(first, verify_period("2026-11-20T05:59:59.000Z"));
+        assert_ne!(first, verify_period("2026-11-20T06:00:00.000Z"));
+        assert_ne!(first, verify_period("2026-11-21T00:00:00.000Z"));
+    }
 }

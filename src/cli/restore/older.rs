@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! * If a server can already start from the directory, nothing is changed. Raising the epoch would let that
+//! * If the files hold all of the recorded history, nothing is changed. Raising the epoch would let that
 //!   server win an election against members that have newer data.
 //! * The new epoch is durable before the records of the newer history are moved aside, because those records
 //!   may be the only remaining evidence of the highest epoch that was used. An interrupted run can therefore

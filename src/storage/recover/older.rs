@@ -20,7 +20,7 @@ use crate::types::Zxid;
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-/// Describes a database that recovery rejects only because the server previously had a newer one.
+/// Describes a database that is intact, but ends before the one that the server had.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct OlderState {
     /// The last zxid in the snapshots and logs.
@@ -29,9 +29,9 @@ pub(crate) struct OlderState {
     pub previous_last: Zxid,
 }
 
-/// Checks whether the files hold an older state than the marks record, without changing anything.
+/// Checks whether the files hold an older state than the server has recorded, without changing anything.
 ///
-/// Returns `None` if there are no marks or if the files agree with them.
+/// Returns `None` if the files agree with the marks, if any, and reach the committed zxid.
 ///
 /// # Errors
 ///
@@ -51,11 +51,19 @@ pub(crate) fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<
              snapshot.<zxid in hex>, and run the command again",
         ));
     }
-    let Some(marks) = MarkFiles::load(disk, dirs) else { return Ok(None) };
+    // Recovery accepts logs that another program has written, whatever the marks say. Only the committed zxid
+    // shows that such logs are older.
+    let committed = committed::read(disk, dirs);
+    let lost = committed.filter(|zxid| *zxid > unmarked.last);
+    let older = lost.map(|previous_last| OlderState { last: unmarked.last, previous_last });
+    let Some(marks) = MarkFiles::load(disk, dirs) else {
+        // Without that directory, the checkpoint was copied here with the files and describes another server.
+        return Ok(older.filter(|_| disk.exists(&dirs.oxkeeper()).unwrap_or(false)));
+    };
     let marked = marks.segments.iter().map(|segment| segment.last);
-    let had = marked.chain(committed::read(disk, dirs)).fold(marks.floor, Zxid::max);
+    let had = marked.chain(committed).fold(marks.floor, Zxid::max);
     match examine(Some(marks)) {
-        Ok(_) => Ok(None),
+        Ok(_) => Ok(older.map(|older| OlderState { previous_last: had, ..older })),
         Err(e) if e.is_damage() => Ok(Some(OlderState { last: unmarked.last, previous_last: had })),
         Err(e) => Err(e),
     }
