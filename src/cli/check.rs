@@ -242,14 +242,10 @@ fn report_defects(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
             }
             _ => (ConfigLocation::whole(&path), String::new()),
         };
-        // The server's log names the source of a problem in a prefix. A finding has its location instead.
-        loaded.findings.add(
-            severity,
-            &location,
-            &key,
-            what.strip_prefix("config: ").unwrap_or(&what),
-            remedy,
-        );
+        // The server's log names the source and the key in a prefix. A finding has its own fields for them.
+        let what = what.strip_prefix("config: ").unwrap_or(&what);
+        let what = what.strip_prefix(&format!("{key}: ")).unwrap_or(what);
+        loaded.findings.add(severity, &location, &key, what, remedy);
         if severity == Severity::Error {
             loaded.settings = None;
         }

@@ -237,3 +237,16 @@ fn the_hash_chain_continues_across_kill_9_and_restart() {
     let starts = std::fs::read_to_string(&path).expect("a file").matches("serverStart").count();
     assert_eq!(starts, 4);
 }
+
+#[test]
+fn check_names_the_key_of_a_missing_audit_directory_once() {
+    let home = support::dirs::Dir::new("audit-check");
+    let dir = home.path().display();
+    let port = support::ports::free();
+    let text =
+        format!("dataDir={dir}\nclientPort={port}\naudit.enable=true\naudit.file={dir}/none/audit.log\n");
+    let output = ox::command(&["check"]).arg(home.write("zoo.cfg", &text)).output().expect("it runs");
+    let report = String::from_utf8_lossy(&output.stdout);
+    let finding = report.lines().find(|line| line.contains("No such file")).expect("a finding");
+    assert_eq!(finding.matches("audit.file: ").count(), 1, "{report}");
+}
