@@ -90,6 +90,7 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     kerberos::check_quorum_auth(&mut loaded);
     limits::check(&mut loaded);
     protection::check(&mut loaded);
+    protection::check_groups(&mut loaded);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let report = CheckReport { against, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();

@@ -83,7 +83,8 @@ own! {
     super_digest_enabled Gauge "1 if `superDigest` is set, which gives one user all permissions, otherwise 0.";
     skip_acl_enabled Gauge "1 if ACL checks are disabled by `skipACL`, otherwise 0.";
     access_refused Counter "Number of requests and watch events that a policy or `access.anonymous` has refused.";
-    access_reported Counter "Number of operations and watch events that a rule in report mode would have refused.";
+    access_reported Counter "Number of operations and watch events that a rule in report mode would have refused, \
+         counted once for each rule.";
     relearning Gauge "1 while this member has no trustworthy data, otherwise 0. Such a member does not vote until it \
          has resynchronized from a leader.";
     damaged_sets_kept Gauge "Number of sets of damaged files that were moved aside and are still in the data directories \

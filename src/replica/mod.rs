@@ -46,6 +46,7 @@ mod conn;
 mod context;
 mod digest_check;
 mod digest_state;
+mod former_holders;
 mod input;
 mod io;
 mod lease;
@@ -81,6 +82,7 @@ pub(crate) use conn::login::{
     SaslProgress, close_if_denied, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal,
     sasl_token_refusal, without_sasl,
 };
+pub(crate) use conn::watch_survey::survey_watches;
 pub(crate) use conn::{AfterSend, ConnPhase};
 pub use conn::{Conn, Wake};
 pub(crate) use digest_state::Divergence;

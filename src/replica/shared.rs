@@ -21,6 +21,7 @@
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
+use super::former_holders::FormerHolders;
 use super::lease::Lease;
 use super::observe::{Event, Observe};
 use super::store::Store;
@@ -51,6 +52,8 @@ pub struct Shared {
     /// `watches`.
     listing: Mutex<()>,
     pub(super) sessions: Mutex<SessionTracker>,
+    /// No other lock is taken while this one is held.
+    pub(super) former_holders: Mutex<FormerHolders>,
     pub(super) lease: Lease,
     pub(super) values: SharedValues,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
@@ -91,6 +94,7 @@ impl Shared {
             delivering: AtomicBool::new(false),
             listing: Mutex::default(),
             sessions: Mutex::new(sessions),
+            former_holders: Mutex::default(),
             lease: Lease::unlimited(),
             values: SharedValues::default(),
             outstanding: AtomicUsize::new(0),

@@ -17,6 +17,7 @@ mod long;
 mod long_acls;
 mod memory;
 mod order;
+mod policies;
 mod reconnect;
 mod rights;
 mod roles;

@@ -110,6 +110,13 @@ impl SessionPasswords {
         self.secrets.read().0.iter().any(|secret| constant_time_eq(presented, &secret.password(id)))
     }
 
+    /// Returns whether only passwords from secrets are accepted, and `fingerprint` is that of one of these secrets.
+    pub(crate) fn proves_ownership(&self, fingerprint: u32) -> bool {
+        let secrets = self.secrets.read();
+        !secrets.0.contains(&Derivation::ZooKeeper)
+            && secrets.0.iter().any(|secret| secret.fingerprint() == fingerprint)
+    }
+
     /// Returns the fingerprints of the secrets, beginning with the one that issues passwords.
     pub(crate) fn fingerprints(&self) -> Vec<u32> {
         self.secrets.read().0.iter().map(Derivation::fingerprint).collect()

@@ -43,6 +43,13 @@ impl Listing {
     }
 }
 
+/// A copy of a watch of any kind.
+pub(crate) struct ListedWatch {
+    pub conn: ConnId,
+    pub path: Box<str>,
+    pub is_recursive: bool,
+}
+
 impl Watches {
     /// Appends the next batch of about `limit` entries to `out`. Returns whether there are more.
     pub(crate) fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<ListingEntry>) -> bool {
@@ -61,6 +68,17 @@ impl Watches {
             listing.next += 1;
         }
         listing.next < end
+    }
+
+    /// Returns the data and child watches with up to `limit` record numbers from `first`, or `None` after the last.
+    pub(crate) fn batch(&self, first: u32, limit: usize) -> Option<Vec<ListedWatch>> {
+        let end = self.data.watches_end().max(self.child.watches_end());
+        let watches = (first..end)
+            .take(limit)
+            .flat_map(|number| [self.data.watch(&self.conns, number), self.child.watch(&self.conns, number)])
+            .flatten()
+            .map(|(conn, path, is_recursive)| ListedWatch { conn, path: path.into(), is_recursive });
+        (first < end).then(|| watches.collect())
     }
 
     fn list_path(&self, path: u32, out: &mut Vec<ListingEntry>) {

@@ -267,6 +267,17 @@ impl WatchTable {
         (!living.is_empty()).then_some((&*path.text, living))
     }
 
+    /// Returns the connection and the path of the live watch with this record number, and whether it is recursive.
+    pub(super) fn watch(&self, conns: &Slab<Watcher>, number: u32) -> Option<(ConnId, &str, bool)> {
+        let watch = self.watches.get(number).filter(|watch| conns[watch.conn].alive)?;
+        Some((conns[watch.conn].id, &*self.paths[watch.path].text, watch.modes.get() & mode::RECURSIVE != 0))
+    }
+
+    /// Returns an exclusive upper bound on the record numbers of watches.
+    pub(super) fn watches_end(&self) -> u32 {
+        self.watches.end()
+    }
+
     /// Returns an exclusive upper bound on the record numbers of paths.
     pub(super) fn paths_end(&self) -> u32 {
         self.paths.end()

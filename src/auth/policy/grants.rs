@@ -2,7 +2,7 @@
 
 use super::AccessRules;
 use super::client::Client;
-use super::violations::Violation;
+use super::violations::{Violation, ViolationLog};
 use crate::config::access::{Policy, PolicyMode};
 use crate::config::selector::Selector;
 use crate::types::path::{is_at_or_below, split};
@@ -19,13 +19,14 @@ const QUOTA_ZNODES: [&str; 2] = ["zookeeper_limits", "zookeeper_stats"];
 /// The least length of the number that a sequential create appends.
 const SEQUENCE_DIGITS: usize = 10;
 
-/// The rule that does not permit a request.
+/// The rule that does not permit a request. In report mode a policy must compare greater than `Anonymous`, which
+/// [`Grants::record`] can find again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Objection {
-    /// A policy and the subtree in which it applies, by their indexes.
-    Policy { policy: usize, subtree: usize },
     /// `access.anonymous.*`.
     Anonymous,
+    /// A policy and the subtree in which it applies, by their indexes.
+    Policy { policy: usize, subtree: usize },
     /// `access.deny.*`.
     Denied,
 }
@@ -61,6 +62,8 @@ pub(crate) struct Grants {
     generation: u64,
     client_name: String,
     standing: Standing,
+    /// Whether `access.anonymous.*` is enforced against the client, even if it is also denied.
+    pub lacks_authentication: bool,
     /// The client's permission bits under each policy.
     permissions: Box<[u8]>,
     /// The index of a subtree that the client has recently read, and may read entirely. A client mostly stays in
@@ -82,11 +85,12 @@ impl Grants {
         let restriction =
             settings.anonymous.as_ref().filter(|rule| is_anonymous && !rule.exempt.iter().any(matches));
         let denial = settings.denied.iter().find(|(_, clients)| clients.iter().any(matches));
-        let standing = match (denial, restriction) {
+        // Report mode must not lift a requirement that ZooKeeper's settings already enforce.
+        let mode = restriction
+            .map(|rule| if client.required_schemes.is_some() { PolicyMode::Enforce } else { rule.mode });
+        let standing = match (denial, mode) {
             (Some((name, _)), _) => Standing::Denied(name.clone()),
-            // Report mode must not lift a requirement that ZooKeeper's settings already enforce.
-            (None, Some(_)) if client.required_schemes.is_some() => Standing::Anonymous(PolicyMode::Enforce),
-            (None, Some(rule)) => Standing::Anonymous(rule.mode),
+            (None, Some(mode)) => Standing::Anonymous(mode),
             (None, None) => Standing::Regular,
         };
         let permissions_under = |policy: &Policy| {
@@ -100,6 +104,7 @@ impl Grants {
             generation,
             client_name: client.name(),
             standing,
+            lacks_authentication: mode == Some(PolicyMode::Enforce),
             permissions,
             readable: usize::MAX.into(),
         }
@@ -153,8 +158,10 @@ impl Grants {
     /// Decides on an operation that needs one of the permission `bits`. Unlike with an ACL, `path` is that of the
     /// znode itself even if it is created or deleted, so that a policy protects its own root.
     pub(crate) fn check(&self, path: &str, bits: i32) -> Verdict {
-        let policies = self.check_policies(path, bits).max(self.check_quota(path, bits));
-        self.check_standing(path, bits).max(policies)
+        match self.check_standing(path, bits) {
+            refusal @ Verdict::Refused(_) => refusal,
+            standing => standing.max(self.check_policies(path, bits)).max(self.check_quota(path, bits)),
+        }
     }
 
     /// Decides on a sequential create. The name of the znode is not known yet, and could be the root of a policy.
@@ -224,7 +231,37 @@ impl Grants {
 
     /// Adds a request to the violations unless it was permitted, and returns whether it may proceed.
     pub(crate) fn record(&self, verdict: Verdict, path: &str, bits: i32, address: IpAddr) -> bool {
-        let (Verdict::Reported(objection) | Verdict::Refused(objection)) = verdict else { return true };
+        self.log(verdict, path, bits, address, ViolationLog::record);
+        !verdict.is_refusal()
+    }
+
+    /// Records a watch as a read wherever a rule in report mode would withhold its events. Returns the number of
+    /// paths that were checked.
+    pub(crate) fn record_watch(&self, path: &str, is_recursive: bool, address: IpAddr) -> u64 {
+        let nested = is_recursive.then(|| self.rules.subtrees.roots_below(path));
+        let mut checked = 0;
+        for path in nested.into_iter().flatten().chain([path]) {
+            if let verdict @ Verdict::Reported(_) = self.check(path, perms::READ) {
+                self.log(verdict, path, perms::READ, address, ViolationLog::record_if_new);
+            }
+            checked += 1;
+        }
+        checked
+    }
+
+    fn log(
+        &self,
+        verdict: Verdict,
+        path: &str,
+        bits: i32,
+        address: IpAddr,
+        add: fn(&mut ViolationLog, &Violation<'_>),
+    ) {
+        let (Verdict::Reported(objection) | Verdict::Refused(objection)) = verdict else { return };
+        // An anonymous client needs an exception from both rules.
+        if matches!(verdict, Verdict::Reported(Objection::Policy { .. })) {
+            self.log(self.check_standing(path, bits), path, bits, address, add);
+        }
         let root = match objection {
             Objection::Policy { subtree, .. } => {
                 self.rules.subtrees.get(subtree).map(|subtree| &*subtree.root)
@@ -240,7 +277,6 @@ impl Grants {
             bits,
             address,
         };
-        self.rules.violations.lock().record(&violation);
-        !verdict.is_refusal()
+        add(&mut self.rules.violations.lock(), &violation);
     }
 }

@@ -24,7 +24,7 @@ mod tests;
 pub(crate) use client::Client;
 pub(crate) use grants::{Grants, Verdict};
 
-use crate::config::access::AccessSettings;
+use crate::config::access::{AccessSettings, PolicyMode};
 use crate::config::selector::Selector;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
@@ -82,6 +82,13 @@ impl AccessControl {
 
     pub(crate) fn rules(&self) -> Arc<AccessRules> {
         self.rules.read().clone()
+    }
+
+    /// Returns whether any rule is in report mode.
+    pub(crate) fn is_reporting(&self) -> bool {
+        let rules = self.rules();
+        rules.settings.policies.iter().any(|policy| policy.mode == PolicyMode::Report)
+            || rules.settings.anonymous.as_ref().is_some_and(|rule| rule.mode == PolicyMode::Report)
     }
 
     /// Returns false if no request needs to be checked.

@@ -26,6 +26,15 @@ pub(super) struct Violation<'a> {
     pub address: IpAddr,
 }
 
+impl Violation<'_> {
+    fn subtree(&self) -> &str {
+        match top(self.path) {
+            Some(name) if self.root == "/" => shortened(&self.path[..=name.len()]),
+            _ => self.root,
+        }
+    }
+}
+
 /// One client's violations of one rule in one subtree.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct ViolationRow {
@@ -64,14 +73,22 @@ impl ViolationLog {
         ViolationLog { totals: self.totals.clone(), ..ViolationLog::default() }
     }
 
+    /// Records a violation unless a row already shows it. The same watch is seen many times.
+    pub(super) fn record_if_new(&mut self, new: &Violation<'_>) {
+        let subtree = new.subtree();
+        let shows_it = |row: &ViolationRow| {
+            row.subtree == subtree && row.rule == new.rule && row.permissions & new.bits != 0
+        };
+        if !self.clients.get(shortened(new.client)).is_some_and(|rows| rows.iter().any(shows_it)) {
+            self.record(new);
+        }
+    }
+
     pub(super) fn record(&mut self, new: &Violation<'_>) {
         let total = if new.is_refused { &self.totals.refused } else { &self.totals.reported };
         total.fetch_add(1, Ordering::Relaxed);
         let client = shortened(new.client);
-        let subtree = match top(new.path) {
-            Some(name) if new.root == "/" => shortened(&new.path[..=name.len()]),
-            _ => new.root,
-        };
+        let subtree = new.subtree();
         // Of several alternatives, the lowest bit is the least powerful permission.
         let permission = new.bits & -new.bits;
         let rows = self.clients.get_mut(client).map(Vec::as_mut_slice).unwrap_or_default();

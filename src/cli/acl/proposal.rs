@@ -30,6 +30,8 @@ pub(super) struct RuleProposal {
     pub lines: Vec<String>,
     /// What the lines leave out, and why.
     pub omissions: Vec<String>,
+    /// What the lines permit that deserves a second look.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +59,8 @@ pub(super) fn propose(current: &AccessKeys, violations: &[ClientViolations]) -> 
             ));
         }
     }
+    // An anonymous client has a row for each of two rules.
+    proposal.omissions.dedup();
     let keys = draft.finish();
     if let Some((key, why)) = parse(&keys).1.pop() {
         proposal.omissions.push(format!("no lines are proposed, because {key} would be invalid: {why}"));
@@ -65,6 +69,13 @@ pub(super) fn propose(current: &AccessKeys, violations: &[ClientViolations]) -> 
     let mut changed: Vec<_> = keys.iter().filter(|(key, items)| current.get(*key) != Some(*items)).collect();
     changed.sort_by_key(|&(key, _)| key.rsplit_once('.').map(|(rule, setting)| (rule, setting != "path")));
     for (key, items) in changed {
+        for address in items.iter().filter(|item| key.ends_with(".all") && item.starts_with("ip:")) {
+            proposal.warnings.push(format!(
+                "{} gives all permissions to every user at {}; let that client authenticate instead",
+                sanitize(key),
+                sanitize(address)
+            ));
+        }
         let line = format!("{}={}", escape(key, " =:"), escape(&join(items), ""));
         if items.iter().any(|item| item.ends_with(":***")) {
             proposal.omissions.push(format!("complete this line with its password hashes: {line}"));
@@ -151,20 +162,13 @@ impl RuleDraft {
     }
 }
 
-/// Returns the policy in report mode that applies to a row, and its root. A request is recorded under one rule
-/// only, so a policy may also object to a row of `access.anonymous`.
+/// Returns the policy in report mode that recorded a row, and its root.
 fn reporting_policy<'a>(settings: &'a AccessSettings, row: &ViolationRow) -> Option<(&'a Policy, &'a str)> {
-    let roots = settings
-        .policies
-        .iter()
-        .flat_map(|policy| policy.paths.iter().map(move |root| (policy, root.as_str())));
-    let applying = roots.filter(|(policy, root)| match row.rule.strip_prefix("policy.") {
-        Some(name) => policy.name == name && is_at_or_below(&row.subtree, root),
-        None => is_at_or_below(&row.first_path, root),
-    });
-    applying
-        .max_by_key(|(policy, root)| (root.len(), policy.mode))
-        .filter(|(policy, _)| policy.mode == PolicyMode::Report)
+    let name = row.rule.strip_prefix("policy.")?;
+    let policy =
+        settings.policies.iter().find(|policy| policy.name == name && policy.mode == PolicyMode::Report)?;
+    let roots = policy.paths.iter().filter(|root| is_at_or_below(&row.subtree, root));
+    Some((policy, roots.max_by_key(|root| root.len())?.as_str()))
 }
 
 fn entries_of(policy: &Policy) -> PolicyEntries {
@@ -276,6 +280,26 @@ mod tests {
             lines,
             ["policy.admin.path=/admin", "policy.admin.mode=report", "policy.admin.read=sasl:kafka"]
         );
+    }
+
+    #[test]
+    fn an_anonymous_reader_is_recorded_under_both_rules() {
+        let config = format!("{SURVEY}\npolicy.a.path=/apps/a\npolicy.a.read=world:anyone");
+        let requests = [
+            ("sasl:ann", "/apps/o", CREATE),
+            ("ip:10.0.0.7", "/apps/a", READ),
+            ("ip:10.0.0.7", "/apps/o", READ),
+        ];
+        assert!(sufficient_lines(&config, &requests).contains(&"policy.apps.read=world:anyone".to_owned()));
+    }
+
+    #[test]
+    fn all_permissions_for_an_address_cause_a_warning() {
+        for (client, bits, count) in
+            [("ip:10.0.0.7", WRITE, 1), ("ip:10.0.0.7", READ, 0), ("sasl:ann", WRITE, 0)]
+        {
+            assert_eq!(proposal(SURVEY, &[(client, "/a", bits)]).warnings.len(), count, "{client}");
+        }
     }
 
     #[test]

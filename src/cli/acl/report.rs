@@ -78,6 +78,7 @@ struct EnsembleViolations {
     lines: Vec<String>,
     /// The reasons why `violations` or `lines` is incomplete.
     problems: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// Prints the report. Returns `true` if it is complete.
@@ -105,6 +106,7 @@ pub(crate) fn run(args: &AclReportArgs, property: &[String]) -> Result<bool, Com
             all.print_violations(&mut out)?;
         }
         all.lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
+        all.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         all.problems.iter().for_each(|problem| eprintln!("incomplete: {problem}"));
     }
     out.flush()?;
@@ -170,8 +172,10 @@ impl EnsembleViolations {
             }
         }
         all.violations = rows.into_values().collect();
-        let RuleProposal { lines, omissions } = propose(&rules.unwrap_or_default(), &all.violations);
+        let RuleProposal { lines, omissions, warnings } =
+            propose(&rules.unwrap_or_default(), &all.violations);
         all.lines = lines;
+        all.warnings = warnings;
         all.problems.extend(omissions);
         all
     }

@@ -10,14 +10,24 @@ use crate::config::report::KeyVerdict;
 use crate::config::selector::Selector;
 use crate::config::{ConfigLocation, LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
-use crate::kerberos::name_policy;
+use crate::kerberos::{accounts, name_policy};
 use crate::types::path::is_at_or_below;
 use crate::types::perms;
+use std::net::Ipv6Addr;
 
 const ENFORCE: &str = "review the output of oxkeeper acl report, and then enforce the rules";
 
 pub(super) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings.clone() else { return };
+    let is_enforced = settings.access.policies.iter().any(|policy| policy.mode == PolicyMode::Enforce);
+    if is_enforced && settings.auth.session_secret_file.is_none() {
+        loaded.findings.warn(
+            &ConfigLocation::whole("configuration"),
+            "sessionSecret.file",
+            "policies cover sessions and their ephemeral znodes only together with a session secret",
+            "once all members run this release, introduce one as docs/security.md describes",
+        );
+    }
     // Invalid mapping rules have already been reported as an error.
     let Ok(names) = name_policy(settings, &Krb5Conf::of_process()) else { return };
     for report in loaded.keys.clone().iter().filter(|report| report.verdict == KeyVerdict::Works) {
@@ -29,10 +39,33 @@ pub(super) fn check(loaded: &mut LoadedConfig) {
         if !key.starts_with("policy.") && !key.starts_with("access.") {
             continue;
         }
+        if key.starts_with("access.deny.")
+            && parse_clients(report.written().reveal()).is_ok_and(|list| list.is_empty())
+        {
+            warn_about_key(
+                loaded,
+                key,
+                "an empty list denies no client".to_owned(),
+                "list the clients, or remove this key",
+            );
+        }
         // Paths and modes do not parse as clients.
         for selector in parse_clients(report.written().reveal()).unwrap_or_default() {
             if let Some(Mismatch { reason, remedy }) = unmatched(settings, &names, &selector) {
                 warn_about_key(loaded, key, format!("{selector} matches no client: {reason}"), remedy);
+            }
+        }
+    }
+}
+
+/// Warns about groups that this host does not know. This can wait for a directory service.
+pub(super) fn check_groups(loaded: &mut LoadedConfig) {
+    let Some(access) = loaded.settings.as_ref().map(|settings| settings.access.clone()) else { return };
+    for (key, items) in access.keys() {
+        for name in items.iter().filter_map(|item| item.strip_prefix("group:")) {
+            if !access.groups.contains_key(name) && accounts::group(name).is_none() {
+                let remedy = format!("correct the name, or define access.group.{name}");
+                warn_about_key(loaded, &key, format!("this host knows no group {name}"), remedy);
             }
         }
     }
@@ -104,10 +137,22 @@ fn unmatched(settings: &Settings, names: &NamePolicy, selector: &Selector) -> Op
     unavailable.or_else(|| match (scheme, id?) {
         // Unlike in an ACL, a short name matches however hosts and the default realm are mapped.
         ("sasl", id) if uses_principals(settings) && !id.contains(['/', '@']) => None,
+        // The short name would stand for the service on every host.
+        ("sasl", id) if uses_principals(settings) && !id.contains('@') && !id.contains("/_HOST") => {
+            let reason = sasl_user(settings, names, id, "sasl:")?.reason;
+            let realm = names.own_realm().or(names.default_realm()).unwrap_or("<REALM>");
+            Some(Mismatch::new(reason, format!("append the realm, as in sasl:{id}@{realm}")))
+        }
         ("sasl", id) => sasl_user(settings, names, id, "sasl:"),
         ("digest", id) => digest_length(settings, id),
+        ("ip", id) => mapped_address(id).or_else(|| impossible_id(settings, names, scheme, id)),
         (_, id) => impossible_id(settings, names, scheme, id),
     })
+}
+
+fn mapped_address(id: &str) -> Option<Mismatch> {
+    let address = id.split('/').next()?.parse::<Ipv6Addr>().ok()?.to_ipv4_mapped()?;
+    Some(Mismatch::new("IPv4 clients are known by their IPv4 address", format!("use the form ip:{address}")))
 }
 
 #[cfg(test)]
@@ -115,8 +160,7 @@ mod tests {
     use super::*;
     use crate::cli::configuration::ConfigArgs;
 
-    /// Returns the findings about the last of `lines` and about the lines that it overrides.
-    fn findings(lines: &str) -> String {
+    fn checked(lines: &str) -> LoadedConfig {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("zoo.cfg");
         let base = "dataDir=/d\nclientPort=1\nkerberos.keytab=/k\nkerberos.allowedRealms=R\npolicy.a.path=/a";
@@ -124,6 +168,13 @@ mod tests {
         let mut loaded = ConfigArgs { config: vec![path.into()], property: Vec::new() }.load();
         assert!(loaded.settings.is_some(), "{:?}", loaded.findings);
         check(&mut loaded);
+        check_groups(&mut loaded);
+        loaded
+    }
+
+    /// Returns the findings about the last of `lines` and about the lines that it overrides.
+    fn findings(lines: &str) -> String {
+        let loaded = checked(lines);
         let (key, _) = lines.lines().next_back().unwrap().split_once('=').unwrap();
         loaded.findings.iter().map(ToString::to_string).filter(|text| text.contains(key)).collect()
     }
@@ -141,6 +192,10 @@ mod tests {
             ("access.deny.a=x509:CN=eve", "not asked for certificates"),
             ("access.group.a=digest:bob:hunter2", "length"),
             ("access.deny.a=sasl:eve\naccess.deny.a=sasl:bob", "overridden"),
+            ("kerberos.removeHostFromPrincipal=true\naccess.deny.a=sasl:hdfs/nn1", "as in sasl:hdfs/nn1@"),
+            ("access.deny.a=group:no-such-group", "knows no group"),
+            ("access.deny.a=ip:::ffff:10.0.0.1", "ip:10.0.0.1"),
+            ("access.deny.a=", "empty list"),
             ("acess.deny.a=sasl:eve", "unknown"),
         ] {
             let found = findings(lines);
@@ -149,10 +204,22 @@ mod tests {
     }
 
     #[test]
+    fn enforced_policies_need_a_session_secret() {
+        for (line, expected) in
+            [("", true), ("sessionSecret.file=/s", false), ("policy.a.mode=report", false)]
+        {
+            let warns =
+                checked(line).findings.iter().any(|found| found.to_string().contains("cover sessions"));
+            assert_eq!(warns, expected, "{line}");
+        }
+    }
+
+    #[test]
     fn real_protection_causes_none() {
         for lines in [
             "policy.a.all=sasl:hbase, sasl:*, ip:10.0.0.0/8",
             "policy.a.mode=enforce",
+            "access.group.ours=sasl:ann\naccess.deny.a=group:ours, group:root, ip:::1",
             "policy.b.path=/a/tmp\npolicy.b.all=world:anyone",
             "kerberos.removeHostFromPrincipal=true\naccess.deny.a=sasl:hbase/h@R",
         ] {

@@ -120,6 +120,11 @@ fn request(
         if login::close_if_denied(shared, conn) {
             return Accepted::FlushAndClose;
         }
+        // The session may belong to an authenticated client, so only the connection ends.
+        if served == Some(OpCode::CloseSession) {
+            conn.close_after_flush();
+            return Accepted::FlushAndClose;
+        }
         refusal = Some(Code::NoAuth);
     }
     // Replies must be sent in request order. The core lowers the in-flight count only after it has queued a

@@ -12,7 +12,7 @@
 //!   [`SaslLogin`].
 //! * If authentication is required and fails, a session that the connection has just opened is ended. A
 //!   session that the connection has resumed may belong to an authenticated client, so it stays alive until
-//!   its timeout.
+//!   its timeout, unless it is known to belong to the denied principal that has just authenticated.
 //! * With `allowSaslFailedClients`, a connection is still closed after a few failures, because some clients
 //!   retry forever.
 //! * A client that fails after the server has sent its first token gets the reply immediately, but is
@@ -21,7 +21,6 @@
 
 use super::{Conn, ConnPhase};
 use crate::auth::is_super;
-use crate::auth::policy::Grants;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use crate::error::Code;
@@ -94,7 +93,10 @@ pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep
             SaslProgress::AwaitingToken
         }
         SaslStep::Done { last, login } => match conn.denial_after(shared, &login) {
-            Some(refusal) => refuse(shared, conn, xid, &refusal),
+            Some(refusal) => {
+                conn.login.rejected.fetch_or(is_own_session(shared, conn, &login), Ordering::AcqRel);
+                refuse(shared, conn, xid, &refusal)
+            }
             None => {
                 log_in(shared, conn, login);
                 reply(conn, xid, Code::Ok, last.as_deref());
@@ -111,6 +113,12 @@ pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep
     // Reading resumes only now, so that the client's next request has the new identities.
     finish_token(conn);
     ended
+}
+
+/// Returns whether the connection's session is known to belong to the client that has authenticated as `login`.
+fn is_own_session(shared: &Shared, conn: &Conn, login: &SaslLogin) -> bool {
+    conn.secret_fingerprint().is_some_and(|used| shared.config.passwords.proves_ownership(used))
+        || shared.former_holders.lock().principal(conn.session_id()) == Some(login.principal.as_str())
 }
 
 fn log_in(shared: &Shared, conn: &Conn, login: SaslLogin) {
@@ -179,7 +187,7 @@ pub(crate) fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: 
 /// Marks the connection as rejected if it opened its session, so that the session ends when the connection
 /// closes. A resumed session is not affected.
 pub(crate) fn mark_rejected(conn: &Conn) {
-    conn.login.rejected.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
+    conn.login.rejected.fetch_or(conn.login.new_session.load(Ordering::Relaxed), Ordering::AcqRel);
 }
 
 /// Closes the connection if an `access.deny` key lists its client, and returns whether it did. The session ends
@@ -187,8 +195,10 @@ pub(crate) fn mark_rejected(conn: &Conn) {
 pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
     let Some(refusal) = conn.denial(shared) else { return false };
     // A client that has not authenticated as required could not close a session that it has resumed either.
-    let owns_session = conn.login.new_session.load(Ordering::Relaxed) || has_required_scheme(shared, conn);
-    conn.login.rejected.store(owns_session, Ordering::Release);
+    let owns_session = conn.login.new_session.load(Ordering::Relaxed)
+        || (has_required_scheme(shared, conn)
+            && !conn.with_grants(shared, |grants| grants.lacks_authentication));
+    conn.login.rejected.fetch_or(owns_session, Ordering::AcqRel);
     // A connection stays in the table until its socket has closed, and must be reported only once.
     if conn.phase() != ConnPhase::Closed {
         note_refusal(shared, conn, "", &refusal);
@@ -202,7 +212,8 @@ pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
 #[inline]
 pub(crate) fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
     has_required_scheme(shared, conn)
-        || (shared.config.access.is_active() && conn.with_grants(shared, Grants::waives_authentication))
+        || (shared.config.access.is_active()
+            && conn.with_grants(shared, |grants| grants.waives_authentication()))
 }
 
 /// Returns whether the connection has authenticated with one of the required schemes, or no authentication is

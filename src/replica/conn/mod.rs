@@ -32,6 +32,7 @@ mod policy;
 mod reconnect;
 mod review;
 mod verdicts;
+pub(crate) mod watch_survey;
 mod withheld;
 
 use crate::auth::policy::Grants;
@@ -285,7 +286,7 @@ pub struct Conn {
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
     /// What the access policies permit these identities, if that has been needed: see [`policy`].
-    grants: RwLock<Option<Box<Grants>>>,
+    grants: RwLock<Option<Arc<Grants>>>,
     pub(super) login: LoginState,
     /// The position of the last audit record that must be on disk before the queued bytes may be sent.
     audit_position: AtomicU64,

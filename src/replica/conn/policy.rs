@@ -4,27 +4,29 @@
 //! individually, so they are checked when they are answered.
 
 use super::Conn;
-use crate::auth::AclCaller;
 use crate::auth::policy::{Client, Grants, Verdict};
 use crate::auth::reason::Reason;
 use crate::auth::rules::{AccessRule, event_bits, rule};
 use crate::auth::sasl::{AuthRefusal, SaslLogin};
+use crate::auth::{AclCaller, AclChecks};
 use crate::jute::Reader;
-use crate::proto::{MultiCursor, OpCode, Request};
+use crate::proto::{AddWatchMode, MultiCursor, OpCode, Request};
 use crate::replica::shared::Shared;
 use crate::tree::NodeChange;
+use crate::types::path::split;
 use crate::types::{CreateMode, Id, mutant, perms};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 const CONFIG_ZNODE: &str = "/zookeeper/config";
 
 impl Conn {
     #[inline]
-    pub(super) fn with_grants<R>(&self, shared: &Shared, decide: impl FnOnce(&Grants) -> R) -> R {
+    pub(super) fn with_grants<R>(&self, shared: &Shared, decide: impl FnOnce(&Arc<Grants>) -> R) -> R {
         loop {
             let generation = shared.config.access.generation();
             if let Some(grants) =
-                self.grants.read().as_deref().filter(|grants| grants.generation() >= generation)
+                self.grants.read().as_ref().filter(|grants| grants.generation() >= generation)
             {
                 return decide(grants);
             }
@@ -36,61 +38,66 @@ impl Conn {
     fn renew_grants(&self, shared: &Shared) {
         // The identities are read under this lock, so a concurrent change is either seen or discards the result.
         let mut grants = self.grants.write();
-        *grants = Some(Box::new(evaluate(shared, &self.identities(), self.login().as_deref())));
+        *grants = Some(Arc::new(evaluate(shared, &self.identities(), self.login().as_deref())));
     }
 
     /// Returns whether the rules let a request proceed. A denied client may not even ping.
     #[inline]
     pub(super) fn policy_permits(&self, shared: &Shared, op: OpCode, record: &[u8]) -> bool {
-        !shared.config.access.is_active() || self.with_grants(shared, |grants| {
-            // The record of every operation that needs READ begins with its path.
-            let is_known = rule(op).bits() & perms::READ != 0
-                && matches!(Reader::new(record).buffer(), Ok(Some(path)) if grants.is_known_readable(path));
-            is_known || self.permits_record(grants, op, record)
-        })
+        // The record of every operation that needs READ begins with its path.
+        let is_known = |grants: &Arc<Grants>| matches!(Reader::new(record).buffer(), Ok(Some(path)) if grants.is_known_readable(path));
+        !shared.config.access.is_active()
+            || (rule(op).bits() & perms::READ != 0 && self.with_grants(shared, is_known))
+            || self.permits_record(shared, op, record)
     }
 
     /// A request that cannot be decoded may proceed, because it fails as a whole with `MarshallingError`.
     #[inline(never)]
-    fn permits_record(&self, grants: &Grants, op: OpCode, record: &[u8]) -> bool {
-        match rule(op) {
+    fn permits_record(&self, shared: &Shared, op: OpCode, record: &[u8]) -> bool {
+        let check = RequestCheck::new(shared, self);
+        let grants = &check.grants;
+        let is_permitted = match rule(op) {
             _ if grants.denied_by().is_some() => false,
+            _ if op == OpCode::CloseSession => {
+                !grants.lacks_authentication || self.login.new_session.load(Ordering::Relaxed)
+            }
+            _ if op == OpCode::AddWatch => {
+                if let Some(Request::AddWatch { path, mode }) = Request::of_record(op, record) {
+                    let is_recursive = matches!(mode, AddWatchMode::PersistentRecursive);
+                    self.charge_acl_work(grants.record_watch(&path, is_recursive, self.peer.ip()));
+                }
+                true
+            }
             AccessRule::Open | AccessRule::ServerOnly => true,
-            AccessRule::Config(bits) => self.permits_path(grants, CONFIG_ZNODE, bits),
+            AccessRule::Config(bits) => check.conclude(grants.check(CONFIG_ZNODE, bits), op, CONFIG_ZNODE),
             AccessRule::Node(_) | AccessRule::NodeIfExists(_) | AccessRule::Parent(_) => {
-                Request::of_record(op, record)
-                    .is_none_or(|request| self.permits_operation(grants, op, &request))
+                Request::of_record(op, record).is_none_or(|request| check.permits(op, &request))
             }
             AccessRule::PerPart if op == OpCode::MultiRead || mutant::on("policy-ignores-multi") => true,
             AccessRule::PerPart => {
                 let mut cursor = MultiCursor::default();
                 let mut parts = std::iter::from_fn(|| cursor.next(record).ok().flatten());
-                let is_permitted = parts.all(|part| self.permits_operation(grants, part.op, &part.request));
+                let is_permitted = parts.all(|part| check.permits(part.op, &part.request));
                 self.charge_acl_work(cursor.count() as u64);
                 is_permitted
             }
-        }
-    }
-
-    fn permits_operation(&self, grants: &Grants, op: OpCode, request: &Request<'_>) -> bool {
-        match request {
-            Request::Create { path, flags, .. }
-                if CreateMode::from_flags(*flags).is_some_and(|mode| mode.is_sequential()) =>
-            {
-                grants.record(grants.check_sequential(path), path, perms::CREATE, self.peer.ip())
-            }
-            _ => request.path().is_some_and(|path| self.permits_path(grants, path, rule(op).bits())),
-        }
-    }
-
-    fn permits_path(&self, grants: &Grants, path: &str, bits: i32) -> bool {
-        grants.record(grants.check(path, bits), path, bits, self.peer.ip())
+        };
+        self.charge_acl_work(check.acls.cost());
+        is_permitted
     }
 
     /// Returns whether the rules let the client read `path` in a multi-read.
-    pub(in crate::replica) fn policy_permits_read(&self, shared: &Shared, path: &str) -> bool {
+    pub(in crate::replica) fn policy_permits_read(
+        &self,
+        shared: &Shared,
+        path: &str,
+        acl_refuses: bool,
+    ) -> bool {
         !shared.config.access.is_active()
-            || self.with_grants(shared, |grants| self.permits_path(grants, path, perms::READ))
+            || self.with_grants(shared, |grants| match grants.check(path, perms::READ) {
+                Verdict::Reported(_) if acl_refuses => true,
+                verdict => grants.record(verdict, path, perms::READ, self.peer.ip()),
+            })
     }
 
     /// Returns whether the rules leave the client one of the permission `bits`, without recording a violation.
@@ -126,7 +133,8 @@ impl Conn {
 
     /// Returns a refusal if an `access.deny` key lists the client.
     pub(crate) fn denial(&self, shared: &Shared) -> Option<AuthRefusal> {
-        let refusal = shared.config.access.is_active().then(|| self.with_grants(shared, denial))??;
+        let refusal =
+            shared.config.access.is_active().then(|| self.with_grants(shared, |grants| denial(grants)))??;
         Some(AuthRefusal { who: self.login().map(|login| login.principal.clone()), ..refusal })
     }
 
@@ -135,6 +143,59 @@ impl Conn {
         let identities = [&self.identities()[..], &[Id::new("sasl", login.id.as_str())]].concat();
         denial(&evaluate(shared, &identities, Some(login)))
             .map(|refusal| refusal.with_peer_name(&login.principal))
+    }
+}
+
+/// The check of one request that the fast path has not decided.
+struct RequestCheck<'a> {
+    shared: &'a Shared,
+    conn: &'a Conn,
+    /// Not borrowed from the connection, because the store must not be locked after the connection's grants.
+    grants: Arc<Grants>,
+    acls: AclChecks,
+}
+
+impl<'a> RequestCheck<'a> {
+    fn new(shared: &'a Shared, conn: &'a Conn) -> Self {
+        RequestCheck {
+            shared,
+            conn,
+            grants: conn.with_grants(shared, Arc::clone),
+            acls: AclChecks::default(),
+        }
+    }
+
+    fn permits(&self, op: OpCode, request: &Request<'_>) -> bool {
+        let Some(path) = request.path() else { return false };
+        let verdict = match request {
+            Request::Create { flags, .. }
+                if CreateMode::from_flags(*flags).is_some_and(|mode| mode.is_sequential()) =>
+            {
+                self.grants.check_sequential(path)
+            }
+            _ => self.grants.check(path, rule(op).bits()),
+        };
+        self.conclude(verdict, op, path)
+    }
+
+    /// Records a violation, and returns whether the request may proceed.
+    fn conclude(&self, verdict: Verdict, op: OpCode, path: &str) -> bool {
+        match verdict {
+            // The request fails anyway, and its client must not be proposed as an owner.
+            Verdict::Reported(_) if self.acl_refuses(rule(op), path) => true,
+            _ => self.grants.record(verdict, path, rule(op).bits(), self.conn.peer.ip()),
+        }
+    }
+
+    fn acl_refuses(&self, needed: AccessRule, path: &str) -> bool {
+        let path = match needed {
+            AccessRule::Parent(_) => split(path).map_or(path, |(parent, _)| parent),
+            _ => path,
+        };
+        let acl = self.shared.store().tree.get(path).map(|node| node.acl().clone());
+        let identities = self.conn.identities();
+        let caller = AclCaller { providers: &self.shared.config.providers, identities: &identities };
+        acl.is_some_and(|acl| !self.acls.any_of(&acl, needed.bits(), caller))
     }
 }
 

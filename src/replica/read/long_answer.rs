@@ -263,9 +263,11 @@ impl LongAnswer {
         most: usize,
         out: &mut Vec<u8>,
     ) -> usize {
+        let found = readable_node(shared, store, ask, path);
+        let acl_refuses = matches!(found, Err(Code::NoAuth));
         // A listing that has begun must be completed, even if the policies have changed since.
-        let is_permitted = self.child.is_some() || ask.conn.policy_permits_read(shared, path);
-        let found = if is_permitted { readable_node(shared, store, ask, path) } else { Err(Code::NoAuth) };
+        let is_permitted = self.child.is_some() || ask.conn.policy_permits_read(shared, path, acl_refuses);
+        let found = if is_permitted { found } else { Err(Code::NoAuth) };
         let node = match found {
             Ok(node) => node,
             Err(code) => {

@@ -33,12 +33,15 @@ pub(crate) fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<Ses
     // The client may already have resumed the session on a new connection, which must keep it.
     cx.sessions.holder(id).filter(|holder| holder.id == conn.id)?;
     cx.sessions.take_holder(id);
+    if let Some(login) = conn.login() {
+        cx.shared.former_holders.lock().add(id, login);
+    }
     cx.shared.note(&Event::Disconnected(conn));
     if let Some(learner) = cx.role.learner_mut() {
         learner.connection_closed(conn);
     }
     // A session normally outlives its connection until it times out. The exception is a new session whose
-    // client then failed a required authentication, and was therefore never served.
+    // client then failed a required authentication, and was therefore never served, or that of a denied client.
     conn.is_rejected().then_some(id)
 }
 

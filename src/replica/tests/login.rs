@@ -6,7 +6,7 @@ use crate::auth::enforce::Enforcement;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 
-fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness {
+pub(super) fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness {
     NodeHarness::new(|config| {
         config.providers.sasl = true;
         config.providers.super_users = vec!["zk@R".to_owned()].into();
@@ -21,7 +21,7 @@ fn token(w: &mut NodeHarness, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]>) 
     assert!(conn.is_logging_in());
 }
 
-fn done(principal: &str) -> SaslStep {
+pub(super) fn done(principal: &str) -> SaslStep {
     let (principal, id) = (principal.to_owned(), principal.to_owned());
     let login = SaslLogin { mechanism: Mechanism::Gssapi, principal, id, service: None, expires_at: None };
     SaslStep::Done { last: None, login }
@@ -40,7 +40,7 @@ fn answer(w: &mut NodeHarness, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) 
     (header.xid, header.zxid.0, header.err, r.buffer().unwrap().map(<[u8]>::to_vec))
 }
 
-fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
+pub(super) fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
     token(w, conn, 1, Some(b"ap-req"));
     assert_eq!(finish_sasl(&w.shared, conn, 1, done(principal)), SaslProgress::LoggedIn);
     assert_eq!(answer(w, conn), (1, 0, 0, None));

@@ -17,13 +17,16 @@ use crate::kerberos::poll_keytabs;
 use crate::limits::TLS_RELOAD_MS;
 use crate::os::clock;
 use crate::os::secrecy::exposed;
-use crate::replica::close_if_denied;
+use crate::replica::{close_if_denied, survey_watches};
 use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::clients::key_reload;
 use crate::server::clients::keys::TlsKeys;
 use crate::server::state::ServerState;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
 use crate::types::problem::{Problem, ProblemKind};
+
+/// The number of checks of the connections from one survey of their watches to the next.
+const SURVEY_ROUNDS: u64 = 60;
 
 /// Starts the checks, which run until their tasks are aborted.
 pub(crate) fn watch(
@@ -59,13 +62,17 @@ pub(crate) fn watch_connections(state: Arc<ServerState>, monitor: &Arc<ServerMon
                 close_if_denied(shared, &conn);
             }
         }
+        let round = rounds.fetch_add(1, Ordering::Relaxed);
         // During an election, a disconnected client would have nowhere to resume its session.
         if state.listeners().closes_expired() && state.serving().is_some() {
-            let round = rounds.fetch_add(1, Ordering::Relaxed);
             let now = clock::wall_ms() / 1000;
             for conn in shared.connections() {
                 conn.close_if_expired(shared, now, round);
             }
+        }
+        // Clients bring their watches with them when they reconnect.
+        if round.is_multiple_of(SURVEY_ROUNDS) {
+            survey_watches(shared, clock::wall_ms());
         }
         session_secrets::problem(shared).into_iter().collect()
     })

@@ -16,7 +16,8 @@ use super::session_secrets;
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
-use crate::replica::close_if_denied;
+use crate::os::clock;
+use crate::replica::{close_if_denied, survey_watches};
 use crate::server::admin::roles::AdminRoles;
 use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::SaslAuthenticator;
@@ -154,6 +155,7 @@ impl Reloader {
                     conn.review_super_user(shared);
                 }
             }
+            survey_watches(shared, clock::wall_ms());
         }
     }
 }

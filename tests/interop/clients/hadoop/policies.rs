@@ -98,7 +98,10 @@ fn report(field: &Testbed<'_>, options: &[&str]) -> String {
 /// Replaces the policies in every zoo.cfg, and reloads the members.
 fn configure(field: &mut Testbed<'_>, policies: &str) {
     field.group.lines.retain(|line| !line.starts_with("policy."));
-    field.group.lines.extend(policies.lines().map(str::to_owned));
+    field
+        .group
+        .lines
+        .extend(policies.lines().filter(|line| !line.starts_with("warning:")).map(str::to_owned));
     field.group.reload().unwrap();
 }
 
@@ -137,7 +140,7 @@ fn the_proposed_lines_close_a_running_cluster() {
     }
 
     configure(&mut field, SURVEY);
-    // An idle elector sends only pings, so the survey has to include a failover.
+    // An idle elector is recorded only as a reader, so the survey has to include a failover.
     components.fail_over(&mut field);
     components.assert_no_error(&field);
     let proposed = report(&field, &["--lines"]);
