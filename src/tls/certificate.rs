@@ -40,6 +40,7 @@ const STRING_TAGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 #[derive(Debug, Clone, Copy)]
 pub(super) enum KeyUsage {
     DigitalSignature = 0x80,
+    CertificateSign = 0x04,
     CrlSign = 0x02,
 }
 
@@ -139,9 +140,14 @@ impl<'a> Certificate<'a> {
 
     /// Returns whether the `keyUsage` extension is absent or includes `usage`.
     pub(super) fn allows(&self, usage: KeyUsage) -> bool {
-        self.extension(KEY_USAGE).is_none_or(|value| {
+        self.allows_bit(KEY_USAGE, usage as u8)
+    }
+
+    /// Returns whether the extension `id`, a `BIT STRING`, is absent or has `bit` set in its first byte.
+    pub(super) fn allows_bit(&self, id: &[u8], bit: u8) -> bool {
+        self.extension(id).is_none_or(|value| {
             let bits = Der(value).optional(BIT_STRING).and_then(|bits| bits.value.get(1));
-            bits.is_some_and(|bits| bits & usage as u8 != 0)
+            bits.is_some_and(|bits| bits & bit != 0)
         })
     }
 

@@ -14,6 +14,7 @@ use super::certificate::Certificate;
 use super::crl;
 use super::engine::Engine;
 use super::error::TlsError;
+use super::expiry::{self, ListFreshness, ListStatus};
 use super::keys::OwnKeys;
 use super::store;
 use super::trust::Purpose;
@@ -30,14 +31,12 @@ pub(crate) struct Material {
     pub keys: Arc<OwnKeys>,
     /// The key that is normally presented on incoming connections, if a key store is configured.
     pub certified_key: Option<Arc<CertifiedKey>>,
-    /// The trusted certificates, as trust anchors for chain verification.
+    /// The well-formed entries of the trust store, including those that are not CAs.
     pub roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
     pub trusted: Arc<Vec<Vec<u8>>>,
     /// The certificate revocation lists.
     pub crls: Vec<CertificateRevocationListDer<'static>>,
-    /// The expiry time of the local certificate, in seconds since the Unix epoch.
-    pub own_not_after: Option<i64>,
     /// Warnings for the operator, one line each.
     pub notices: Vec<String>,
 }
@@ -55,20 +54,53 @@ impl Material {
         let engine = Engine::of(side, prefix)?;
         let keys = Arc::new(OwnKeys::load(&side.key_store, &mut notices)?);
         let own = keys.preferred(Purpose::SERVER, &[]).cloned();
-        let own_not_after =
-            own.as_ref().and_then(|own| Some(Certificate::read(own.cert.first()?).ok()?.not_after));
         let (roots, trusted) = load_trust_store(&side.trust_store, &mut notices)?;
         let crls = crl::load(&side.crl_path)?;
-        Ok(Material {
+        let mut material = Material {
             engine,
             keys,
             certified_key: own,
             roots: Arc::new(roots),
             trusted: Arc::new(trusted),
             crls,
-            own_not_after,
             notices,
-        })
+        };
+        let lapses = material.expiry_notices(prefix, clock::wall_ms().div_euclid(1000));
+        material.notices.extend(lapses);
+        Ok(material)
+    }
+
+    fn expiry_notices(&self, prefix: &str, now: i64) -> Vec<String> {
+        let lists = ListStatus::of_all(&self.crls, now);
+        let stale = lists.iter().filter(|list| list.freshness != ListFreshness::Current);
+        let issuer = self.limiting_issuer().filter(|issuer| issuer.not_after < now).map(|issuer| {
+            let name = issuer.display_name();
+            format!("{prefix}keyStore: the intermediate certificate {name} has expired; replace it")
+        });
+        stale.map(|list| format!("{prefix}crlPath: {list}; {}", ListStatus::REMEDY)).chain(issuer).collect()
+    }
+
+    /// Returns the certificate whose expiry ends the chain that is presented on incoming connections.
+    pub(crate) fn first_to_expire(&self) -> Option<Certificate<'_>> {
+        expiry::first_to_expire(self.chain_for(Purpose::SERVER), &self.trusted)
+    }
+
+    /// Returns [`Material::first_to_expire`] if that is an intermediate certificate.
+    pub(crate) fn limiting_issuer(&self) -> Option<Certificate<'_>> {
+        let own = Certificate::read(self.chain_for(Purpose::SERVER).first()?).ok()?;
+        self.first_to_expire().filter(|first| first.not_after < own.not_after)
+    }
+
+    /// Returns whether a certificate in the trust store has this subject.
+    pub(super) fn trusts_name(&self, subject: &[u8]) -> bool {
+        expiry::parse_all(self.trusted.as_slice()).any(|trusted| trusted.subject == subject)
+    }
+
+    /// Returns whether expired lists keep every peer out. Each path needs a current list from its trust anchor.
+    pub(super) fn lists_refuse_everyone(&self, now: i64) -> bool {
+        let mut lists = ListStatus::of_all(&self.crls, now);
+        lists.retain(|list| self.trusts_name(&list.issuer));
+        !lists.is_empty() && lists.iter().all(|list| list.freshness == ListFreshness::Expired)
     }
 
     /// Returns the chain that is presented for `purpose` to a peer with the same trust store. It is empty if no
@@ -100,7 +132,7 @@ fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsErro
     Ok(())
 }
 
-/// Loads the trust store, and returns its certificates both as trust anchors and as DER. Both are empty if no
+/// Loads the trust store, and returns its certificates both parsed and as DER. Both are empty if no
 /// trust store is configured. Warnings are appended to `notices`.
 fn load_trust_store(
     store: &TlsStoreSettings,

@@ -16,6 +16,7 @@
 //! | [`keys`] | chooses among the keys of a key store |
 //! | [`watch`] | detects changes to those files |
 //! | [`renewal`] | decides whether changed files may replace the ones in use |
+//! | [`expiry`] | determines when chains and revocation lists expire |
 //! | [`revocable`] | ends open connections whose certificate is revoked |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
 //! | [`trust`], [`hosts`] | verify certificate chains and host names |
@@ -41,6 +42,7 @@ pub(crate) mod client;
 pub mod crl;
 pub(crate) mod engine;
 pub(crate) mod error;
+pub(crate) mod expiry;
 pub(crate) mod fips;
 pub(crate) mod hosts;
 mod keys;

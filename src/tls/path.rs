@@ -33,7 +33,7 @@ const WEAK: [i32; 3] = [66, 67, 68];
 /// DER-encoded certificates, from a peer's own to one in the trust store.
 pub(super) type CertificationPath = Arc<[Vec<u8>]>;
 
-/// Finds paths to the certificates of one trust store.
+/// Finds paths to the CAs of one trust store.
 pub(super) struct PathBuilder {
     trusted: Arc<Vec<Vec<u8>>>,
     /// Created on first use, because most sites never need it.
@@ -94,7 +94,7 @@ impl PathBuilder {
 
 fn new_store(trusted: &[Vec<u8>]) -> Result<X509Store, ErrorStack> {
     let mut parameters = X509VerifyParam::new()?;
-    // As in Java, any certificate in the trust store ends a path, even if it is not a root.
+    // As in Java, any CA in the trust store ends a path, even if it is not a root.
     parameters.set_flags(X509VerifyFlags::PARTIAL_CHAIN | X509VerifyFlags::NO_CHECK_TIME)?;
     parameters.set_auth_level(SECURITY_LEVEL);
     let mut store = X509StoreBuilder::new()?;

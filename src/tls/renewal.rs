@@ -8,7 +8,7 @@
 //!
 //! * A readable store is refused only in favor of a combination that passes the test that it fails. Once the
 //!   previous certificate has expired or is revoked, nothing holds the new one back.
-//! * New revocation lists apply even if a store is refused for failing the test.
+//! * New revocation lists apply even if a store is refused or cannot be loaded.
 //! * A refusal is reconsidered regularly, because validity depends on the time.
 
 use std::sync::Arc;
@@ -16,8 +16,9 @@ use std::sync::Arc;
 use rustls::pki_types::ServerName;
 
 use super::certificate::Certificate;
+use super::crl;
 use super::error::TlsError;
-use super::hosts::{describe_hosts, server_name};
+use super::hosts::{describe_hosts, is_valid_for_host, server_name};
 use super::material::{Material, files};
 use super::members::chain_defect;
 use super::trust::{Purpose, Trust};
@@ -89,6 +90,8 @@ pub(super) struct Renewal {
     side: TlsSide,
     prefix: &'static str,
     in_use: Arc<Material>,
+    /// The latest stores that raised no [doubt](Renewal::doubt).
+    undoubted: Arc<Material>,
     /// The state of the files at the last attempt to load them.
     stamps: FileStamps,
     refused: Option<RefusedFiles>,
@@ -100,7 +103,14 @@ impl Renewal {
         // The stamps come first, so that the next poll notices a change made while the files are being read.
         let stamps = FileStamps::read(&files(side));
         let in_use = Arc::new(Material::load(side, prefix)?);
-        Ok(Renewal { side: side.clone(), prefix, in_use, stamps, refused: None })
+        Ok(Renewal {
+            side: side.clone(),
+            prefix,
+            undoubted: Arc::clone(&in_use),
+            in_use,
+            stamps,
+            refused: None,
+        })
     }
 
     pub(super) fn in_use(&self) -> &Arc<Material> {
@@ -112,12 +122,18 @@ impl Renewal {
         self.refused.as_ref().map(|refused| &refused.error)
     }
 
+    /// Returns why clients may reject the certificate in use. It was loaded all the same, because a move to
+    /// another CA or another host name looks no different.
+    pub(super) fn doubt(&self) -> Option<String> {
+        missing_issuer(&self.undoubted, &self.in_use).or_else(|| other_hosts(&self.undoubted, &self.in_use))
+    }
+
     /// Calls `install` if other stores are to be used from now on. `now` is in seconds since the Unix epoch.
     pub(super) fn poll(
         &mut self,
         audience: &Audience,
         now: i64,
-        install: impl FnOnce(&Material) -> Result<(), TlsError>,
+        install: impl Fn(&Material) -> Result<(), TlsError>,
     ) -> ReloadOutcome {
         let stamps = FileStamps::read(&files(&self.side));
         let previous = match &self.refused {
@@ -137,11 +153,32 @@ impl Renewal {
             Ok((Some(kept), error))
         });
         let (kept, error) = attempt.unwrap_or_else(|error| (None, Some(error)));
+        if kept.is_none() {
+            self.adopt_lists(install);
+        }
+        if matches!(audience, Audience::Members { .. }) || self.doubt().is_none() {
+            self.undoubted = Arc::clone(&self.in_use);
+        }
         self.refused = error.clone().map(|error| RefusedFiles { error, kept, tried_at: now });
         match error {
-            None => ReloadOutcome::Reloaded(self.in_use.notices.clone()),
+            None => {
+                let doubt = self.doubt().map(|why| format!("clients may reject the new certificate: {why}"));
+                ReloadOutcome::Reloaded(self.in_use.notices.iter().cloned().chain(doubt).collect())
+            }
             Some(_) if previous == Some(kept) => ReloadOutcome::Unchanged,
             Some(error) => ReloadOutcome::Failed(error),
+        }
+    }
+
+    /// Combines changed revocation lists, if they are usable, with the stores in use.
+    fn adopt_lists(&mut self, install: impl Fn(&Material) -> Result<(), TlsError>) {
+        if let Ok(crls) = crl::load(&self.side.crl_path)
+            && crls != self.in_use.crls
+        {
+            let material = Material { crls, ..Material::clone(&self.in_use) };
+            if install(&material).is_ok() {
+                self.in_use = Arc::new(material);
+            }
         }
     }
 
@@ -182,6 +219,12 @@ impl Renewal {
         if !Purpose::SERVER.is_allowed_by(&own) {
             return Some("its extended key usage does not include serverAuth".to_owned());
         }
+        // If the chain in use has expired too, this must not disable the tests above by failing every combination.
+        if let Some(issuer) = candidate.limiting_issuer().filter(|issuer| issuer.not_after < now)
+            && self.in_use.first_to_expire().is_some_and(|first| first.not_after >= now)
+        {
+            return Some(format!("its intermediate certificate {} has expired", issuer.display_name()));
+        }
         let length = |material: &Material| material.chain_for(Purpose::SERVER).len();
         let is_cut_short =
             own.issuer == own_certificate(&self.in_use)?.issuer && length(candidate) < length(&self.in_use);
@@ -207,6 +250,33 @@ impl Renewal {
         let named = describe_hosts(candidate.chain_for(Purpose::SERVER).first()?);
         Some(format!("it is for {named}, not for {}", lost.to_str()))
     }
+}
+
+/// Reports that the issuer of `new` is in neither store, unless the same was true of `old`.
+fn missing_issuer(old: &Material, new: &Material) -> Option<String> {
+    let stands_alone = |material: &Material| {
+        material.chain_for(Purpose::SERVER).len() == 1
+            && own_certificate(material)
+                .is_some_and(|own| !own.is_self_issued() && !material.trusts_name(own.issuer))
+    };
+    let is_renewed = old.chain_for(Purpose::SERVER) != new.chain_for(Purpose::SERVER);
+    (is_renewed && stands_alone(new) && !stands_alone(old))
+        .then(|| "its issuer is in neither store, so an intermediate certificate may be missing".to_owned())
+}
+
+/// Reports that the certificates of `old` and `new` have no host in common.
+fn other_hosts(old: &Material, new: &Material) -> Option<String> {
+    let before = own_certificate(old)?.hosts().ok()?;
+    let after = own_certificate(new)?.hosts().ok()?;
+    let old = old.chain_for(Purpose::SERVER).first()?;
+    let new = new.chain_for(Purpose::SERVER).first()?;
+    // Either certificate may have a wildcard for the other's hosts.
+    let overlaps = before.iter().any(|host| after.contains(host))
+        || [(&before, new), (&after, old)].into_iter().any(|(hosts, other)| {
+            hosts.iter().filter_map(|host| server_name(host)).any(|host| is_valid_for_host(other, &host))
+        });
+    (!before.is_empty() && !overlaps)
+        .then(|| format!("it is for {}, not for {}", describe_hosts(new), describe_hosts(old)))
 }
 
 /// Returns the certificate that is presented on incoming connections.

@@ -22,6 +22,25 @@ const CRL_DISTRIBUTION_POINTS: &[u8] = &[0x55, 0x1d, 31];
 const ONLY_USERS: u8 = 0x81;
 const ONLY_CAS: u8 = 0x82;
 
+/// The fields of a list that rustls-webpki does not expose. Times are in seconds since the Unix epoch.
+pub(super) struct ListHeader<'a> {
+    /// The OID of the signature algorithm.
+    algorithm: &'a [u8],
+    pub this_update: i64,
+    pub next_update: i64,
+}
+
+impl<'a> ListHeader<'a> {
+    pub(super) fn read(der: &'a [u8]) -> Result<ListHeader<'a>, Malformed> {
+        let mut fields = Der(der).expect(SEQUENCE)?.children().expect(SEQUENCE)?.children();
+        fields.optional(INTEGER);
+        let algorithm = fields.expect(SEQUENCE)?.children().expect(OID)?.value;
+        let _issuer = fields.element()?;
+        let this_update = parse_time(fields.element()?)?;
+        Ok(ListHeader { algorithm, this_update, next_update: parse_time(fields.element()?)? })
+    }
+}
+
 /// A certificate revocation list.
 pub(super) struct RevocationList {
     parsed: CertRevocationList<'static>,
@@ -46,15 +65,6 @@ impl RevocationList {
             && matches!(self.parsed.find_serial(certificate.serial), Ok(Some(_)))
     }
 
-    /// Returns the OID of the signature algorithm, and the time at which the list expires.
-    fn header(&self) -> Result<(&[u8], i64), Malformed> {
-        let mut fields = Der(&self.der).expect(SEQUENCE)?.children().expect(SEQUENCE)?.children();
-        fields.optional(INTEGER);
-        let algorithm = fields.expect(SEQUENCE)?.children().expect(OID)?.value;
-        // The issuer and `thisUpdate` precede `nextUpdate`.
-        Ok((algorithm, parse_time(fields.elements().nth(2).ok_or(Malformed)?)?))
-    }
-
     /// Returns whether the certificate is within the list's scope. A CA may split its certificates over
     /// several lists.
     fn covers(&self, certificate: &Certificate<'_>) -> bool {
@@ -76,7 +86,7 @@ impl RevocationList {
         }
         let by_openssl = || {
             let key = PKey::public_key_from_der(issuer.public_key);
-            self.header().is_ok_and(|(algorithm, _)| weak::broken_hash(algorithm).is_none())
+            ListHeader::read(&self.der).is_ok_and(|header| weak::broken_hash(header.algorithm).is_none())
                 && key.and_then(|key| X509Crl::from_der(&self.der)?.verify(&key)).unwrap_or(false)
         };
         let is_signed = signature::is_signed_by(&self.der, issuer, algorithms) || (!FIPS && by_openssl());
@@ -115,7 +125,7 @@ pub(super) fn check(
     if lists.iter().any(|list| !matches!(list.parsed.find_serial(certificate.serial), Ok(None))) {
         return Err(CertificateError::Revoked);
     }
-    if !lists.iter().any(|list| list.header().is_ok_and(|(_, expiry)| now < expiry)) {
+    if !lists.iter().any(|list| ListHeader::read(&list.der).is_ok_and(|header| now < header.next_update)) {
         return Err(CertificateError::ExpiredRevocationList);
     }
     Ok(())

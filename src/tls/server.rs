@@ -224,6 +224,16 @@ impl ServerTls {
         self.renewal.lock().refusal().cloned()
     }
 
+    /// Returns why clients may reject a renewed certificate that is in use. Waits for a reload in progress.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        self.renewal.lock().doubt()
+    }
+
+    /// Returns whether peers need a certificate, and expired revocation lists let none pass.
+    pub(crate) fn lists_refuse_everyone(&self, now: i64) -> bool {
+        self.side.client_auth == ClientAuth::Need && self.material().lists_refuse_everyone(now)
+    }
+
     /// Uses changed files for new connections, unless `audience` would reject them. Performs blocking I/O.
     pub(crate) fn poll(&self, audience: &Audience) -> ReloadOutcome {
         self.poll_with(audience, |_| Ok(()))
@@ -233,7 +243,7 @@ impl ServerTls {
     pub(super) fn poll_with(
         &self,
         audience: &Audience,
-        share: impl FnOnce(&Material) -> Result<(), TlsError>,
+        share: impl Fn(&Material) -> Result<(), TlsError>,
     ) -> ReloadOutcome {
         let mut renewal = self.renewal.lock();
         let outcome = renewal.poll(audience, clock::wall_ms().div_euclid(1000), |material| {

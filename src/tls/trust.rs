@@ -10,6 +10,7 @@
 //!
 //! # Invariants
 //!
+//! * Only a CA is a trust anchor. Any other certificate in the trust store vouches for nobody but its owner.
 //! * If revocation lists are configured, no certificate is treated as pinned.
 //! * If revocation lists are configured, a certificate is rejected unless an unexpired list covers it.
 //! * A CA's name constraints apply to the host, even if a common name or a wildcard matches that host.
@@ -27,8 +28,9 @@ use webpki::{
     RequiredEkuNotFoundContext, RevocationOptionsBuilder,
 };
 
-use super::certificate::Certificate;
+use super::certificate::{self, Certificate};
 use super::error::TlsError;
+use super::expiry::parse_all;
 use super::fips::FIPS;
 use super::material::Material;
 use super::path::{CertificationPath, PathBuilder};
@@ -58,6 +60,19 @@ impl Purpose {
                 .extension_items(EXTENDED_KEY_USAGE)
                 .any(|id| [self.0, Purpose::ANY.0].contains(&id.value))
     }
+
+    /// Returns whether the key usage and the Netscape type of a peer's own certificate permit this purpose.
+    fn suits_peer(self, own: &Certificate<'_>) -> bool {
+        const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1];
+        const SSL_CLIENT: u8 = 0x80;
+        const SSL_SERVER: u8 = 0x40;
+        if self == Purpose::CLIENT {
+            own.allows_bit(NETSCAPE_TYPE, SSL_CLIENT) && own.allows(certificate::KeyUsage::DigitalSignature)
+        } else {
+            // The key usage that Java requires of a server depends on the cipher suite.
+            own.allows_bit(NETSCAPE_TYPE, SSL_SERVER)
+        }
+    }
 }
 
 impl ExtendedKeyUsageValidator for Purpose {
@@ -81,6 +96,8 @@ impl ExtendedKeyUsageValidator for Purpose {
 /// The trusted certificates and revocation lists for one group of TLS settings.
 pub(crate) struct Trust {
     roots: Arc<RootCertStore>,
+    /// The entries of `roots` that may issue certificates.
+    anchors: RootCertStore,
     /// The DER encoding of every certificate in the trust store.
     trusted: Arc<Vec<Vec<u8>>>,
     crls: Vec<RevocationList>,
@@ -116,17 +133,22 @@ impl Trust {
         let unusable =
             |why: webpki::Error| cannot(&format!("a revocation list cannot be used ({})", in_words(&why)));
         let limited = |der: &&Vec<u8>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
+        let authorities: Vec<Vec<u8>> =
+            material.trusted.iter().filter(|der| is_anchor(der)).cloned().collect();
+        let mut anchors = RootCertStore::empty();
+        anchors.add_parsable_certificates(authorities.iter().cloned().map(CertificateDer::from));
         Ok(Arc::new(Trust {
+            anchors,
             roots: Arc::clone(&material.roots),
             trusted: Arc::clone(&material.trusted),
             crls: lists.collect::<Result<_, _>>().map_err(unusable)?,
-            paths: PathBuilder::new(Arc::clone(&material.trusted)),
+            paths: PathBuilder::new(Arc::new(authorities)),
             algorithms: material.engine.provider.signature_verification_algorithms,
             constrained: material.trusted.iter().filter(limited).cloned().collect(),
         }))
     }
 
-    /// Returns the trust anchors.
+    /// Returns all entries of the trust store. A client offers a pinned certificate only if it is announced too.
     pub(crate) fn roots(&self) -> &RootCertStore {
         &self.roots
     }
@@ -198,6 +220,11 @@ impl Trust {
                 revocation::check(&self.crls, certificate, issuer, now, &self.algorithms)?;
             }
         }
+        if !purpose.suits_peer(&parsed[0]) {
+            return Err(
+                Rejection::new(&parsed[0], "its keyUsage or nsCertType does not allow this use").into()
+            );
+        }
         if !policies::are_satisfied(&parsed[..parsed.len() - 1]) {
             return Err(
                 Rejection::new(&parsed[0], "it lacks the certificate policy that its CA requires").into()
@@ -234,7 +261,19 @@ impl Trust {
     /// Returns whether the certificate is itself in the trust store. Always false if there are revocation
     /// lists, because a pinned certificate is not checked against them.
     fn is_pinned(&self, shown: &CertificateDer<'_>) -> bool {
-        self.crls.is_empty() && self.trusted.iter().any(|der| der.as_slice() == shown.as_ref())
+        self.crls.is_empty()
+            && (self.trusted.iter().any(|der| der.as_slice() == shown.as_ref()) || self.renews_pinned(shown))
+    }
+
+    /// Returns whether `shown` has the key and the names of a pinned self-signed certificate. As in Java, such a
+    /// renewal needs no new trust store. The handshake proves that the peer has the key.
+    fn renews_pinned(&self, shown: &[u8]) -> bool {
+        let Some(new) = parse(shown).ok().filter(Certificate::is_self_issued) else { return false };
+        parse_all(self.trusted.as_slice()).any(|old| {
+            (old.subject, old.issuer, old.public_key) == (new.subject, new.issuer, new.public_key)
+                && !old.is_ca()
+                && old.hosts() == new.hosts()
+        })
     }
 
     /// Builds and verifies a chain from `shown` to a trust anchor, including the revocation check.
@@ -252,9 +291,25 @@ impl Trust {
             .map(|options| options.with_expiration_policy(ExpirationPolicy::Enforce).build());
         let certificate = EndEntityCert::try_from(shown)?;
         certificate
-            .verify_for_usage(self.algorithms.all, &self.roots.roots, issuers, now, purpose, revocation, None)
+            .verify_for_usage(
+                self.algorithms.all,
+                &self.anchors.roots,
+                issuers,
+                now,
+                purpose,
+                revocation,
+                None,
+            )
             .map(drop)
     }
+}
+
+/// Returns whether a certificate in a trust store may issue others. A version 1 root has no extension to say so.
+pub(crate) fn is_anchor(der: &[u8]) -> bool {
+    parse(der).is_ok_and(|trusted| {
+        (trusted.is_ca() || (trusted.version == 1 && trusted.is_self_issued()))
+            && trusted.allows(certificate::KeyUsage::CertificateSign)
+    })
 }
 
 /// Returns whether a list of any of `trusts` revokes a chain that a handshake has accepted. Unlike in

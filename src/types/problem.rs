@@ -114,6 +114,9 @@ kinds! {
     CertificateExpired "certificate_expired" Critical Degraded
         "a certificate has expired",
         "replace the certificate in its file; the server loads it without a restart";
+    CrlExpired "crl_expired" Critical Degraded
+        "a revocation list has expired, so the certificates that it covers are refused",
+        "put the CA's current list in crlPath, or remove the list if the CA is retired";
     KeytabOutdated "keytab_outdated" Critical Degraded
         "the KDC issues tickets for a key that is not in the keytab",
         "export the keytab again; the server loads it without a restart";
@@ -138,6 +141,12 @@ kinds! {
     CertificateExpiring "certificate_expiring" Warning Advisory
         "a certificate expires soon",
         "replace the certificate in its file; the server loads it without a restart";
+    CertificateSuspect "certificate_suspect" Warning Advisory
+        "clients may reject a renewed certificate",
+        "check its host names and intermediate certificates; if they are right, a restart ends this warning";
+    CrlExpiring "crl_expiring" Warning Advisory
+        "a revocation list expires soon",
+        "put the CA's current list in crlPath, or remove the list if the CA is retired";
     DiskLow "disk_low" Warning Advisory
         "the disk that holds dataDir or dataLogDir is nearly full",
         "free up space; writes fail once the disk is full";

@@ -190,7 +190,7 @@ codes! {
         "TLS is not enabled on any client port",
         "set secureClientPort and ssl.keyStore.location";
     TlsEnds "DOC_TLS_ENDS"
-        "a certificate expires soon",
+        "a certificate or a revocation list expires soon",
         "renew the certificate; the server loads the new file without a restart";
     TlsStore "DOC_TLS_STORE"
         "a key store or trust store cannot be used",

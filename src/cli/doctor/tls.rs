@@ -26,9 +26,11 @@ use crate::config::Settings;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::kerberos::kdc::addresses;
 use crate::tls::certificate::Certificate;
+use crate::tls::expiry::{ListFreshness, ListStatus};
 use crate::tls::hosts::{describe_hosts, is_valid_for_host, server_name};
 use crate::tls::material::Material;
 use crate::tls::members::certificate_warnings;
+use crate::tls::renewal::own_certificate;
 use crate::tls::store;
 
 /// Timeout for a DNS lookup, a connection attempt or one step of a handshake.
@@ -137,8 +139,15 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
     }
     match Material::load(side, prefix) {
         Ok(material) => {
-            if let Some(ends) = material.own_not_after {
-                check_expiry(&format!("the server's certificate ({prefix}keyStore)"), ends, report);
+            if let Some(own) = own_certificate(&material) {
+                check_expiry(&format!("the server's certificate ({prefix}keyStore)"), own.not_after, report);
+            }
+            if let Some(issuer) = material.limiting_issuer() {
+                let what = format!("intermediate {} ({prefix}keyStore)", issuer.display_name());
+                check_expiry(&what, issuer.not_after, report);
+            }
+            for list in ListStatus::of_all(&material.crls, now()) {
+                check_list(&list, prefix, report);
             }
             for der in material.trusted.iter() {
                 if let Ok(authority) = Certificate::read(der) {
@@ -150,6 +159,16 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
         }
         Err(why) => report.add_finding(Finding::error(Doc::TlsStore, why.to_string())),
     }
+}
+
+fn check_list(list: &ListStatus, prefix: &str, report: &mut DoctorReport) {
+    let key = format!("{prefix}crlPath");
+    let finding = match list.freshness {
+        ListFreshness::Current => return report.add_fact(key, list.to_string()),
+        ListFreshness::Expiring => Finding::warning(Doc::TlsEnds, format!("{key}: {list}")),
+        ListFreshness::Expired => Finding::error(Reason::TlsRevoked, format!("{key}: {list}")),
+    };
+    report.add_finding(finding.with_remedy(ListStatus::REMEDY));
 }
 
 fn report_store_type(name: &str, of: &TlsStoreSettings, report: &mut DoctorReport) {

@@ -33,7 +33,14 @@ pub(super) fn update(
         adopt_next_key(directory, &member.folder())?;
         if is_due(directory, args, member, &issuer)? {
             match plan.issuer {
-                Issuer::Generated => issue(directory, plan, member)?,
+                Issuer::Generated => {
+                    if let Some(authority) = issuer.first()
+                        && authority.not_after() < Asn1Time::days_from_now(0)?
+                    {
+                        warnings.refuse(SetupError::AuthorityExpired)?;
+                    }
+                    issue(directory, plan, member)?;
+                }
                 Issuer::Site => request(directory, plan, member)?,
             }
         }
@@ -56,7 +63,7 @@ fn is_due(
     };
     Ok(match args.within {
         _ if switches => !chain.is_from(issuer)?,
-        Some(days) if renews => chain.certificates()[0].not_after() < Asn1Time::days_from_now(days.into())?,
+        Some(days) if renews => chain.expires_within(days.into(), issuer)?,
         _ => renews,
     })
 }

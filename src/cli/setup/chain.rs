@@ -18,11 +18,12 @@ use super::error::SetupError;
 use super::names::Host;
 use crate::config::Settings;
 use crate::os::clock;
+use crate::tls::expiry::first_to_expire;
 use crate::tls::hosts::{describe_hosts, server_name};
 use crate::tls::material::Material;
 use crate::tls::refusal;
 use crate::tls::store::read_certificates;
-use crate::tls::trust::{Purpose, Trust};
+use crate::tls::trust::{Purpose, Trust, is_anchor};
 
 /// A member's certificate, followed by the intermediate certificates.
 pub(super) struct Chain(Vec<X509>);
@@ -53,17 +54,26 @@ impl Chain {
         &self.0
     }
 
+    /// Whether the certificate, or an intermediate certificate that it needs, expires within `days`.
+    pub(super) fn expires_within(&self, days: i64, authorities: &[X509]) -> Result<bool, ErrorStack> {
+        let (chain, trusted) = (to_der(&self.0)?, to_der(authorities)?);
+        let deadline = clock::wall_ms() / 1000 + days * 86_400;
+        Ok(first_to_expire(chain.as_slice(), &trusted).is_none_or(|first| first.not_after < deadline))
+    }
+
     /// Whether the chain leads to one of `authorities`, regardless of its dates and uses.
     pub(super) fn is_from(&self, authorities: &[X509]) -> Result<bool, ErrorStack> {
         let mut store = X509StoreBuilder::new()?;
-        // As in Java, every certificate in a trust store is an anchor, even if it is not a root.
+        // As in Java, every CA in a trust store is an anchor, even if it is not a root.
         store.set_flags(
             X509VerifyFlags::PARTIAL_CHAIN
                 | X509VerifyFlags::NO_CHECK_TIME
                 | X509VerifyFlags::IGNORE_CRITICAL,
         )?;
         for authority in authorities {
-            store.add_cert(authority.clone())?;
+            if *authority == self.0[0] || is_anchor(&authority.to_der()?) {
+                store.add_cert(authority.clone())?;
+            }
         }
         let mut intermediates = Stack::new()?;
         for certificate in &self.0[1..] {

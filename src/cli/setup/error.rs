@@ -55,6 +55,8 @@ pub(crate) enum SetupError {
     Untrusted { host: Host, why: String },
     #[error("the certificate of your authority is needed; name its file with --ca")]
     NoAuthority,
+    #[error("the ensemble's authority has expired; replace it with --rotate-ca start, switch and finish")]
+    AuthorityExpired,
     #[error(
         "--ca cannot be used here; pass --csr in the first run, or change the authority with --rotate-ca start"
     )]

@@ -424,3 +424,39 @@ fn an_earlier_directory_gets_policies_and_a_secret_only_on_request() {
     );
     assert_unchanged(out, "");
 }
+
+/// Returns a CA that has expired, with its certificate in PEM format.
+fn expired_authority(
+    name: &str,
+    parent: Option<&rcgen::Issuer<'_, rcgen::KeyPair>>,
+) -> (rcgen::Issuer<'static, rcgen::KeyPair>, String) {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let signed = parent.map_or_else(|| params.self_signed(&key), |parent| params.signed_by(&key, parent));
+    (rcgen::Issuer::new(params, key), signed.unwrap().pem())
+}
+
+#[test]
+fn renewal_takes_the_expiry_of_authorities_into_account() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    setup(out, THREE).unwrap();
+    let (root, root_pem) = expired_authority("root", None);
+    let (issuing, issuing_pem) = expired_authority("issuing", Some(&root));
+    let key = rcgen::KeyPair::generate().unwrap();
+    let own = rcgen::CertificateParams::default().signed_by(&key, &issuing).unwrap();
+    fs::write(out.join(ZK1).join("server.key"), key.serialize_pem()).unwrap();
+    fs::write(out.join(ZK1).join("server.crt"), own.pem() + &issuing_pem).unwrap();
+    let report = setup(out, "--renew --within 60").unwrap();
+    assert_eq!(report.matches("server.key").count(), 1, "{report}");
+
+    fs::write(out.join("ca/ca.pem"), root_pem).unwrap();
+    fs::write(out.join("ca/ca.key"), root.key().serialize_pem()).unwrap();
+    assert_refused(out, "--renew", "authority has expired");
+    for words in ["--rotate-ca start", "--rotate-ca switch", "--rotate-ca finish", "--renew"] {
+        setup(out, words).unwrap();
+    }
+}

@@ -9,6 +9,8 @@ use tracing::warn;
 use super::tls::{CLIENT, SecureClients};
 use crate::os::clock;
 use crate::tls::certificate::Certificate;
+use crate::tls::expiry::{ListFreshness, ListStatus};
+use crate::tls::material::Material;
 use crate::tls::quorum::QuorumTls;
 use crate::tls::renewal::own_certificate;
 use crate::tls::{Audience, ReloadOutcome, ServerTls};
@@ -83,18 +85,26 @@ impl TlsKeys {
         outcome
     }
 
-    /// Returns the name of each port that has a certificate, and that certificate's expiry as Unix time in
+    /// Returns the name of each port that has a certificate, and the expiry of its chain as Unix time in
     /// seconds.
     pub(crate) fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
-        self.ports().iter().filter_map(|port| Some((port.name, port.tls.material().own_not_after?))).collect()
+        self.ports()
+            .iter()
+            .filter_map(|port| Some((port.name, port.tls.material().first_to_expire()?.not_after)))
+            .collect()
     }
 
-    /// Returns the certificates that have expired or expire soon. This does not block.
+    /// Returns the certificates and revocation lists that have expired or expire soon. This does not block.
     pub(crate) fn expiry_problems(&self) -> Vec<Problem> {
         let now = clock::wall_ms() / 1000;
-        let of_port =
-            |port: &TlsPort| expiry_problem(port.name, &own_certificate(&port.tls.material())?, now);
-        self.ports().iter().filter_map(of_port).collect()
+        let mut all = Vec::new();
+        for port in self.ports() {
+            let material = port.tls.material();
+            all.extend(expiry_problem(port.name, &material, now));
+            let lists = ListStatus::of_all(&material.crls, now);
+            all.extend(lists.iter().filter_map(|list| list_problem(port.name, list)));
+        }
+        all
     }
 
     /// Returns the other problems. `requires_tls` means that clients have no plaintext port.
@@ -102,6 +112,8 @@ impl TlsKeys {
         let refusals = self.ports().into_iter().filter_map(|port| port.tls.refusal());
         let mut all: Vec<_> =
             refusals.map(|why| Problem::caused_by(ProblemKind::CertificateRejected, why)).collect();
+        let doubts = self.ports().into_iter().filter_map(|port| port.tls.doubt());
+        all.extend(doubts.map(|why| Problem::caused_by(ProblemKind::CertificateSuspect, why)));
         let lapse = self.quorum.get().and_then(|quorum| quorum.lapse());
         all.extend(lapse.map(|why| Problem::caused_by(ProblemKind::MemberCertificateInvalid, why)));
         // Java clients ignore the expiry of a certificate that is itself in their trust store.
@@ -111,12 +123,27 @@ impl TlsKeys {
         if only_port.as_deref().and_then(own_certificate).is_some_and(is_refused) {
             let cause = "the certificate of the only client port has expired";
             all.push(Problem::caused_by(ProblemKind::AuthenticationUnavailable, cause));
+        } else if requires_tls
+            && self.clients.tls.as_ref().is_some_and(|tls| tls.lists_refuse_everyone(clock::wall_ms() / 1000))
+        {
+            let cause = "the revocation lists of the only client port have expired";
+            all.push(Problem::caused_by(ProblemKind::AuthenticationUnavailable, cause));
         }
         all
     }
 }
 
-fn expiry_problem(port: &str, certificate: &Certificate<'_>, now: i64) -> Option<Problem> {
+fn list_problem(port: &str, list: &ListStatus) -> Option<Problem> {
+    let kind = match list.freshness {
+        ListFreshness::Current => return None,
+        ListFreshness::Expiring => ProblemKind::CrlExpiring,
+        ListFreshness::Expired => ProblemKind::CrlExpired,
+    };
+    Some(Problem::new(kind, format!("on the {port} port, {list}")))
+}
+
+fn expiry_problem(port: &str, material: &Material, now: i64) -> Option<Problem> {
+    let certificate = material.first_to_expire()?;
     // Short-lived certificates are typically renewed when a third of their lifetime is left.
     let notice = EXPIRY_WARNING_SECONDS.min((certificate.not_after - certificate.not_before) / 4);
     let left = Some(certificate.not_after - now).filter(|left| *left < notice)?;
@@ -125,5 +152,6 @@ fn expiry_problem(port: &str, certificate: &Certificate<'_>, now: i64) -> Option
         0 => (ProblemKind::CertificateExpiring, "expires in less than a day".to_owned()),
         days => (ProblemKind::CertificateExpiring, format!("expires in {days} days")),
     };
-    Some(Problem::new(kind, format!("the certificate of the {port} port {when}")))
+    let which = if material.limiting_issuer().is_some() { "an intermediate" } else { "the" };
+    Some(Problem::new(kind, format!("{which} certificate of the {port} port {when}")))
 }

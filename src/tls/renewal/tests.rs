@@ -1,12 +1,14 @@
 //! Tests that bad renewals are refused, and that legitimate ones never are.
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CustomExtension, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType,
+    date_time_ymd,
 };
 
 use super::*;
 use crate::config::Settings;
+use crate::tls::expiry::{ListFreshness, ListStatus};
 
 const HOST: &str = "zk1.example";
 
@@ -17,9 +19,18 @@ struct Ca {
 
 impl Ca {
     fn new(name: &str, parent: Option<&Ca>) -> Ca {
+        Ca::with(name, parent, |_| ())
+    }
+
+    fn expired(name: &str, parent: &Ca) -> Ca {
+        Ca::with(name, Some(parent), |own| own.not_after = date_time_ymd(2020, 1, 1))
+    }
+
+    fn with(name: &str, parent: Option<&Ca>, change: impl FnOnce(&mut CertificateParams)) -> Ca {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        change(&mut params);
         let key = KeyPair::generate().unwrap();
         let signed = parent.map_or_else(|| params.self_signed(&key), |ca| params.signed_by(&key, &ca.issuer));
         Ca { pem: signed.unwrap().pem(), issuer: Issuer::new(params, key) }
@@ -34,6 +45,10 @@ impl Ca {
     }
 
     fn revoke(&self, serial: u64) -> String {
+        self.revoke_until(serial, 2999)
+    }
+
+    fn revoke_until(&self, serial: u64, year: i32) -> String {
         let time = date_time_ymd(2025, 1, 1);
         let serial_number = serial.into();
         let revoked = RevokedCertParams {
@@ -44,7 +59,7 @@ impl Ca {
         };
         let list = CertificateRevocationListParams {
             this_update: time,
-            next_update: date_time_ymd(2999, 1, 1),
+            next_update: date_time_ymd(year, 1, 1),
             crl_number: 1.into(),
             issuing_distribution_point: None,
             revoked_certs: vec![revoked],
@@ -173,5 +188,117 @@ fn a_test_that_the_old_certificate_fails_does_not_apply() {
     let shared = |serial| ca.issue(serial, |own| own.subject_alt_names.clear());
     for trust in [&ca.pem, &Ca::new("only the peers", None).pem] {
         assert_eq!(Port::new(members(), &shared(1), trust).replace("key.pem", &shared(2)), (2, false));
+    }
+}
+
+fn is_accepted(key: &str, trust: &str, purpose: Purpose) -> bool {
+    let now = date_time_ymd(2100, 1, 1).unix_timestamp();
+    chain_defect(Port::new(members(), key, trust).renewal.in_use(), &[purpose], now).is_none()
+}
+
+#[test]
+fn a_pinned_certificate_vouches_only_for_its_owner() {
+    let other = Ca::new("other", None);
+    for (flag, parent) in [(IsCa::ExplicitNoCa, None), (IsCa::NoCa, None), (IsCa::ExplicitNoCa, Some(&other))]
+    {
+        let pin = Ca::with("pin", parent, |own| own.is_ca = flag);
+        for purpose in [Purpose::SERVER, Purpose::CLIENT] {
+            assert!(is_accepted(&(pin.issuer.key().serialize_pem() + &pin.pem), &pin.pem, purpose));
+            assert!(!is_accepted(&(pin.issue(1, |_| ()) + &pin.pem), &pin.pem, purpose));
+        }
+    }
+}
+
+#[test]
+fn a_pinned_certificate_may_be_renewed_with_its_key_and_names() {
+    let key = KeyPair::generate().unwrap();
+    let sign = |host: &str, year| {
+        let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
+        params.not_after = date_time_ymd(year, 1, 1);
+        params.self_signed(&key).unwrap().pem()
+    };
+    for (host, expected) in [(HOST, true), ("zk2.example", false)] {
+        let store = key.serialize_pem() + &sign(host, 2300);
+        assert_eq!(is_accepted(&store, &sign(HOST, 2200), Purpose::CLIENT), expected);
+    }
+}
+
+#[test]
+fn a_certificate_for_another_use_is_not_a_client() {
+    let ca = Ca::new("ca", None);
+    let mut server_type =
+        CustomExtension::from_oid_content(&[2, 16, 840, 1, 113_730, 1, 1], vec![3, 2, 6, 0x40]);
+    server_type.set_criticality(true);
+    let server = ca.issue(1, |own| own.custom_extensions.push(server_type));
+    assert!(is_accepted(&server, &ca.pem, Purpose::SERVER));
+    assert!(!is_accepted(&server, &ca.pem, Purpose::CLIENT));
+    let signer = Ca::with("signer", Some(&ca), |own| own.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
+    assert!(!is_accepted(&(signer.issuer.key().serialize_pem() + &signer.pem), &ca.pem, Purpose::CLIENT));
+}
+
+#[test]
+fn an_expired_intermediate_counts_only_if_the_chain_needs_it() {
+    let root = Ca::new("root", None);
+    let ca = Ca::new("issuing", Some(&root));
+    let expired = Ca::expired("issuing", &root);
+    let cross = Ca::expired("root", &Ca::new("old root", None));
+    for trust in [&root.pem, &Ca::new("only the clients", None).pem] {
+        let mut port = Port::new(Audience::Clients, &(ca.issue(1, |_| ()) + &ca.pem), trust);
+        let broken = expired.issue(2, |_| ()) + &expired.pem;
+        assert_eq!(port.replace("key.pem", &broken), (1, true));
+        let padded = ca.issue(3, |_| ()) + &expired.pem + &ca.pem + &cross.pem;
+        assert_eq!(port.replace("key.pem", &padded), (3, false));
+        assert!(port.renewal.in_use().limiting_issuer().is_none());
+        let started = Port::new(Audience::Clients, &broken, trust);
+        assert!(started.renewal.in_use().notices.concat().contains("CN=issuing has expired"));
+    }
+}
+
+#[test]
+fn a_doubtful_certificate_is_loaded_and_reported_until_it_is_corrected() {
+    let root = Ca::new("root", None);
+    let next = Ca::new("next", Some(&root));
+    let mut port = Port::new(Audience::Clients, &root.issue(1, |_| ()), &root.pem);
+    let elsewhere = vec![SanType::DnsName("zk9.example".try_into().unwrap())];
+    for (store, why) in [
+        (next.issue(2, |_| ()), "intermediate"),
+        (root.issue(2, |own| own.subject_alt_names = elsewhere), "zk9.example"),
+    ] {
+        assert_eq!(port.replace("key.pem", &store), (2, false));
+        port.replace("ca.pem", &root.pem);
+        assert!(port.renewal.doubt().unwrap().contains(why));
+        assert_eq!(port.replace("key.pem", &(next.issue(3, |_| ()) + &next.pem)), (3, false));
+        assert_eq!(port.renewal.doubt(), None);
+    }
+}
+
+#[test]
+fn an_unusable_store_does_not_hold_back_revocation() {
+    let ca = Ca::new("ca", None);
+    let mismatched = KeyPair::generate().unwrap().serialize_pem() + &ca.pem;
+    for (name, text) in [("key.pem", mismatched.as_str()), ("ca.pem", "")] {
+        let mut port = Port::new(Audience::Clients, &ca.issue(1, |_| ()), &ca.pem);
+        assert_eq!(port.replace(name, text), (1, true));
+        port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
+        assert_eq!(port.replace("crl.pem", &ca.revoke(9)), (1, true));
+        assert_eq!(port.renewal.in_use().crls.len(), 1);
+    }
+}
+
+#[test]
+fn the_latest_list_of_a_ca_is_reported_before_and_after_its_expiry() {
+    let ca = Ca::new("ca", None);
+    let mut port = Port::new(Audience::Clients, &ca.issue(1, |_| ()), &ca.pem);
+    port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
+    port.replace("crl.pem", &ca.revoke_until(9, 2026));
+    assert!(port.renewal.in_use().notices.concat().contains("list of CN=ca has expired"));
+    port.replace("crl.pem", &(ca.revoke_until(9, 2026) + &ca.revoke_until(9, 2200)));
+    let material = port.renewal.in_use();
+    for (days, expected) in
+        [(8, ListFreshness::Current), (1, ListFreshness::Expiring), (0, ListFreshness::Expired)]
+    {
+        let now = date_time_ymd(2200, 1, 1).unix_timestamp() - days * 86_400;
+        assert!(ListStatus::of_all(&material.crls, now).iter().map(|list| list.freshness).eq([expected]));
+        assert_eq!(material.lists_refuse_everyone(now), expected == ListFreshness::Expired);
     }
 }

@@ -44,7 +44,7 @@ const ACCEPTED: &str =
     cross-signed.pem trusted-intermediate.pem expired-root.pem pinned.pem encrypted-des.pem encrypted.pem
     rsa.p12 new-root-key.p12 legacy.p12 no-mac.p12 ber.p12 pkcs12.jks single.jks,single.jks link.jks
     expired-first.jks expired-last.jks expired-first.p12 roles.p12,roles.p12 issuers.p12 rsa-and-ec.p12
-    unsupported-first.p12 renewed-issuer.pem";
+    unsupported-first.p12 renewed-issuer.pem root-of-version-1.pem";
 
 /// The shapes that only Oxkeeper accepts.
 const ONLY_OXKEEPER: &str = "no-signing.pem reversed.pem pkcs7.pem store.pfx
@@ -64,6 +64,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("path-too-long.pem", "path length"),
     ("issuer-no-ca.pem", "invalid CA"),
     ("issuer-version-1.pem", "invalid CA"),
+    ("issuer-pinned.pem", "no CA in the trust store"),
     ("untrusted.pem", "no CA in the trust store"),
     ("self-signed.pem", "no CA in the trust store"),
     ("missing-issuer.pem", "no CA in the trust store"),

@@ -149,11 +149,14 @@ cat expired-issuer.{key,crt} old-ca.crt names-ca.crt > renewed-issuer.pem
 issue old-root old-root "$ca" "${expired[@]}"
 issue expired-root old-root "$ca$host"
 issue pinned pinned "$host"
+issue issuer-pinned pinned "$host"
+issue version-1-root version-1-root ''
+issue root-of-version-1 version-1-root "$host"
 issue pinned-expired pinned-expired "$host" "${expired[@]}"
 issue self-signed self-signed "$host"
 cat rsa.{key,crt} > missing-issuer.pem
 cat root.crt rsa-ca.crt rsa.{crt,key} > reversed.pem
-cat {root,foreign-root,old-root,trusted-ca,pinned}.crt > trust.pem
+cat {root,foreign-root,old-root,version-1-root,trusted-ca,pinned}.crt > trust.pem
 cat {root,pinned-expired}.crt > trust-expired.pem
 
 # Stores
