@@ -136,6 +136,12 @@ fn replay() {
     assert!(summary.acknowledged > 0);
 }
 
+/// A wiped member connects to voters whose last notifications to it date from the first election.
+#[test]
+fn old_votes_for_a_new_ensemble_do_not_make_voters_look_empty() {
+    run(&Plan::searched(15195)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

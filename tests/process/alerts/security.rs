@@ -33,6 +33,7 @@ fn install(path: &Path, contents: impl AsRef<[u8]>) {
     fs::rename(new, path).unwrap();
 }
 
+#[allow(clippy::disallowed_methods)] // certificates expire by the wall clock
 fn renew(pki: &Pki, file: &str, lifetime: Duration) {
     let end = SystemTime::now() + lifetime;
     install(&pki.path(file), pki.ca.issue("server", 2, |params| params.not_after = end.into()));

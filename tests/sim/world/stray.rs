@@ -35,6 +35,13 @@ pub struct Stray {
 impl World {
     /// Changes the files of a stopped member.
     pub(super) fn make_mistake(&mut self, who: MemberIndex, mistake: Mistake) {
+        // After a split first election, another voter can still be empty. The mistake would then leave no intact
+        // majority.
+        let voters = self.plan.shape.voters;
+        let intact = (0..voters).filter(|other| *other != who && self.book.members[*other].durable > 0);
+        if intact.count() <= voters / 2 {
+            return;
+        }
         match mistake {
             Mistake::Standalone | Mistake::UnmarkedStandalone | Mistake::EnsembleOfOne => {
                 self.run_alone(who, mistake)

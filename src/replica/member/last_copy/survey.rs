@@ -12,7 +12,9 @@
 //!
 //! Rule 3 cannot lose data that still exists on some disk, because every voter has answered and the member
 //! votes for the most recent history among them. The rule does not apply if a voter has data but abstains,
-//! because that voter's files may be more recent.
+//! because that voter's files may be more recent. Nor does it apply while an Oxkeeper voter votes for a new
+//! ensemble. A new connection begins with the peer's last notification, which can date from the first election. A
+//! voter that really is empty withdraws that vote as soon as it sees the data.
 //!
 //! A notification contains the sender's current vote, not the sender's own last zxid. An empty voter that
 //! already votes for another member's copy therefore appears to have data itself. This is harmless: if such
@@ -41,6 +43,8 @@ pub(crate) enum SurveyOutcome {
 pub(crate) struct VoterSurvey {
     /// The claim of each reachable voter: what its latest notification revealed about the data it has.
     claims: BTreeMap<ServerId, ElectionClaim>,
+    /// The Oxkeeper voters whose latest notification is a vote for a new ensemble.
+    founders: BTreeSet<ServerId>,
     /// The end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
     /// Whether any voter has ever been seen with data. This stays set when that voter disconnects, so that
@@ -62,6 +66,7 @@ impl VoterSurvey {
     pub(crate) fn for_existing_ensemble() -> VoterSurvey {
         VoterSurvey {
             claims: BTreeMap::new(),
+            founders: BTreeSet::new(),
             wait_until: None,
             knows_of_data: true,
             outcome: SurveyOutcome::Waiting,
@@ -105,6 +110,11 @@ impl VoterSurvey {
         };
         self.knows_of_data |= claim != ElectionClaim::Empty;
         self.claims.insert(from, claim);
+        if note.history.is_some() && (note.peer_epoch, note.zxid) == (0, Zxid::ZERO) {
+            self.founders.insert(from);
+        } else {
+            self.founders.remove(&from);
+        }
     }
 
     /// Called when the connection to a voter is lost. Its claim is dropped, because it may come back with
@@ -181,7 +191,10 @@ impl VoterSurvey {
         // from this member would only add risk.
         let is_needed =
             quorums.is_voter(me) && !quorums.contains_quorum(&holders) && !mutant::on("last-copy-unelected");
-        let is_withheld = self.claims.values().any(|claim| *claim == ElectionClaim::Withheld);
+        let is_uncertain = self
+            .claims
+            .iter()
+            .any(|(voter, claim)| *claim == ElectionClaim::Withheld || self.founders.contains(voter));
         let votes = self.claims.values().filter_map(|claim| match claim {
             ElectionClaim::For(vote) => Some(*vote),
             _ => None,
@@ -190,7 +203,7 @@ impl VoterSurvey {
         // candidate itself must also claim to have data, because a vote for it may date from before it lost
         // its disk.
         match votes.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader)) {
-            Some(best) if heard_all && is_needed && !is_withheld && holders.contains(&best.leader) => {
+            Some(best) if heard_all && is_needed && !is_uncertain && holders.contains(&best.leader) => {
                 SurveyOutcome::Supporting(best)
             }
             // Rule 4.
