@@ -1,3 +1,5 @@
+//! Tests of the rules, from the text of their keys to the decisions.
+
 use super::*;
 use crate::auth::{AclCaller, Providers};
 use crate::config::access::AccessKeyError;
