@@ -142,6 +142,12 @@ fn old_votes_for_a_new_ensemble_do_not_make_voters_look_empty() {
     run(&Plan::searched(15195)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// After an outage, the leader's pings arrive a second before it hears its followers again.
+#[test]
+fn links_that_resume_in_one_direction_first_cause_no_election() {
+    run(&Plan::searched(13531)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

@@ -13,7 +13,9 @@
 //! After an outage, TCP resumes each connection at its next retransmission, and the pauses between
 //! retransmissions double. Two followers may therefore hear each other again long before they hear the leader.
 //! If a voter's answer was delayed, the network was probably at fault, so the two members agree on an election
-//! only after the leader's link has had time to resume as well.
+//! only after the leader's link has had time to resume as well. The two directions of a link also resume
+//! separately: delayed pings can end an inquiry although the leader still hears no follower. An inquiry that
+//! directly follows another one therefore inherits its patience.
 
 mod candidacy;
 mod verdict;
@@ -69,6 +71,17 @@ struct Inquiry {
     sent: BTreeMap<ServerId, Opinion>,
 }
 
+impl Inquiry {
+    /// Returns a new inquiry that knows only how long this one has waited for each voter.
+    fn successor(&self, now: Instant) -> Inquiry {
+        let voters = self.voters.iter().map(|(id, voter)| {
+            let unanswered = voter.asked_at.map_or(Duration::ZERO, |at| now.since(at));
+            (*id, Respondent { longest_wait: voter.longest_wait.max(unanswered), ..Respondent::default() })
+        });
+        Inquiry { voters: voters.collect(), ..Inquiry::default() }
+    }
+}
+
 /// The local member's state, as the pre-vote needs it for each decision.
 #[derive(Clone, Debug)]
 pub(crate) struct Viewpoint {
@@ -93,6 +106,8 @@ pub(crate) struct PreVote {
     /// Measures the time since the last sign of life in this role, or since the last role ended.
     timer: SilenceTimer,
     inquiry: Option<Inquiry>,
+    /// How the next inquiry starts, if it does so before the given time.
+    successor: Option<(Inquiry, Instant)>,
     /// The number of the latest inquiry.
     number: u32,
     /// How many roles were abandoned before they served, since the member last served.
@@ -112,6 +127,7 @@ impl PreVote {
             limit: Duration::ZERO,
             timer: SilenceTimer::new(now),
             inquiry: None,
+            successor: None,
             number: 0,
             failed_attempts: 0,
             abandoned: None,
@@ -124,6 +140,7 @@ impl PreVote {
     pub(crate) fn restart(&mut self, now: Instant) {
         self.timer = SilenceTimer::new(now);
         self.concession = None;
+        self.successor = None;
         for voter in self.inquiry.iter_mut().flat_map(|inquiry| inquiry.voters.values_mut()) {
             voter.asked_at = voter.asked_at.map(|_| now);
             voter.longest_wait = Duration::ZERO;
@@ -158,9 +175,13 @@ impl PreVote {
         match &mut self.inquiry {
             None if is_troubled => {
                 self.number = self.number.wrapping_add(1);
-                self.inquiry = Some(Inquiry::default());
+                let successor = self.successor.take().filter(|(_, until)| view.now < *until);
+                self.inquiry = Some(successor.map(|(inquiry, _)| inquiry).unwrap_or_default());
             }
-            Some(_) if view.is_serving() && !is_troubled => self.inquiry = None,
+            Some(inquiry) if view.is_serving() && !is_troubled => {
+                self.successor = Some((inquiry.successor(view.now), view.now + limit));
+                self.inquiry = None;
+            }
             Some(inquiry) if has_interval_ended => {
                 inquiry.age = inquiry.age.saturating_add(1);
                 inquiry.sent.clear();
