@@ -104,12 +104,19 @@ impl World {
     pub(super) fn check_disk(&mut self, who: MemberIndex) {
         let life = self.machines[who].life;
         self.heap.after(TICK, Event::DiskCheck { who, life });
-        let Some(p) = &mut self.machines[who].process else { return };
+        let machine = &mut self.machines[who];
+        let Some(p) = &mut machine.process else { return };
         if p.busy {
             return;
         }
         if self.plan.shape.guards_data {
+            let before = machine.disk.ops();
             p.worker.refresh();
+            // A failed checkpoint is tolerated, so the member need not notice before its next write. Any other
+            // failure is reported below.
+            if let Some(at) = machine.fails_at.as_mut().filter(|at| **at > before) {
+                *at = (*at).max(machine.disk.ops() + 1);
+            }
         }
         let done = p.worker.check_space();
         if !done.is_empty() {
