@@ -463,7 +463,9 @@ async fn changed_files_are_reloaded_unless_they_are_broken() {
     assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Unchanged);
     assert!(handshake_with_host(&server, &client, "localhost").await.1.is_ok(), "the old key stays in use");
     bench.write("server.pem", &bench.ca.issue("server", &["new.example"], |_| ()));
-    assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Reloaded(Vec::new()));
+    let warning =
+        "clients may reject the new certificate: it is for new.example, not for localhost, 127.0.0.1";
+    assert_eq!(server.poll(&Audience::Clients), ReloadOutcome::Reloaded(vec![warning.to_owned()]));
     assert_eq!(reason(handshake_with_host(&server, &client, "localhost").await.1), Reason::TlsHost);
     assert!(handshake_with_host(&server, &client, "new.example").await.1.is_ok());
     assert!(Path::new(&bench.path("server.pem")).exists());
