@@ -54,7 +54,10 @@ for versions in "${SYSTEMS[@]}"; do
     : > "$OXKEEPER_NOT_RUN"
     make_system "$glibc_version" "$krb5_version" || { fail "$name: the libraries could not be fetched"; continue; }
     holds "$name: the binary loads no library of this machine" loads_nothing_else
+    # The first skipped test needs to load a Kerberos library of its own choice. The second needs KEYRING caches, which
+    # these builds of Kerberos lack. `make test` runs both.
     holds "$name: Kerberos and TLS" passes --test security -- --test-threads=4 \
-        kerberos::served:: kerberos::quorum:: login:: tls::
+        kerberos::served:: kerberos::quorum:: login:: tls:: \
+        --skip with_a_library_that_lacks_file2 --skip from_every_type_of_credential_cache
 done
 exit "$failed"
