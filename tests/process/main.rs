@@ -22,6 +22,7 @@ mod fair_share;
 mod fips;
 mod history_checker;
 mod hostile_text;
+mod incidents;
 mod lifecycle;
 mod long_requests;
 mod metrics;

@@ -1,0 +1,1 @@
+//! Tests the commands for common incidents against real servers.
