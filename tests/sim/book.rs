@@ -45,6 +45,8 @@ pub struct MemberRecord {
     pub delivered: i64,
     /// The time at which the disk failed permanently. This is reset when the process restarts.
     pub disk_failed_at: Option<Time>,
+    /// The end of the last injected pause, during which the process cannot react to anything.
+    pub resumes_at: Time,
     /// Whether the disk failure has been reported to the member.
     pub knows_disk_failed: bool,
     /// Whether the member has lost all its data, because its disk was emptied or was too damaged to use. This
@@ -87,6 +89,7 @@ impl MemberRecord {
             up: false,
             delivered: 0,
             disk_failed_at: None,
+            resumes_at: 0,
             knows_disk_failed: false,
             wiped: false,
             emptied: false,

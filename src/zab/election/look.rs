@@ -172,7 +172,8 @@ impl Election {
         }
         // Otherwise, look for a quorum among the settled members alone, whichever round each of them finished
         // in.
-        if self.is_leader_confirmed(|r| &r.settled, note, &heard) {
+        if self.is_leader_confirmed(|r| &r.settled, note, &heard) || self.has_quorum_across_rounds(from, note)
+        {
             return self.elect(Candidate::of(note), note.election_epoch);
         }
         // The sender has a leader that ranks above this member's candidate, so do not finish with that
@@ -206,6 +207,22 @@ impl Election {
             false => ballot.is_leading(note.leader),
         };
         says_so && self.quorums.contains_quorum(&ballot.agreeing(heard))
+    }
+
+    /// Whether this member's own candidate reports LEADING, and its followers form a quorum together with the
+    /// members that vote for it in this round.
+    ///
+    /// Some voters can finish a round while others have begun the next with the same candidate. With five or more
+    /// voters, neither group need be a quorum, and both would wait for `initLimit` ticks.
+    fn has_quorum_across_rounds(&self, from: ServerId, note: &Notification) -> bool {
+        let ElectionState::Looking(round) = &self.state else { return false };
+        if (note.state, note.leader) != (PeerState::Leading, from) || Candidate::of(note) != round.proposed {
+            return false;
+        }
+        let mut supporters = round.settled.agreeing(&ReceivedVote::of(note));
+        supporters
+            .extend(round.votes.agreeing(&ReceivedVote::looking(round.proposed.vote(self.logical_clock))));
+        self.quorums.contains_quorum(&supporters)
     }
 
     /// Sends this member's current vote to all other voters, and counts it locally.
@@ -286,10 +303,18 @@ impl Election {
             PeerState::Following
         };
         let vote = winner.vote(election_epoch);
-        if let ElectionState::Looking(round) = &self.state {
+        let previous = std::mem::replace(&mut self.state, ElectionState::Settled { state, vote });
+        if let ElectionState::Looking(round) = previous {
             self.supporters = round.votes.agreeing(&ReceivedVote::looking(vote));
+            // A new connection begins with the last notification to that peer. It must not say that this member is
+            // empty, or a voter that loses its disk later would not wait for this member's copy.
+            if round.abstains() && round.initial.epoch == 0 {
+                let me = self.config.me;
+                for voter in self.quorums.voters().into_iter().filter(|voter| *voter != me) {
+                    self.announce_role(voter);
+                }
+            }
         }
-        self.state = ElectionState::Settled { state, vote };
         self.out.push_back(ElectionOutput::Elected { state, vote });
     }
 }

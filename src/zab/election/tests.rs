@@ -183,3 +183,33 @@ fn a_restarted_leader_resumes_only_if_it_trusts_its_log() {
         assert_eq!(election.state() == PeerState::Looking, !leads);
     }
 }
+
+#[test]
+fn supporters_of_one_candidate_count_together_although_their_rounds_differ() {
+    let text: String = (1..=5).map(|id| format!("server.{id}=host{id}:1:2\n")).collect();
+    let quorum = Quorum::new(&Ensemble::parse(&text, false).expect("a configuration"));
+    let mut election = Election::new(ElectionConfig::new(ServerId(1)), Arc::new(quorum).into());
+    election.start_round(promises(), Instant(0));
+    election.handle(ServerId(2), &note(4, 14), Instant(0));
+    election.handle(ServerId(5), &Notification { state: PeerState::Leading, ..note(5, 11) }, Instant(0));
+    election.handle(ServerId(3), &Notification { state: PeerState::Following, ..note(4, 13) }, Instant(0));
+    assert_eq!(election.state(), PeerState::Looking, "the candidate has not confirmed that it leads");
+    election.handle(ServerId(4), &Notification { state: PeerState::Leading, ..note(4, 13) }, Instant(0));
+    assert_eq!((election.state(), election.round()), (PeerState::Following, 13));
+}
+
+#[test]
+fn an_empty_member_replaces_its_abstention_when_it_joins_a_leader() {
+    let mut election = election();
+    let empty = DurableState { last_zxid: durable(Zxid(-1)), current_epoch: durable(0), ..promises() };
+    election.start_round(empty, Instant(0));
+    drain(&mut election);
+    for (from, state) in [(2, PeerState::Following), (3, PeerState::Leading)] {
+        election.handle(ServerId(from), &Notification { state, ..note(3, 1) }, Instant(0));
+    }
+    let sent = drain(&mut election).into_iter().filter_map(|output| match output {
+        ElectionOutput::Send { to, note } => Some((to.0, note.state)),
+        _ => None,
+    });
+    assert_eq!(sent.collect::<Vec<_>>(), [(2, PeerState::Following), (3, PeerState::Following)]);
+}

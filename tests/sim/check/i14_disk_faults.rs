@@ -40,7 +40,7 @@ impl Check for DiskFaults {
                     // disk.
                     let out = page.role == ServerRole::Stopped
                         || (page.role == ServerRole::Looking && !page.knows_disk_failed);
-                    if !out && view.now > since + 2 * view.tick {
+                    if !out && view.now > since.max(page.resumes_at) + 2 * view.tick {
                         return Err(format!(
                             "{} is still {:?} two ticks after its disk failed",
                             id(who),

@@ -173,6 +173,7 @@ impl World {
         let now = self.heap.now();
         if self.machines[who].paused_until <= now {
             self.machines[who].paused_until = now + lasts;
+            self.book.members[who].resumes_at = now + lasts;
             self.trace(|| format!("{} is paused", id(who)));
         }
     }
