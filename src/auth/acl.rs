@@ -96,8 +96,9 @@ impl CheckOutcome {
 /// check the same ACL many times.
 #[derive(Debug, Default)]
 pub(crate) struct AclChecks {
-    /// The cached results, keyed by the memory address of the ACL and the permission bits.
-    verdicts: RefCell<BTreeMap<(usize, i32), CachedCheck>>,
+    /// The cached results, keyed by the memory address of the ACL and the permission bits. Every read has its own
+    /// `AclChecks`, and dropping even an empty map would be a measurable part of its cost.
+    verdicts: RefCell<Option<BTreeMap<(usize, i32), CachedCheck>>>,
     cost: Cell<u64>,
 }
 
@@ -124,14 +125,15 @@ impl AclChecks {
         check: impl FnOnce() -> CheckOutcome,
     ) -> bool {
         let key = (list.as_ptr().addr(), perms);
-        if let Some(verdict) = self.verdicts.borrow().get(&key) {
+        if let Some(verdict) = self.verdicts.borrow().as_ref().and_then(|verdicts| verdicts.get(&key)) {
             return verdict.is_allowed;
         }
         let CheckOutcome { is_allowed, cost } = check();
         self.cost.set(self.cost.get() + cost);
         // Cheap checks are not cached, so a typical request does not allocate here.
         if cost > 0 && !mutant::on("acl-checks-unbounded") {
-            self.verdicts.borrow_mut().insert(key, CachedCheck { is_allowed, _list: list.clone() });
+            let verdict = CachedCheck { is_allowed, _list: list.clone() };
+            self.verdicts.borrow_mut().get_or_insert_default().insert(key, verdict);
         }
         is_allowed
     }
@@ -139,10 +141,7 @@ impl AclChecks {
     /// Discards the cached results. Must be called before checking a request from a different client.
     #[inline]
     pub(crate) fn clear_cache(&self) {
-        let mut verdicts = self.verdicts.borrow_mut();
-        if !verdicts.is_empty() {
-            verdicts.clear();
-        }
+        self.verdicts.take();
     }
 
     /// Returns the work units accumulated since the last call to [`AclChecks::take_cost`].

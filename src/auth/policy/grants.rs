@@ -2,6 +2,7 @@
 
 use super::AccessRules;
 use super::client::Client;
+use super::filter::SubtreeFilter;
 use super::violations::{Violation, ViolationLog};
 use crate::config::access::{Policy, PolicyMode};
 use crate::config::selector::Selector;
@@ -66,6 +67,8 @@ pub(crate) struct Grants {
     pub lacks_authentication: bool,
     /// The client's permission bits under each policy.
     permissions: Box<[u8]>,
+    /// The subtrees in which a rule may object to a read.
+    restricted: SubtreeFilter,
     /// The index of a subtree that the client has recently read, and may read entirely. A client mostly stays in
     /// one subtree, so this reduces the check of a read to one comparison.
     readable: AtomicUsize,
@@ -98,7 +101,12 @@ impl Grants {
             let bits = if is_super { perms::ALL } else { entries.fold(0, |all, (_, bits)| all | bits) };
             bits as u8
         };
-        let permissions = settings.policies.iter().map(permissions_under).collect();
+        let permissions: Box<[u8]> = settings.policies.iter().map(permissions_under).collect();
+        let mut restricted = SubtreeFilter::default();
+        restricted.insert(if standing == Standing::Regular { QUOTAS } else { "/" });
+        for subtree in rules.subtrees.iter().filter(|subtree| !subtree.is_readable(&permissions)) {
+            restricted.insert(&subtree.root);
+        }
         Grants {
             rules,
             generation,
@@ -106,6 +114,7 @@ impl Grants {
             standing,
             lacks_authentication: mode == Some(PolicyMode::Enforce),
             permissions,
+            restricted,
             readable: usize::MAX.into(),
         }
     }
@@ -136,19 +145,22 @@ impl Grants {
     /// The fast path for reads. If it returns false, [`Grants::check`] has to decide.
     #[inline]
     pub(crate) fn is_known_readable(&self, path: &[u8]) -> bool {
+        if !self.restricted.may_contain(path) {
+            return true;
+        }
         let recent = self.rules.subtrees.get(self.readable.load(Ordering::Relaxed));
         let rest = recent.and_then(|subtree| path.strip_prefix(subtree.root.as_bytes()));
         matches!(rest, Some([] | [b'/', ..])) || self.look_up_readable(path)
     }
 
     /// The path need not be decoded, because no root contains the character that replaces malformed UTF-8.
+    #[inline(never)]
     fn look_up_readable(&self, path: &[u8]) -> bool {
         if !matches!(self.standing, Standing::Regular) || path.starts_with(b"/zookeeper") {
             return false;
         }
         let Some((index, subtree)) = self.rules.subtrees.find(path) else { return true };
-        let permits = |policy: usize| i32::from(self.permissions[policy]) & perms::READ != 0;
-        let is_readable = subtree.enforced.is_none_or(permits) && subtree.reported.is_none_or(permits);
+        let is_readable = subtree.is_readable(&self.permissions);
         if is_readable && !subtree.has_nested {
             self.readable.store(index, Ordering::Relaxed);
         }

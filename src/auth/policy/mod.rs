@@ -13,6 +13,7 @@
 //! * Super users are exempt from policies, but not from `access.deny`.
 
 mod client;
+mod filter;
 mod grants;
 pub(crate) mod report;
 mod subtrees;

@@ -2,6 +2,7 @@
 
 use crate::config::access::{Policy, PolicyMode};
 use crate::types::path::{is_at_or_below, split};
+use crate::types::perms;
 use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,6 +16,14 @@ pub(super) struct Subtree {
     pub reported: Option<usize>,
     /// Whether another subtree begins below the root.
     pub has_nested: bool,
+}
+
+impl Subtree {
+    /// Whether no policy objects to a read by a client with these `permissions` under each policy.
+    pub(super) fn is_readable(&self, permissions: &[u8]) -> bool {
+        let permits = |policy: usize| i32::from(permissions[policy]) & perms::READ != 0;
+        self.enforced.is_none_or(permits) && self.reported.is_none_or(permits)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +81,10 @@ impl Subtrees {
     #[inline]
     pub(super) fn get(&self, index: usize) -> Option<&Subtree> {
         self.all.get(index)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Subtree> {
+        self.all.iter()
     }
 
     /// Returns the roots that are `path` or its descendants.

@@ -211,6 +211,13 @@ pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
 /// Returns whether the connection has authenticated as required, or is exempt from that.
 #[inline]
 pub(crate) fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
+    shared.config.enforcement.schemes.is_none()
+        || conn.login.requirement_met.load(Ordering::Relaxed)
+        || evaluate_auth_requirement(shared, conn)
+}
+
+#[inline(never)]
+fn evaluate_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
     has_required_scheme(shared, conn)
         || (shared.config.access.is_active()
             && conn.with_grants(shared, |grants| grants.waives_authentication()))
