@@ -67,14 +67,19 @@ pub(crate) struct CheckArgs {
     #[arg(long)]
     pub json: bool,
     /// Print only dataDir and dataLogDir, one per line, even if other keys are invalid
-    #[arg(long, conflicts_with_all = ["against", "json"])]
+    #[arg(long, conflicts_with_all = ["against", "json", "server", "adding", "removing", "replacing"])]
     pub directories: bool,
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
 pub(crate) fn run(args: &CheckArgs) -> i32 {
     if args.directories {
-        return print_directories(&args.config.load());
+        let loaded = if args.service.has_unit() {
+            args.service.assess(&args.config).loaded
+        } else {
+            args.config.load()
+        };
+        return print_directories(&loaded);
     }
     let Assessment { mut loaded, defects, checked_as } = args.service.assess(&args.config);
     // `report_defects` discards the settings if it finds an error. The settings are still needed to connect to

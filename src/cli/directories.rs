@@ -8,7 +8,7 @@ pub(crate) mod owner;
 
 use super::configuration::OnDisk;
 use super::fault::CommandError;
-use crate::config::{Invocation, LoadRequest, load};
+use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, load};
 use crate::storage::Dirs;
 use clap::Args;
 use std::path::PathBuf;
@@ -38,7 +38,7 @@ impl DataArgs {
     /// # Errors
     ///
     /// Fails if neither `--config` nor `--data-dir` was given, or if the directories cannot be determined
-    /// from the configuration.
+    /// from the configuration or contradict it.
     pub(crate) fn dirs(&self) -> Result<Dirs, CommandError> {
         match (&self.config, &self.data_dir) {
             (Some(config), _) => {
@@ -51,6 +51,16 @@ impl DataArgs {
                         config.display()
                     )));
                 };
+                if self
+                    .data_log_dir
+                    .as_ref()
+                    .is_some_and(|given| *given != log && !OnDisk.is_same(given, &log))
+                {
+                    return Err(CommandError::Usage(format!(
+                        "--data-log-dir differs from {}, which --config sets: omit it, or use --data-dir",
+                        log.display()
+                    )));
+                }
                 Ok(Dirs::new(&data, &log))
             }
             (None, Some(data)) => Ok(Dirs::new(data, self.data_log_dir.as_ref().unwrap_or(data))),

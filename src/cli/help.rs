@@ -95,6 +95,14 @@ mod tests {
     }
 
     #[test]
+    fn the_manual_lists_every_command() {
+        let page = include_str!("../../docs/command-line.md");
+        for name in GROUPS.iter().flat_map(|(_, names)| names.iter()) {
+            assert!(page.contains(&format!("\n| `{name}` |")), "docs/command-line.md does not list {name}");
+        }
+    }
+
+    #[test]
     fn commands_that_connect_take_the_same_options() {
         let mut root = CommandLine::command();
         root.build();

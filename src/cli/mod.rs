@@ -6,6 +6,9 @@
 //!
 //! An invalid invocation exits with status 2, which is ZooKeeper's `INVALID_INVOCATION`. `--help` and
 //! `--version` exit with status 0.
+//!
+//! clap waives `requires` if the required option conflicts with another one that is present. The dependent
+//! option must therefore repeat those conflicts, or it would be accepted and ignored.
 
 // This module must be declared first, so that its macros are in scope in the modules below.
 #[macro_use]
@@ -180,7 +183,7 @@ impl Command {
 /// Prints the help of a command that parses its own arguments, and returns the exit status.
 fn print_help(name: &str) -> i32 {
     let help = CommandLine::command().try_get_matches_from(["oxkeeper", "help", name]);
-    let _ = help.expect_err("clap reports a request for help as an error").print();
+    output::check_write(help.expect_err("clap reports a request for help as an error").print());
     0
 }
 
@@ -197,6 +200,10 @@ fn script_invocation() -> Option<Vec<String>> {
 
 /// Runs the command given on this process's command line, and returns its exit status.
 pub fn main() -> i32 {
+    output::final_status(dispatch())
+}
+
+fn dispatch() -> i32 {
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("OXKEEPER_MUTANT") {
         crate::types::mutant::everywhere(name);
@@ -213,7 +220,7 @@ pub fn main() -> i32 {
             line.command.run()
         }
         Err(e) => {
-            let _ = e.print(); // A failure to print does not affect the exit status.
+            output::check_write(e.print());
             e.exit_code()
         }
     }

@@ -6,25 +6,31 @@
 //! client's data. A value that may contain a line feed must therefore also go through [`text::escape`] where
 //! it is formatted.
 //!
-//! The macros below shadow those of the standard library in all modules of [`crate::cli`].
+//! The macros below shadow those of the standard library in all modules of [`crate::cli`]. `print!` and
+//! `println!` do not panic if the write fails, because that would stop a command in the middle of a change. A
+//! command that prints until it is interrupted must use [`stdout`] instead, to notice a closed pipe.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::types::text;
 
+/// Whether a write to standard output has failed, other than by a closed pipe.
+static OUTPUT_LOST: AtomicBool = AtomicBool::new(false);
+
 macro_rules! print {
     ($($argument:tt)+) => {
-        ::std::print!("{}", $crate::types::text::escape_lines(&::std::format!($($argument)+)))
+        $crate::cli::output::print_text(&::std::format!($($argument)+), "")
     };
 }
 
 macro_rules! println {
     () => {
-        ::std::println!()
+        $crate::cli::output::print_text("", "\n")
     };
     ($($argument:tt)+) => {
-        ::std::println!("{}", $crate::types::text::escape_lines(&::std::format!($($argument)+)))
+        $crate::cli::output::print_text(&::std::format!($($argument)+), "\n")
     };
 }
 
@@ -35,6 +41,25 @@ macro_rules! eprintln {
     ($($argument:tt)+) => {
         ::std::eprintln!("{}", $crate::types::text::escape_lines(&::std::format!($($argument)+)))
     };
+}
+
+/// Implements `print!` and `println!`.
+pub(crate) fn print_text(text: &str, ending: &str) {
+    check_write(write!(stdout(), "{text}{ending}"));
+}
+
+/// Returns the exit status of the process: `status`, or 1 if a successful command has lost output.
+pub(super) fn final_status(status: i32) -> i32 {
+    if status != 0 {
+        return status;
+    }
+    check_write(io::stdout().flush());
+    i32::from(OUTPUT_LOST.load(Ordering::Relaxed))
+}
+
+/// Like [`report_write_error`], for a caller that does not know the command.
+pub(super) fn check_write(written: io::Result<()>) {
+    record_write_error("oxkeeper", written);
 }
 
 /// Returns an escaping writer for standard output, for text and JSON.
@@ -48,16 +73,20 @@ pub(crate) fn stderr() -> impl Write {
 }
 
 /// Reports on standard error that `command` could not write its output, if `written` is an error. Returns
-/// whether it reported anything.
+/// whether output was lost, in which case the process does not exit with status 0.
 ///
-/// A closed pipe is not reported, because the reader has chosen to stop reading (`| head`). A command whose
-/// purpose is its output should fail if this returns `true`. A command whose exit status reports the result
-/// of a check should keep that status, so that a script can still act on it when the disk is full.
+/// A closed pipe is not reported, because the reader has chosen to stop reading (`| head`).
 pub(crate) fn report_write_error(command: &str, written: io::Result<()>) -> bool {
+    record_write_error(&format!("oxkeeper {command}"), written)
+}
+
+fn record_write_error(prefix: &str, written: io::Result<()>) -> bool {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => {
-            // Standard error may be on the same full disk, where `eprintln!` would panic.
-            let _ = writeln!(stderr(), "oxkeeper {command}: cannot write the output: {e}");
+            if !OUTPUT_LOST.swap(true, Ordering::Relaxed) {
+                // Standard error may be on the same full disk, where `eprintln!` would panic.
+                let _ = writeln!(stderr(), "{prefix}: cannot write the output: {e}");
+            }
             true
         }
         _ => false,

@@ -81,8 +81,9 @@ fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
     let disk = RealDisk::new();
     let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
     for path in old.logs.iter().chain(&old.snapshots) {
-        // A closed pipe must not stop the purge.
-        let _ = writeln!(out, "Removing file: {}\t{}", format_mtime(path), path.display());
+        // A full disk or a closed pipe must not stop the purge.
+        let written = writeln!(out, "Removing file: {}\t{}", format_mtime(path), path.display());
+        output::report_write_error("purge", written);
     }
     remove_all(&disk, dirs, old).map(drop).map_err(|e| e.to_string())
 }

@@ -11,7 +11,7 @@ use super::restore::staging::Staging;
 use crate::lineage::{Conflict, ConflictKind, HistorySummary, SpanOrigin};
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
-use crate::storage::lineage_files::read_conflict;
+use crate::storage::lineage_files::{CONFLICT, read_conflict};
 use crate::storage::recover::{check_restore_finished, lock_dirs};
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
@@ -61,9 +61,16 @@ pub(crate) fn run(args: &ResolveArgs) -> i32 {
 fn resolve(args: &ResolveArgs) -> Result<i32, CommandError> {
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
-    // A directory that cannot be read must not look like one without a conflict.
+    // A directory or a record that cannot be read must not look like the absence of a conflict.
     let folder = if args.force { dirs.data().to_owned() } else { dirs.snap() };
     std::fs::read_dir(&folder).map_err(|e| CommandError::named_file("cannot read", &folder, &e))?;
+    let record = dirs.snap().join(CONFLICT);
+    if !args.force
+        && let Err(e) = std::fs::read(&record)
+        && e.kind() != std::io::ErrorKind::NotFound
+    {
+        return Err(CommandError::named_file("cannot read", &record, &e));
+    }
     let conflict = read_conflict(&disk, &dirs.snap());
     match &conflict {
         Some(conflict) => print_conflict(conflict),

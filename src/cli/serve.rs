@@ -148,8 +148,9 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
     // and a failure to select it is reported afterwards.
     let loaded = args.load(additions);
     let chosen = loaded.settings.as_ref().map_or(Ok(()), |settings| configure_library(&settings.auth));
-    let installed =
-        args.log_options(&loaded).and_then(|options| install(&options).map_err(|why| why.to_string()));
+    let options = args.log_options(&loaded);
+    let has_log_file = options.as_ref().is_ok_and(|options| options.file.is_some());
+    let installed = options.and_then(|options| install(&options).map_err(|why| why.to_string()));
     let log = match installed {
         Ok(log) => log,
         Err(why) => {
@@ -157,6 +158,9 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
             return EXIT_BAD_CONFIG;
         }
     };
+    if !has_log_file && (args.log_file_size.is_some() || args.log_file_count.is_some()) {
+        warn!("--log-file-size and --log-file-count have no effect without a log file; add --log-file");
+    }
     for warning in &additions.warnings {
         warn!("{warning}");
     }

@@ -22,19 +22,20 @@ use crate::os::disk::RealDisk;
 use crate::txn::snapshot::SnapshotNode;
 use crate::types::path::is_at_or_below;
 use crate::types::{Acl, Owner};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use std::path::PathBuf;
 
 /// The arguments that select the tree to inspect.
 #[derive(Debug, Clone, Args)]
+#[command(group = ArgGroup::new("directory").args(["data_dir", "data_log_dir"]).multiple(true).conflicts_with("server"))]
 pub(crate) struct TreeArgs {
     /// Read the tree from this archive, written by oxkeeper backup
-    #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir"])]
+    #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir", "data_log_dir", "server"])]
     archive: Option<PathBuf>,
     #[command(flatten)]
     pub data: DataArgs,
     /// Connect to the ensemble that --config describes, instead of reading its data directory
-    #[arg(long, conflicts_with_all = ["archive", "data_dir"], help_heading = HEADING)]
+    #[arg(long, conflicts_with_all = ["archive", "data_dir", "data_log_dir"], help_heading = HEADING)]
     live: bool,
     #[command(flatten)]
     connection: ConnectionArgs,

@@ -67,11 +67,16 @@ pub(crate) fn run(words: &[String]) -> i32 {
             return FAILED;
         }
     };
-    let Some(file) = flags.files.first().filter(|_| !flags.help) else {
+    if flags.help || flags.files.is_empty() {
         println!("{USAGE}");
         return i32::from(!flags.help);
-    };
-    execute(file, &flags, &mut io::stdin().lock(), &mut BufWriter::new(flags.destination.stdout()))
+    }
+    if flags.chop != flags.zxid.is_some() || (flags.chop && flags.recover) {
+        eprintln!("To chop a log, pass both -c and -z ZXID, without -r.");
+        return BAD_INVOCATION;
+    }
+    let mut out = BufWriter::new(flags.destination.stdout());
+    flags.files.iter().map(|file| execute(file, &flags, &mut io::stdin().lock(), &mut out)).max().unwrap_or(0)
 }
 
 /// Runs `chop` or `dump` on `file`, flushes `out`, and returns the exit status.
@@ -119,8 +124,7 @@ impl TxnlogOptions {
                 match letter {
                     'h' => flags.help = true,
                     'r' => flags.recover = true,
-                    'v' => flags.verbose = true,
-                    'd' => {}
+                    'v' | 'd' => flags.verbose = true,
                     'y' => flags.yes = true,
                     'c' => flags.chop = true,
                     'z' => {
@@ -187,8 +191,7 @@ impl RawLogReader {
         format!("ZooKeeper Transactional Log File with dbid {database} txnlog format version {version}")
     }
 
-    /// Returns the next record, or `None` at the end of the written data. A record that is cut off also
-    /// counts as the end.
+    /// Returns the next record, or `None` at the end of the written data.
     fn next(&mut self) -> Result<Option<RawLogRecord>, EarlyExit> {
         let mut head = [0; 12];
         match self.input.read_exact(&mut head) {
@@ -207,7 +210,8 @@ impl RawLogReader {
         let mut bytes = Vec::new();
         let read = self.input.by_ref().take(u64::from(len)).read_to_end(&mut bytes);
         if read.map_err(|e| io_failure(&e))? < len as usize {
-            return Ok(None);
+            // The length may be damaged, in which case further records follow.
+            return Err((FAILED, "Last transaction was partial.".to_owned()));
         }
         Ok(Some(RawLogRecord { checksum: u64::from_be_bytes(sum), bytes }))
     }

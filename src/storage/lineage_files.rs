@@ -19,7 +19,7 @@ use crate::lineage::{Conflict, Lineage};
 use std::io;
 use std::path::{Path, PathBuf};
 
-const CONFLICT: &str = "oxkeeper.conflict";
+pub(crate) const CONFLICT: &str = "oxkeeper.conflict";
 
 /// Size limit for reading either file. A conflict between two full lineages takes 4 KiB.
 const MAX_FILE_BYTES: usize = 64 << 10;

@@ -44,7 +44,7 @@ pub(crate) struct AuditAclsArgs {
     #[arg(long, value_name = "FILE", requires = "owner")]
     plan: Option<PathBuf>,
     /// The identity that gets all permissions on the znodes in the plan, such as sasl:hbase
-    #[arg(long, value_name = "SCHEME:ID")]
+    #[arg(long, value_name = "SCHEME:ID", requires = "plan")]
     owner: Option<String>,
     /// Read the principal mapping rules and access policies from this zoo.cfg [default: the file given to
     /// --config]
@@ -68,6 +68,11 @@ pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, Com
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
     let context =
         DoctorContext::new(args.rules.clone().or_else(|| args.tree.data.config.clone()), property, None);
+    match context.require_rules() {
+        // Without the policies, the audit can only find more problems.
+        Err(why) if args.rules.is_none() && args.principals.is_none() => eprintln!("warning: {why}"),
+        loaded => loaded?,
+    }
     let any_user = grants_of_any_user(&context.settings.access);
     let known = args.principals.as_deref().map(|path| read_principals(path, &context));
     let mut survey = AclSurvey::new(known.transpose()?);

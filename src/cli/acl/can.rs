@@ -44,6 +44,7 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     let wanted = parse_permission(&args.permission)?;
     let rules = args.rules.clone().or_else(|| args.tree.data.config.clone());
     let here = DoctorContext::new(rules, property, None);
+    here.require_rules()?;
     let subject = AclSubject::parse(&args.who, &here).map_err(to_command_error)?;
     if let Some(principal) = &subject.principal {
         println!("{} maps to sasl:{}", sanitize(principal), sanitize(&subject.id.id));
@@ -82,7 +83,7 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     Ok(all)
 }
 
-fn parse_permission(text: &str) -> Result<i32, CommandError> {
+pub(crate) fn parse_permission(text: &str) -> Result<i32, CommandError> {
     match PERMISSIONS.iter().find(|permission| permission.name == text) {
         Some(permission) => Ok(permission.bit),
         None => parse_permissions(text).ok().filter(|b| *b != 0).ok_or_else(|| {

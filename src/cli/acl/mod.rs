@@ -9,7 +9,7 @@
 pub(in crate::cli) mod access;
 mod apply;
 mod audit;
-mod can;
+pub(in crate::cli) mod can;
 pub(in crate::cli) mod plan;
 mod policies;
 mod proposal;

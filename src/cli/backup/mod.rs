@@ -28,6 +28,7 @@ use crate::disk::Disk;
 use crate::limits::{BACKUP_BYTES_PER_SECOND, BACKUP_NICENESS};
 use crate::os::clock;
 use crate::os::disk::RealDisk;
+use crate::storage::snapshot::find_valid;
 use crate::types::java::rfc3339;
 use clap::{Args, Subcommand};
 use std::io::{self, Write};
@@ -181,7 +182,18 @@ fn backup_to_stdout(backup: &mut Backup) -> Result<(), CommandError> {
 
 fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandError> {
     let _lock = directory::create_and_lock(root)?;
-    let outcome = PendingBackup::plan(backup, root)?.copy(backup)?;
+    let pending = PendingBackup::plan(backup, root)?;
+    let oldest = pending.manifest().snapshots.first().map(|s| s.zxid.0);
+    let outcome = pending.copy(backup)?;
     directory::mark_complete(root)?;
-    outcome.print(&backup.start, &mut output::stdout())
+    outcome.print(&backup.start, &mut output::stdout())?;
+    if let Some(oldest) = oldest.filter(|_| backup.all)
+        && find_valid(&backup.disk, &backup.dirs.snap(), usize::MAX)?.iter().any(|s| s.zxid < oldest)
+    {
+        return Err(CommandError::Refused(format!(
+            "the backup is up to date, but --all cannot add the history before {oldest} to an existing \
+             archive: back up into a new directory, or omit --all"
+        )));
+    }
+    Ok(())
 }

@@ -76,11 +76,11 @@ impl DailyArchive {
         self.has(MANIFEST) && !self.has(IN_PROGRESS_MARKER)
     }
 
-    /// Deletes the archive. A failure is only a warning, because it must not prevent new backups.
-    fn delete(&self) {
-        if let Err(e) = self.remove_files() {
-            eprintln!("warning: cannot delete {}: {e}; delete it by hand", self.path.display());
-        }
+    /// Deletes the archive. Returns whether its own files are gone; files that an operator has added stay.
+    fn delete(&self) -> bool {
+        let Err(e) = self.remove_files() else { return true };
+        eprintln!("warning: cannot delete {}: {e}; delete it by hand", self.path.display());
+        e.kind() == io::ErrorKind::DirectoryNotEmpty
     }
 
     fn remove_files(&self) -> io::Result<()> {
@@ -116,7 +116,11 @@ pub(super) fn run(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Resul
     }
     let _lock = directory::create_and_lock(root)?;
     let list = || DailyArchive::list(root).map_err(|e| CommandError::io("cannot list", root, &e));
-    list()?.iter().filter(|archive| archive.has(IN_PROGRESS_MARKER)).for_each(DailyArchive::delete);
+    // A failed deletion must not prevent new backups, so it fails the command only at the end.
+    let mut all_deleted = true;
+    for interrupted in list()?.iter().filter(|archive| archive.has(IN_PROGRESS_MARKER)) {
+        all_deleted &= interrupted.delete();
+    }
     let (mut archive, mut outcome) = extend_or_start(backup, root, &list()?)?;
     let is_deleting = !expired(list()?, days).is_empty() && backup.start.is_current(&outcome.manifest);
     if is_deleting && let Err(e) = verify_except(backup, &archive.path, &BTreeSet::new()) {
@@ -129,10 +133,15 @@ pub(super) fn run(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Resul
     if is_deleting && backup.start.is_current(&outcome.manifest) {
         for old in expired(list()?, days).iter().filter(|old| **old != archive) {
             println!("deleting {}", old.path.display());
-            old.delete();
+            all_deleted &= old.delete();
         }
     }
-    report_to_server(backup, backup.start.current_at(&outcome.manifest))
+    report_to_server(backup, backup.start.current_at(&outcome.manifest))?;
+    if !all_deleted {
+        let what = "the backup is complete, but old archives remain: delete those that are named above";
+        return Err(CommandError::Refused(what.to_owned()));
+    }
+    Ok(())
 }
 
 /// Extends the newest archive, or starts another one on a new day or if the newest cannot be extended.

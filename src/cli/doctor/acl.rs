@@ -15,6 +15,7 @@ use super::link::{self, DoctorSession};
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
 use crate::cli::acl::access::{Access, AclSubject, SubjectError};
+use crate::cli::acl::can::parse_permission;
 use crate::cli::acl::plan::grants_admin;
 use crate::cli::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument, shell_quote};
 use crate::cli::connection::ConnectionArgs;
@@ -34,7 +35,7 @@ pub(crate) struct AclArgs {
     /// Identity to check: a Kerberos principal, which is mapped by the name rules, or scheme:id
     #[arg(long = "as", value_name = "PRINCIPAL")]
     pub who: String,
-    /// Permissions that the identity needs, as letters from cdrwa
+    /// Permissions that the identity needs, as letters from cdrwa or as one name, such as write
     #[arg(long, default_value = "cdrwa")]
     pub need: String,
     /// The server to connect to, and the credentials for reading the ACLs.
@@ -46,13 +47,14 @@ pub(crate) struct AclArgs {
 ///
 /// # Errors
 ///
-/// Fails if the name mapping rules are invalid.
+/// Fails if `--need` or the name mapping rules are invalid.
 pub(crate) fn run(
     args: &AclArgs,
     properties: &[String],
     here: &DoctorContext,
     report: &mut DoctorReport,
 ) -> Result<(), DoctorUsageError> {
+    let need = parse_permission(&args.need.replace(',', "")).map_err(|e| DoctorUsageError(e.to_string()))?;
     check_acl_bypasses(here, report);
     let Some(held) = resolve_identity(&args.who, here, report)? else { return Ok(()) };
     let Some(link) = link::open(&args.link, properties, here, report) else { return Ok(()) };
@@ -67,7 +69,7 @@ pub(crate) fn run(
     // ACL would deny.
     let access = Access::new(held, here).enforced();
     let diagnosis = Diagnosis { path: &args.path, access: &access, list: &list };
-    let lacks = diagnosis.report_permissions(&args.need, report);
+    let lacks = diagnosis.report_permissions(need, report);
     diagnosis.report_causes(lacks, report);
     list_ids(&access, &link, report);
     Ok(())
@@ -119,14 +121,14 @@ struct Diagnosis<'a> {
 
 impl Diagnosis<'_> {
     /// Reports whether each permission is granted. Returns the permission bits that are needed but denied.
-    fn report_permissions(&self, need: &str, report: &mut DoctorReport) -> i32 {
+    fn report_permissions(&self, need: i32, report: &mut DoctorReport) -> i32 {
         for entry in self.list.chunks(1) {
             report.add_fact(format!("ACL of {}", self.path), display_acl(entry));
         }
         let mut lacks = 0;
         for permission in &PERMISSIONS {
             let verdict = self.access.explain(self.list, permission.bit);
-            if !verdict.is_granted() && need.contains(permission.letter) {
+            if !verdict.is_granted() && need & permission.bit != 0 {
                 lacks |= permission.bit;
             }
             let name = format!("{} {}", permission.letter, permission.allows);

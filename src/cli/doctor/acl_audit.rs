@@ -70,7 +70,7 @@ pub(crate) fn run(
     });
     match walked {
         Ok(0) => {}
-        Ok(forbidden) => report.add_fact(
+        Ok(forbidden) => report.add_incomplete(
             "could not be read",
             format!(
                 "{}; authenticate as the super user to audit the whole tree",

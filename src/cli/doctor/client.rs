@@ -75,7 +75,7 @@ pub(crate) fn run(
 /// Builds the Java client's rule for the service principal from the `-D` properties.
 fn java_service_rule(properties: &[String]) -> ServiceRule {
     let of = |name: &str| {
-        let found = properties.iter().filter_map(|p| p.split_once('=')).find(|(n, _)| *n == name);
+        let found = properties.iter().filter_map(|p| p.split_once('=')).rfind(|(n, _)| *n == name);
         found.map(|(_, value)| value.to_owned())
     };
     let plain = ServiceRule::default();

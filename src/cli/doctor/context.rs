@@ -13,6 +13,7 @@ use super::codes::Doc;
 use super::kdc::Kdc;
 use super::report::{DoctorReport, Finding};
 use crate::cli::configuration::ConfigArgs;
+use crate::cli::fault::CommandError;
 use crate::config::jaas;
 use crate::config::{LoadedConfig, Settings, Severity};
 use crate::kerberos::keytab_of;
@@ -88,6 +89,12 @@ impl DoctorContext {
         // This fails if other threads already exist. libkrb5 then keeps using the file that it would choose
         // by itself.
         let _ = crate::kerberos::configure_library(&auth);
+    }
+
+    /// Fails if a `zoo.cfg` was given but is invalid, so that `settings` holds only the defaults.
+    pub(crate) fn require_rules(&self) -> Result<(), CommandError> {
+        let (Some(file), Some(why)) = (&self.config, &self.config_error) else { return Ok(()) };
+        Err(CommandError::Usage(format!("cannot use the rules of {}: {why}", file.display())))
     }
 
     /// Adds a finding if the server's configuration is invalid.

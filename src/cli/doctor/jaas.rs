@@ -329,7 +329,9 @@ impl SectionCheck<'_> {
             }
         };
         let Some((local, realm)) = name.rsplit_once('@') else { return };
-        let Some(kdc) = kdcs::find(self.here, realm) else { return };
+        let Some(kdc) = kdcs::find(self.here, realm) else {
+            return report.add_skipped(format!("{name} at the KDC"), "not checked: no KDC was found");
+        };
         match kdc.knows(local, realm) {
             // Active Directory reports a service principal name as an unknown client. That is not an error if
             // the keytab also contains the account that the name belongs to.

@@ -81,7 +81,8 @@ enum DoctorCommand {
 }
 
 impl DoctorArgs {
-    /// Judges the configuration as `oxkeeper check` does, if the subcommand examines the server's own files.
+    /// Judges the configuration as `oxkeeper check` does, if the subcommand examines the server's own files
+    /// or `--unit` is given.
     fn assess(&self) -> Option<Assessment> {
         let is_about_files = matches!(
             self.what,
@@ -90,7 +91,7 @@ impl DoctorArgs {
                 | DoctorCommand::Jaas(_)
                 | DoctorCommand::Tls(_)
         );
-        let file = self.config.clone().filter(|_| is_about_files)?;
+        let file = self.config.clone().filter(|_| is_about_files || self.service.has_unit())?;
         let mut property = self.property.clone();
         property
             .extend(self.krb5_conf.iter().map(|file| format!("java.security.krb5.conf={}", file.display())));
@@ -105,6 +106,10 @@ pub(crate) fn run(args: &DoctorArgs) -> i32 {
         Some(assessment) => {
             report.add_assessment(&assessment);
             DoctorContext::with_loaded(args.config.clone(), assessment.loaded, args.krb5_conf.clone())
+        }
+        None if args.service.has_unit() => {
+            eprintln!("oxkeeper doctor: --unit applies to the files of a configuration; add --config");
+            return WRONG_USAGE;
         }
         None => DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone()),
     };

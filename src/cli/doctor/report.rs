@@ -120,18 +120,24 @@ impl DoctorReport {
         self.add_fact(name, why);
     }
 
+    /// Records that a part of the input was not checked, which counts as a problem.
+    pub(super) fn add_incomplete(&mut self, name: &str, why: String) {
+        self.add_finding(Finding::warning(Doc::NotChecked, format!("{name}: {why}")));
+        self.add_skipped(name, why);
+    }
+
     /// Adds an observation.
     pub(crate) fn add_fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.facts.push(Fact { name: name.into(), value: value.into() });
     }
 
-    /// Returns at most the first `limit` of `items`, and adds a fact if any were left out. `what` names the
+    /// Returns at most the first `limit` of `items`, and adds a finding if any were left out. `what` names the
     /// items, in the plural.
     pub(crate) fn limit_items<'a, T>(&mut self, items: &'a [T], limit: usize, what: &str) -> &'a [T] {
         let (kept, skipped) = items.split_at(limit.min(items.len()));
         if !skipped.is_empty() {
             let value = format!("{}; only the first {limit} were checked", skipped.len());
-            self.add_skipped(format!("{what} not checked"), value);
+            self.add_incomplete(&format!("{what} not checked"), value);
         }
         kept
     }
@@ -233,5 +239,6 @@ mod tests {
         assert_eq!(report.limit_items(&[1, 2, 3], 2, "servers"), [1, 2]);
         assert_eq!(report.facts[0].name, "servers not checked");
         assert_eq!(report.facts[0].value, "1; only the first 2 were checked");
+        assert!(!report.is_healthy());
     }
 }

@@ -65,8 +65,18 @@ pub(crate) fn run(
     // A session without SASL is worth a warning only if the server has a keytab or other sessions do use
     // SASL.
     let logins = here.keytab().is_some() || listing.sessions.iter().any(|row| row.mechanism.is_some());
-    for row in report.limit_items(&listing.sessions, MAX_LISTED_SESSIONS, "sessions") {
-        report_session(row, listing.now_ms, logins, report);
+    for (index, row) in listing.sessions.iter().enumerate() {
+        let description = check_session(row, listing.now_ms, logins, report);
+        if index < MAX_LISTED_SESSIONS {
+            report.add_fact(&row.session, description);
+        }
+    }
+    if let unlisted @ 1.. = listing.sessions.len().saturating_sub(MAX_LISTED_SESSIONS) {
+        report.add_fact("sessions checked but not listed", unlisted.to_string());
+    }
+    if listing.more > 0 {
+        let why = format!("{}; the server lists at most {SESSIONS_LISTED}", listing.more);
+        report.add_incomplete("sessions not checked", why);
     }
     report_refusals(&listing, report);
     Ok(())
@@ -89,7 +99,8 @@ fn request_sessions(socket: &Path) -> Result<Sessions, String> {
     }
 }
 
-fn report_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut DoctorReport) {
+/// Adds the problems of a session to `report`, and returns its description.
+fn check_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut DoctorReport) -> String {
     let since = (now_ms - row.since_ms).max(0) / 1000;
     let who = row.principal.as_deref().unwrap_or("client without SASL");
     let mut value = format!("{who} from {}, connected for {since} s", row.peer);
@@ -110,7 +121,7 @@ fn report_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Doct
         let what = format!("{} from {} has not authenticated with SASL", row.session, row.peer);
         report.add_finding(Finding::warning(Doc::Stranger, what));
     }
-    report.add_fact(&row.session, value);
+    value
 }
 
 fn report_refusals(listing: &Sessions, report: &mut DoctorReport) {

@@ -46,7 +46,7 @@ pub(crate) struct FsckArgs {
     #[arg(long, requires = "backup")]
     pub repair: bool,
     /// Copy all files to this directory before repairing; the directory must not exist yet
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", requires = "repair")]
     pub backup: Option<PathBuf>,
 }
 
@@ -55,9 +55,6 @@ pub(crate) fn run(args: &FsckArgs) -> i32 {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
     let mut out = output::stdout();
-    if args.backup.is_some() && !args.repair {
-        eprintln!("warning: --backup has no effect without --repair; no copy is made");
-    }
     let backup = args.backup.as_deref().filter(|_| args.repair);
     let owner = if backup.is_some() { act_as_owner(&dirs) } else { Ok(None) };
     let checked = owner

@@ -50,6 +50,10 @@ pub(crate) struct Assessment {
 }
 
 impl ServiceArgs {
+    pub(crate) fn has_unit(&self) -> bool {
+        self.unit.is_some()
+    }
+
     /// Loads and judges a configuration. This selects krb5.conf, so it must precede the start of any thread.
     pub(crate) fn assess(&self, config: &ConfigArgs) -> Assessment {
         let mut request = config.request();

@@ -61,6 +61,7 @@ pub(crate) struct SetupArgs {
     pub(super) add: Option<Host>,
     /// With --add: the host does not vote until you promote it
     #[arg(long, requires = "add", help_heading = MEMBERS)]
+    #[arg(conflicts_with_all = ["hosts", "promote", "import", "renew", "rotate_ca"])]
     pub(super) observer: bool,
     /// Make an observer a voter
     #[arg(long, value_name = "HOST", group = "task", help_heading = MEMBERS)]
@@ -81,6 +82,7 @@ pub(crate) struct SetupArgs {
     pub(super) renew: Option<Vec<Host>>,
     /// With --renew: renew only the certificates that expire within this many days
     #[arg(long, value_name = "DAYS", requires = "renew", help_heading = CERTIFICATES)]
+    #[arg(conflicts_with_all = ["hosts", "add", "promote", "import", "rotate_ca"])]
     pub(super) within: Option<u16>,
     /// Replace the certificate authority; install the files on all members after each step
     #[arg(long, value_name = "STEP", value_enum, group = "task", help_heading = CERTIFICATES)]

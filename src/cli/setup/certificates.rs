@@ -132,12 +132,20 @@ fn import(
     let contents = files.iter().map(|file| chain::read(file)).collect::<Result<Vec<_>, _>>()?;
     let pool = [&contents.concat(), issuer].concat();
     let mut used = Vec::new();
+    let mut is_any_waiting = false;
     for member in members {
         let folder = member.folder();
         let keys = [
             chain::stored_key(directory, &folder.join(NEXT_KEY))?,
             chain::stored_key(directory, &folder.join(KEY))?,
         ];
+        let is_signed = |key: &PKey<Private>| Chain::for_key(key, &pool).is_some();
+        is_any_waiting |= match &keys {
+            [Some(next), _] => !is_signed(next),
+            [None, key] => {
+                !key.as_ref().is_some_and(is_signed) && directory.read(folder.join(CERTIFICATE))?.is_none()
+            }
+        };
         let Some(chain) = keys.iter().flatten().find_map(|key| Chain::for_key(key, &pool)) else { continue };
         if let Some(rejection) = chain.rejection(&member.host, issuer)? {
             warnings.refuse(rejection)?;
@@ -151,7 +159,13 @@ fn import(
     for (file, certificates) in files.iter().zip(&contents) {
         if !certificates.iter().any(|certificate| used.contains(certificate) || issuer.contains(certificate))
         {
-            warnings.push(SetupError::NotRequested(file.clone()).to_string());
+            // A leftover file is harmless, unless it may have been meant for a host that is still waiting.
+            let unused = SetupError::NotRequested(file.clone());
+            if is_any_waiting {
+                warnings.refuse(unused)?;
+            } else {
+                warnings.push(unused.to_string());
+            }
         }
     }
     Ok(())

@@ -31,6 +31,8 @@ pub(crate) enum SetupError {
     FixedOption(&'static str),
     #[error("{0} is not a member in this directory; check the name, or add the host with --add")]
     NotMember(Host),
+    #[error("{0} is already a voter; omit --observer, or delete the host's directory and add it again")]
+    AlreadyVoter(Host),
     #[error("{}: {why}; setup needs the complete output directory of the earlier runs", path.display())]
     Unusable { path: PathBuf, why: String },
     #[error("{}: {why}; correct the file and run setup again", path.display())]

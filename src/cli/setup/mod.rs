@@ -118,6 +118,9 @@ fn update_members(
             plan.observers.push(host.clone());
         }
     }
+    if let Some(host) = args.add.as_ref().filter(|host| args.observer && !plan.observers.contains(host)) {
+        return Err(SetupError::AlreadyVoter(host.clone()));
+    }
     Ok(())
 }
 

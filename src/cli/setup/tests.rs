@@ -282,6 +282,29 @@ fn each_step_of_a_rotation_works_with_the_one_before() {
 }
 
 #[test]
+fn an_unused_certificate_is_refused_only_while_a_host_waits() {
+    let parent = tempfile::tempdir().unwrap();
+    let out = &parent.path().join("ensemble");
+    setup(out, "--csr --realm EXAMPLE.COM a.test b.test").unwrap();
+    let save = |name: &str, pem: Vec<u8>| {
+        let path = parent.path().join(name);
+        fs::write(&path, pem).unwrap();
+        path.display().to_string()
+    };
+    let [own, other] = ["OWN", "OTHER"]
+        .map(|name| authority::CertificateAuthority::generate(&name.parse().unwrap()).unwrap());
+    let ca = save("ca", own.certificate_pem().unwrap());
+    let unused = save("unused", other.certificate_pem().unwrap());
+    let [first, second] = ["a.test", "b.test"].map(|host| {
+        let pem = fs::read(out.join("hosts").join(host).join("server.key")).unwrap();
+        save(host, own.issue(&host.parse().unwrap(), &PKey::private_key_from_pem(&pem).unwrap(), 9).unwrap())
+    });
+    assert_refused(out, &format!("--ca {ca} --import {first} {unused}"), "no certificate for a host");
+    setup(out, &format!("--ca {ca} --import {first}")).unwrap();
+    assert!(setup(out, &format!("--import {second} {unused}")).unwrap().starts_with("warning: "));
+}
+
+#[test]
 fn a_sites_certificates_are_verified_before_they_replace_working_ones() {
     let parent = tempfile::tempdir().unwrap();
     let out = &parent.path().join("ensemble");

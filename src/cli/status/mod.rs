@@ -41,10 +41,10 @@ const TIMEOUT_SECONDS: u64 = 5;
   oxkeeper status --safe-to-stop 2 --config /etc/oxkeeper/zoo.cfg
   oxkeeper status --json --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub(crate) struct StatusArgs {
-    /// The same as --config; any further arguments are ignored, as they are by zkServer.sh
+    /// The same as --config; without --ensemble, further words are ignored, as they are by zkServer.sh
     #[arg(value_name = "ZOO_CFG", conflicts_with = "config")]
     file: Option<PathBuf>,
-    #[arg(hide = true, allow_hyphen_values = true)]
+    #[arg(hide = true, conflicts_with_all = ["ensemble", "safe_to_stop", "json", "member"])]
     ignored: Vec<std::ffi::OsString>,
     /// Show all members of the ensemble
     #[arg(long)]

@@ -37,6 +37,8 @@ pub(crate) enum SurveyError {
     MembersUnknown(String),
     #[error("members {0} and {1} have the same client address, {2}; give the correct address with --member")]
     SameAddress(u64, u64, HostPort),
+    #[error("the ensemble has no member with ID {0}; correct --member")]
+    UnknownMember(u64),
 }
 
 /// The source of the member list.
@@ -113,6 +115,9 @@ pub(crate) fn run(
     }
     let failed_session = request.confirms_members.then(|| surveyor.cause_write().err()).flatten();
     let (ensemble, source) = surveyor.members(configured, failed_session.clone())?;
+    if let Some(id) = request.addresses.keys().copied().find(|id| !ensemble.members.contains_key(id)) {
+        return Err(SurveyError::UnknownMember(id));
+    }
     let addresses = surveyor.addresses(&ensemble);
     ensure_distinct(&addresses)?;
     surveyor.query(addresses.values().cloned());

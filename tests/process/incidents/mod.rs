@@ -1,1 +1,3 @@
 //! Tests the commands for common incidents against real servers.
+
+mod exits;
