@@ -188,6 +188,11 @@ pub(crate) const FOUR_LETTER_PER_SECOND: u64 = 20;
 pub(crate) const FOUR_LETTER_BURST: u64 = 40;
 // The built-in client.
 
+/// Maximum size of a reply in an established session, in bytes, unless `jute.maxbuffer` is larger. The
+/// protocol cannot list children in pages, and the tools must be able to list a parent that has outgrown its
+/// own clients. The value has room for 25 million names of 36 bytes.
+pub(crate) const CLIENT_REPLY_BYTES: usize = 1 << 30;
+
 /// Maximum number of requests queued for sending in one client. When the queue is full, callers wait.
 pub(crate) const CLIENT_PENDING: usize = 4096;
 

@@ -22,7 +22,7 @@ const FAILED: i32 = 2;
 /// --data-dir) or a backup (--archive), and lists the largest znodes and the longest lists of children.
 ///
 /// Exits with status 1 if a znode's data or list of children has reached 80% of jute.maxbuffer, and with
-/// status 2 if the tree cannot be read.
+/// status 2 if the tree or a part of it cannot be read.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper du --live --config /etc/oxkeeper/zoo.cfg
@@ -68,6 +68,12 @@ fn measure_and_print(args: &DuArgs) -> Result<bool, CommandError> {
         Ok(())
     })?;
     sizes.print(args, forbidden)?;
+    if forbidden > 0 {
+        return Err(CommandError::Refused(format!(
+            "{} could not be read because of ACLs: authenticate as the super user to include all znodes",
+            counted(forbidden, "znode")
+        )));
+    }
     Ok(is_near_max_buffer(sizes.max_bytes, args.max_buffer))
 }
 
@@ -179,13 +185,6 @@ impl Sizes {
         writeln!(out, "{znodes:>12} {bytes:>14}  {} and below", sanitize(&args.path))?;
         for (path, Usage { znodes, bytes }) in rows {
             writeln!(out, "{znodes:>12} {bytes:>14}  below {}", sanitize(path))?;
-        }
-        if forbidden > 0 {
-            writeln!(
-                out,
-                "{} could not be read because of ACLs: authenticate as the super user to include all znodes",
-                counted(forbidden, "znode")
-            )?;
         }
         let mark = |size: u64| match size > args.max_buffer {
             true => "  exceeds jute.maxbuffer",

@@ -110,7 +110,9 @@ impl<'s> Walk<'s> {
 
     fn fetch(&mut self, paths: Vec<String>) -> Result<VecDeque<FetchedZnode>, CommandError> {
         let mut found = VecDeque::with_capacity(paths.len());
-        for answer in self.session.wait(fetch_all(self.session.client(), paths, self.ask)) {
+        let ask = self.ask;
+        let answers = pipeline(self.session.client(), paths, |client, path| fetch_znode(client, path, ask));
+        for answer in self.session.wait(answers) {
             match answer {
                 Ok(znode) => found.push_back(znode),
                 Err(ClientError::Refused { code: Code::NoNode, .. }) => {}
@@ -122,19 +124,17 @@ impl<'s> Walk<'s> {
     }
 }
 
-/// Fetches the znodes concurrently, and returns the results in the order of `paths`.
-async fn fetch_all(
+/// Runs `request` for all paths concurrently, and returns the results in the order of `paths`.
+pub(crate) async fn pipeline<T, F>(
     client: &Client,
     paths: Vec<String>,
-    ask: WalkOptions,
-) -> Vec<Result<FetchedZnode, ClientError>> {
-    let asked: Vec<_> = paths
-        .into_iter()
-        .map(|path| {
-            let client = client.clone();
-            tokio::spawn(async move { fetch_znode(&client, path, ask).await })
-        })
-        .collect();
+    request: impl Fn(Client, String) -> F,
+) -> Vec<Result<T, ClientError>>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, ClientError>> + Send + 'static,
+{
+    let asked: Vec<_> = paths.into_iter().map(|path| tokio::spawn(request(client.clone(), path))).collect();
     let mut answers = Vec::with_capacity(asked.len());
     for answer in asked {
         answers.push(answer.await.unwrap_or(Err(ClientError::Closed)));
@@ -142,7 +142,7 @@ async fn fetch_all(
     answers
 }
 
-async fn fetch_znode(client: &Client, path: String, ask: WalkOptions) -> Result<FetchedZnode, ClientError> {
+async fn fetch_znode(client: Client, path: String, ask: WalkOptions) -> Result<FetchedZnode, ClientError> {
     let (acl, stat) = client.get_acl(&path).await?;
     let (data, stat) = if ask.data { client.get(&path, false).await? } else { (None, stat) };
     let listed = if stat.num_children > 0 { client.children(&path, false).await } else { Ok(Vec::new()) };

@@ -32,7 +32,8 @@ pub struct ClientConfig {
     pub timeout: Duration,
     /// Whether the client accepts a connection to a read-only server.
     pub read_only: bool,
-    /// Maximum size of a request or a reply, in bytes (`jute.maxbuffer`).
+    /// Maximum size of a request, in bytes (`jute.maxbuffer`). It also limits replies, except that an
+    /// established session always accepts `CLIENT_REPLY_BYTES`.
     pub max_buffer: usize,
     /// Whether to try the servers in random order, which spreads clients over the ensemble.
     pub shuffle: bool,

@@ -24,7 +24,7 @@
 //!
 //! # Invariants
 //!
-//! * The length of every reply is checked against `jute.maxbuffer` before the reply is buffered or decoded.
+//! * The length of every reply is checked against a limit before the reply is buffered or decoded.
 
 mod blocking;
 mod config;

@@ -20,7 +20,8 @@ use super::wire::{self, Reply};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::limits::{
-    CLIENT_BATCH, CLIENT_OUT_HIGH_WATER, CLIENT_PING_MAX_MS, CLIENT_SEEK_MAX_MS, CLIENT_SEEK_MIN_MS,
+    CLIENT_BATCH, CLIENT_OUT_HIGH_WATER, CLIENT_PING_MAX_MS, CLIENT_REPLY_BYTES, CLIENT_SEEK_MAX_MS,
+    CLIENT_SEEK_MIN_MS,
 };
 use crate::proto::{AuthSecret, OpCode, Request, WatcherEvent, xid};
 use bytes::BytesMut;
@@ -340,9 +341,13 @@ async fn probe_read_write(connector: Arc<dyn Connector>, server: HostPort, found
 /// Handles every complete frame that has arrived.
 fn receive(s: &mut SessionTask, c: &mut ClientConnection) -> Result<(), ConnectionEnd> {
     c.last_heard = Instant::now();
-    while let Some(frame) =
-        wire::take_frame(&mut c.input, s.config.max_buffer).map_err(ConnectionEnd::Lost)?
-    {
+    let limit = s.config.max_buffer.max(CLIENT_REPLY_BYTES);
+    let too_large = |_: ClientError| {
+        ConnectionEnd::Lost(ClientError::Config(format!(
+            "a reply exceeds the limit of {limit} bytes; raise it with -Djute.maxbuffer=BYTES"
+        )))
+    };
+    while let Some(frame) = wire::take_frame(&mut c.input, limit).map_err(too_large)? {
         let reply = wire::parse_reply(frame).map_err(ConnectionEnd::Lost)?;
         match reply.header.xid {
             xid::NOTIFICATION => on_notification(s, &reply)?,

@@ -33,6 +33,7 @@ use crate::client::{
 use crate::config::client_properties;
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::configure_library;
+use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 pub(crate) use addresses::{Transport, identify, member_addresses};
 pub(crate) use tls::TlsArgs;
 
@@ -227,6 +228,7 @@ impl ConnectionConfig {
     /// Fails if the connect string, the TLS files or the credentials cannot be used.
     pub(crate) fn client_config(&self, servers: &str) -> Result<ClientConfig, ClientError> {
         let mut config = ClientConfig::new(servers)?.timeout(SESSION_TIMEOUT);
+        config.max_buffer = self.max_buffer()?;
         config.connector = self.connector(self.transport(&config.servers.servers))?;
         // Do not shuffle a list that comes from `zoo.cfg`: it starts with the local member, which is the most
         // likely to be reachable.
@@ -234,6 +236,22 @@ impl ConnectionConfig {
         let outward = credentials::sasl_credentials(&self.login, self.settings.as_ref())?;
         config.sasl = outward.map(|outward| Arc::new(ClientAuthenticator::new(outward)) as Arc<_>);
         Ok(config)
+    }
+
+    /// Returns the size limit of a request: `jute.maxbuffer` from the properties, or else from `zoo.cfg`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the property is not a valid size.
+    pub(crate) fn max_buffer(&self) -> Result<usize, ClientError> {
+        let Some(text) = self.login.property("jute.maxbuffer") else {
+            return Ok(self
+                .settings()
+                .map_or(DEFAULT_JUTE_MAX_BUFFER, |settings| settings.limits.jute_maxbuffer));
+        };
+        parse_buffer_size(text.trim()).ok_or_else(|| {
+            ClientError::Config("jute.maxbuffer must be a number of bytes up to 2147483647".to_owned())
+        })
     }
 
     /// Reads the scheme and the secret from `--auth-file`. Returns `None` if the option was not given.
@@ -280,6 +298,15 @@ impl ConnectionConfig {
         }
         Ok(session)
     }
+}
+
+/// Parses a positive number that fits into an `i32`, in decimal or, with the prefix `0x`, in hexadecimal.
+fn parse_buffer_size(text: &str) -> Option<usize> {
+    let value = match text.strip_prefix("0x") {
+        Some(hex) => i64::from_str_radix(hex, 16),
+        None => text.parse(),
+    };
+    value.ok().filter(|n| (1..=i64::from(i32::MAX)).contains(n)).and_then(|n| usize::try_from(n).ok())
 }
 
 /// Formats `servers` as a connect string.

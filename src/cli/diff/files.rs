@@ -28,6 +28,9 @@ pub(crate) fn znodes(
     let disk = RealDisk::new();
     let backup = path.is_file() || crate::cli::archive::open::is_folder(&disk, path)?;
     if backup {
+        if log.is_some() {
+            return Err(unused_log_dir());
+        }
         let archive = open(&disk, path)?;
         verify::verify(&archive, &mut CopyThrottle::new(None), progress)?;
         return sorted_znodes(
@@ -47,6 +50,11 @@ pub(crate) fn znodes(
         }
     }
     sorted_znodes(&disk, &ReplayRange::newest(&disk, &dirs)?, tmp, progress)
+}
+
+/// Returns the error for a `dataLogDir` that was given for a backup or a running ensemble.
+pub(super) fn unused_log_dir() -> CommandError {
+    CommandError::Usage("--log-dir-a and --log-dir-b apply only to a data directory".to_owned())
 }
 
 fn sorted_znodes<D: Disk>(

@@ -126,6 +126,9 @@ fn is_local_path(name: &str) -> bool {
 
 /// Compares both sides, prints the differences, and returns whether the trees are equal.
 fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CommandError> {
+    if args.connection.server.is_some() {
+        return Err(CommandError::Usage("--server does not apply: name the ensemble as A or B".to_owned()));
+    }
     let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
     let connect = |name: &String| -> Result<Option<Blocking>, CommandError> {
         if is_local_path(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
@@ -135,6 +138,7 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CommandError> {
     let mut progress = Progress::on_terminal();
     let tmp = args.tmp.clone().unwrap_or_else(std::env::temp_dir);
     let mut side = |name: &str, log: &Option<PathBuf>, link: Option<&Blocking>| match link {
+        Some(_) if log.is_some() => Err(files::unused_log_dir()),
         // A running ensemble is read during the merge, through a session that stays open until both sides are
         // done.
         Some(_) => Ok(None),

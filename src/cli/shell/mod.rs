@@ -69,7 +69,8 @@ pub(crate) fn run(args: &[String]) -> i32 {
     startup.apply_environment(|name| std::env::var(name).ok());
     let voice = ShellPrinter { json: startup.json };
     if let Some(complaint) = complaint {
-        voice.print(&ShellOutput::Note(complaint));
+        ShellError { message: complaint, exit: BAD_INVOCATION, code: None }.print(voice);
+        return BAD_INVOCATION;
     }
     if startup.help {
         let text = format!("{}{}\n{EXAMPLES}", startup::USAGE, table::usages());
@@ -176,6 +177,12 @@ impl Shell {
         self.printer.print(&answer);
     }
 
+    /// Prints why a part of the current command was not carried out, and makes its exit code 1.
+    fn print_failure(&mut self, answer: ShellOutput) {
+        self.print(answer);
+        self.exit = 1;
+    }
+
     fn prompt(&self) -> String {
         format!("[zk: {}({}) {}] ", self.host, self.session.state_name(), self.count)
     }
@@ -194,12 +201,13 @@ impl Shell {
 
     /// Executes one command, prints its error if it fails, and records its exit code.
     fn process(&mut self, words: &[String]) -> LoopAction {
+        let previous = std::mem::take(&mut self.exit);
         match self.dispatch(words) {
-            Ok(LoopAction::Continue) => {
-                self.exit = 0;
-                LoopAction::Continue
+            Ok(LoopAction::Continue) => LoopAction::Continue,
+            Ok(LoopAction::Quit) => {
+                self.exit = previous;
+                LoopAction::Quit
             }
-            Ok(LoopAction::Quit) => LoopAction::Quit,
             Err(failure) => {
                 failure.print(self.printer);
                 self.exit = failure.exit;
@@ -243,6 +251,9 @@ impl Shell {
         }
         if !self.session.is_alive() {
             self.print(ShellOutput::Line("state", "Not connected".into()));
+            if command.run.is_some() {
+                self.exit = 1;
+            }
             return Ok(LoopAction::Continue);
         }
         if let Some(run) = command.run {

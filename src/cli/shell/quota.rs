@@ -93,7 +93,7 @@ pub(crate) fn list(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> 
 pub(crate) fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     if path.starts_with(ROOT) {
-        sh.print(ShellOutput::Note(format!("cannot set a quota under the path: {ROOT}")));
+        sh.print_failure(ShellOutput::Note(format!("cannot set a quota under the path: {ROOT}")));
         return Ok(());
     }
     let Some((field, value)) = requested_limit(sh, p) else { return Ok(()) };
@@ -142,7 +142,7 @@ fn requested_limit(sh: &mut Shell, p: &ParsedCommand) -> Option<(&'static str, i
         Ok(n) if !count && n < 0 => "the bytes quota must be greater than or equal to zero",
         Ok(n) => return Some((field, n)),
     };
-    sh.print(ShellOutput::Note(problem.to_owned()));
+    sh.print_failure(ShellOutput::Note(problem.to_owned()));
     None
 }
 

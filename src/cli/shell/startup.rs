@@ -1,9 +1,10 @@
 //! The command line of `oxkeeper shell`, and the client settings derived from it.
 //!
-//! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Like
-//! `ZooKeeperMain`, it ignores unknown options.
+//! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Unlike
+//! `ZooKeeperMain`, it rejects unknown options: a misspelled `-server` would send a command to another server.
 
 use crate::cli::connection::{ConnectionConfig, TlsArgs};
+use crate::cli::fault::sanitize;
 use crate::client::{ClientConfig, ClientError, LoginOptions};
 use crate::config::Secret;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};
@@ -84,8 +85,8 @@ pub(crate) struct ShellOptions {
 impl ShellOptions {
     /// Parses the arguments that follow `shell`.
     ///
-    /// If an option is missing its value, an error message is returned along with the options parsed so far.
-    /// Like `zkCli.sh`, the caller prints the message and continues.
+    /// If an option is unknown or lacks its value, an error message is returned along with the options parsed
+    /// so far.
     pub(crate) fn parse(args: &[String]) -> (ShellOptions, Option<String>) {
         let mut s = ShellOptions {
             server: None,
@@ -129,7 +130,12 @@ impl ShellOptions {
                     s.login.properties.insert(name, Secret::new(value));
                 }
                 "-h" | "-help" | "--help" => s.help = true,
-                flag if flag.starts_with('-') => {}
+                "--" => {}
+                flag if flag.starts_with('-') => {
+                    // The value may be a secret.
+                    let name = sanitize(flag.split_once('=').map_or(flag, |(name, _)| name));
+                    return (s, Some(format!("Error: unknown option {name}; see oxkeeper shell --help")));
+                }
                 // The first word that is not an option starts the command, which takes all remaining words.
                 _ => {
                     s.command = Some(std::iter::once(arg).chain(rest.by_ref()).cloned().collect());
@@ -161,14 +167,12 @@ impl ShellOptions {
     /// thread is started, because it may set an environment variable for the Kerberos library.
     pub(crate) fn connection(&self) -> Result<ConnectionConfig, ClientError> {
         let mut login = self.login.clone();
-        login.properties.extend(self.client_file()?.properties);
+        if let Some(file) = &self.client_configuration {
+            login.properties.extend(read_client_file(file)?);
+        }
         let auth_file = self.auth_file.as_ref().map(PathBuf::from);
         ConnectionConfig::new(self.server.clone(), self.tls.clone(), login, auth_file)
             .load(self.config.as_ref().map(Path::new))
-    }
-
-    fn client_file(&self) -> Result<ClientFile, ClientError> {
-        self.client_configuration.as_deref().map_or_else(|| Ok(ClientFile::default()), read_client_file)
     }
 
     /// Builds the client configuration for the connect string `server`.
@@ -183,45 +187,17 @@ impl ShellOptions {
         )?;
         let mut config = self.connection()?.client_config(server)?.timeout(Duration::from_millis(ms));
         config.read_only = self.read_only;
-        config.max_buffer = self.client_file()?.max_buffer.unwrap_or(config.max_buffer);
         Ok(config)
     }
 }
 
-/// The contents of the `-client-configuration` file.
-#[derive(Default)]
-struct ClientFile {
-    max_buffer: Option<usize>,
-    properties: Vec<(String, Secret)>,
-}
-
-fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
-    let mut contents = ClientFile::default();
+/// Reads the properties in the `-client-configuration` file.
+fn read_client_file(file: &str) -> Result<Vec<(String, Secret)>, ClientError> {
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
     let entries =
         parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e}")))?;
-    for entry in entries {
-        let line = entry.line;
-        match entry.key.as_str() {
-            "jute.maxbuffer" => {
-                contents.max_buffer = Some(parse_buffer_size(&entry.value).ok_or_else(|| {
-                    refuse(format!("line {line}: jute.maxbuffer must be a number of bytes up to 2147483647"))
-                })?);
-            }
-            _ => contents.properties.push((entry.key, Secret::new(entry.value))),
-        }
-    }
-    Ok(contents)
-}
-
-/// Parses a positive number that fits into an `i32`, in decimal or, with the prefix `0x`, in hexadecimal.
-fn parse_buffer_size(text: &str) -> Option<usize> {
-    let value = match text.strip_prefix("0x") {
-        Some(hex) => i64::from_str_radix(hex, 16),
-        None => text.parse(),
-    };
-    value.ok().filter(|n| (1..=i64::from(i32::MAX)).contains(n)).and_then(|n| usize::try_from(n).ok())
+    Ok(entries.into_iter().map(|entry| (entry.key, Secret::new(entry.value))).collect())
 }
 
 #[cfg(test)]
@@ -235,8 +211,7 @@ mod tests {
 
     #[test]
     fn flags_end_where_the_command_begins() {
-        let (s, complaint) =
-            parse("-server a:1/x -timeout 5000 -r -waitforconnection -unknown --json ls -s /");
+        let (s, complaint) = parse("-server a:1/x -timeout 5000 -r -waitforconnection --json ls -s /");
         assert_eq!(complaint, None);
         assert_eq!((s.server.as_deref(), s.timeout.as_str()), (Some("a:1/x"), "5000"));
         assert!(s.read_only && s.wait && s.json);
@@ -251,6 +226,7 @@ mod tests {
         let (s, complaint) = parse("-server");
         assert_eq!(complaint.as_deref(), Some("Error: no argument found for option -server"));
         assert_eq!(s.connection().unwrap().connect_string(), "localhost:2181");
+        assert!(parse("-sever a ls /").1.is_some_and(|error| error.contains("unknown option -sever")));
         assert!(parse("-timeout x ls /").0.client("a").is_err());
         assert!(parse("-client-configuration /does/not/exist ls /").0.client("a").is_err());
     }
@@ -287,6 +263,7 @@ mod tests {
             parse(&format!("-client-configuration {} ls /", file.display())).0.client("a")
         };
         assert_eq!(config("jute.maxbuffer=0x2000\nother=1\n").unwrap().max_buffer, 0x2000);
+        assert_eq!(parse("-Djute.maxbuffer=9000 ls /").0.client("a").unwrap().max_buffer, 9000);
         assert!(config("jute.maxbuffer=-1").is_err());
         assert!(config("zookeeper.client.secure=true").is_err());
         assert!(config("zookeeper.client.secure=false").is_ok());

@@ -2,7 +2,9 @@
 
 use super::Shell;
 use super::answer::ShellError;
+use crate::cli::walking::pipeline;
 use crate::error::Code;
+use crate::limits::WALK_AHEAD;
 
 /// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a
 /// znode, then the descendants of each child in turn.
@@ -40,10 +42,15 @@ pub(crate) fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, Shell
     let zk = sh.zk();
     let mut tree = vec![root.to_owned()];
     let mut at = 0;
-    while let Some(path) = tree.get(at).cloned() {
-        let names = sh.run(&path, zk.children(&path, false))?;
-        tree.extend(names.iter().map(|name| child(&path, name)));
-        at += 1;
+    while at < tree.len() {
+        let parents = tree[at..tree.len().min(at + WALK_AHEAD)].to_vec();
+        at += parents.len();
+        let lists = sh
+            .wait(pipeline(&zk, parents.clone(), |zk, path| async move { zk.children(&path, false).await }));
+        for (path, names) in parents.iter().zip(lists) {
+            let names = names.map_err(|e| ShellError::from_client_error(&e, path))?;
+            tree.extend(names.iter().map(|name| child(path, name)));
+        }
     }
     Ok(tree)
 }

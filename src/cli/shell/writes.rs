@@ -96,7 +96,7 @@ fn create_as(p: &ParsedCommand) -> Result<CreateOptions, ShellError> {
 fn parse_acl(sh: &mut Shell, text: &str) -> Vec<Acl> {
     let (list, complaints) = acl::parse(text);
     for complaint in complaints {
-        sh.print(ShellOutput::Note(complaint));
+        sh.print_failure(ShellOutput::Note(complaint));
     }
     list
 }
@@ -142,7 +142,7 @@ pub(crate) fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellE
         let ops: Vec<MultiOperation> =
             paths.iter().map(|path| MultiOperation::Delete(path.clone(), -1)).collect();
         if sh.wait(zk.multi(&ops)).is_err() {
-            sh.print(ShellOutput::Note("Failed to delete some node(s) in the subtree!".into()));
+            sh.print_failure(ShellOutput::Note("Failed to delete some node(s) in the subtree!".into()));
             return Ok(());
         }
     }
@@ -179,7 +179,7 @@ pub(crate) fn set_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellErro
         return super::walk::depth_first(sh, path, false, |sh, path| {
             // A failure on one znode is reported, but does not stop the traversal.
             if let Err(e) = sh.wait(zk.set_acl(path, &acl, version)) {
-                sh.print(ShellOutput::Line("failed", super::messages::keeper_error(e.code(), path)));
+                sh.print_failure(ShellOutput::Line("failed", super::messages::keeper_error(e.code(), path)));
             }
             Ok(())
         });
