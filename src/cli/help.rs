@@ -8,7 +8,7 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Setup", &["setup", "init", "check", "keys"]),
     ("Server", &["serve", "container", "status", "transfer", "promote"]),
-    ("Data", &["shell", "du", "diff"]),
+    ("Data", &["shell", "du", "diff", "prune"]),
     ("Security", &["acl", "doctor", "audit", "rescue"]),
     ("Backup and repair", &["backup", "restore", "resolve", "fsck", "dump", "txnlog", "purge"]),
 ];

@@ -40,6 +40,7 @@ pub(crate) mod logging;
 pub(crate) mod point_in_time;
 pub mod progress;
 pub(crate) mod promote;
+mod prune;
 pub(crate) mod purge;
 #[cfg(test)]
 mod released;
@@ -104,6 +105,7 @@ enum Command {
     Init(init::InitArgs),
     Keys(keys::KeysArgs),
     Promote(promote::PromoteArgs),
+    Prune(Box<prune::PruneArgs>),
     /// Delete old snapshots and transaction logs
     ///
     /// Takes the same arguments as zkCleanup.sh: `dataLogDir [snapDir] -n COUNT`. COUNT is the number of
@@ -166,6 +168,7 @@ impl Command {
             Command::Init(args) => init::run(args),
             Command::Keys(args) => keys::run(args),
             Command::Promote(args) => promote::run(args),
+            Command::Prune(args) => prune::run(args),
             Command::Purge(raw) => purge::run(&raw.words),
             Command::Rescue(args) => rescue::run(args),
             Command::Resolve(args) => resolve::run(args),

@@ -19,6 +19,7 @@ pub(crate) const CANONICALIZE_HOSTNAME: &str = "zookeeper.sasl.client.canonicali
 pub(crate) const SERVER_REALM: &str = keys::SERVER_REALM.entry().property;
 pub(crate) const FIPS_MODE: &str = keys::FIPS_MODE.entry().property;
 pub(crate) const JAAS_CONFIG: &str = keys::JAAS_CONFIG.entry().property;
+pub(crate) const JUTE_MAXBUFFER: &str = keys::JUTE_MAXBUFFER.entry().property;
 pub(crate) const KRB5_CONF: &str = keys::KRB5_CONF.entry().property;
 /// The default Kerberos realm.
 pub(crate) const KRB5_REALM: &str = keys::KRB5_REALM.entry().property;

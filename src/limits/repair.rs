@@ -73,6 +73,29 @@ pub(crate) const DIFF_RUN_BYTES: usize = 12 << 20;
 /// Number of requests that a tool pipelines when it walks or updates the znodes of a running ensemble.
 pub(crate) const WALK_AHEAD: usize = 64;
 
+/// Number of deletes in a multi of `prune`, unless one subtree needs more. Other writes wait for a multi.
+pub(crate) const PRUNE_BATCH: usize = 50;
+
+/// Maximum estimated size of a multi that deletes a subtree atomically, in bytes. It is half of the default
+/// `jute.maxbuffer`.
+pub(crate) const PRUNE_SUBTREE_BYTES: usize = 512 << 10;
+
+/// Bytes of undo records that share one sync, so that `prune` rarely competes with a server for the disk.
+pub(crate) const PRUNE_SYNC_BYTES: u64 = 256 << 10;
+
+/// Maximum size of an undo record, in bytes. It has room for 190 times the default `jute.maxbuffer`.
+pub(crate) const PRUNE_RECORD_BYTES: u64 = 256 << 20;
+
+/// Factor by which `prune` may read faster than it deletes. Reads involve neither the leader nor a disk.
+pub(crate) const PRUNE_READS_PER_DELETE: u32 = 4;
+
+/// Number of denied deletions after which `prune` stops if none has succeeded. Each one adds to the transaction
+/// log and the audit log.
+pub(crate) const PRUNE_DENIALS: usize = 1000;
+
+/// Number of example paths that `prune` prints for each group of children.
+pub(crate) const PRUNE_EXAMPLES: usize = 10;
+
 /// Maximum size of an ACL plan, in bytes, which is enough for a million znodes. A larger plan is rejected and
 /// has to be split.
 pub(crate) const ACL_PLAN_BYTES: usize = 256 << 20;

@@ -244,7 +244,7 @@ impl ConnectionConfig {
     ///
     /// Fails if the property is not a valid size.
     pub(crate) fn max_buffer(&self) -> Result<usize, ClientError> {
-        let Some(text) = self.login.property("jute.maxbuffer") else {
+        let Some(text) = self.login.property(client_properties::JUTE_MAXBUFFER) else {
             return Ok(self
                 .settings()
                 .map_or(DEFAULT_JUTE_MAX_BUFFER, |settings| settings.limits.jute_maxbuffer));

@@ -38,6 +38,8 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("dump snapshot {snapshot} --json", ClientText),
     ("dump snapshot {snapshot} --ncdu", ClientText),
     ("fsck {data}", Other),
+    ("prune / --older-than 0s --server {server}", ClientText),
+    ("prune / --older-than 0s --server {server} --json", ClientText),
     ("rescue --socket @rescue.sock --session {session}", Other),
     ("restore --from @backup --data-dir @restored", Other),
     ("restore --from @backup --subtree {znode} --to {znode}/copy --dry-run --server {server}", ClientText),

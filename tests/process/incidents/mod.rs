@@ -1,3 +1,4 @@
 //! Tests the commands for common incidents against real servers.
 
 mod exits;
+mod prune;

@@ -1,0 +1,270 @@
+//! `oxkeeper prune`: deletes the stale children of a znode, and brings them back from its undo file.
+//!
+//! The command is an ordinary client, so ACLs and policies apply, and it also works with ZooKeeper.
+
+mod delete;
+mod plan;
+mod restore;
+mod undo;
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::connection::{ConnectionArgs, HEADING};
+use super::fault::{CommandError, sanitize};
+use super::output::{self, counted};
+use super::pacer::Pacer;
+use super::recreate::RecreateOptions;
+use crate::client::Blocking;
+use crate::limits::{
+    BULK_WRITE_RATE, PRUNE_EXAMPLES, PRUNE_READS_PER_DELETE, PRUNE_SUBTREE_BYTES, RESTORE_SEQUENCE_STEPS,
+};
+use crate::os::clock;
+use crate::types::java::rfc3339;
+use crate::types::path;
+use delete::Deletion;
+use plan::{Criteria, KeepReason, KeptByReason, Plan};
+use restore::Restoration;
+use undo::{EarlierRuns, Record, UndoReader, UndoWriter};
+
+/// Delete the stale children of a znode, and save them in an undo file
+///
+/// A child is deleted with its descendants if none of them is ephemeral or has changed recently. Without
+/// --apply, the command only prints its plan. If it is interrupted, run it again with the same undo file.
+///
+/// Exits with status 1 if it failed, lacked a permission, or skipped a part of its plan.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper prune /jobs --older-than 30d --config zoo.cfg --kerberos
+  oxkeeper prune /jobs --older-than 30d --apply --undo jobs.undo --config zoo.cfg --kerberos
+  oxkeeper prune /jobs --restore jobs.undo --apply --config zoo.cfg --kerberos")]
+pub(crate) struct PruneArgs {
+    /// The parent, which is not deleted itself
+    path: String,
+    /// Minimum age of the newest change in a subtree, such as 90s, 15m, 12h or 30d
+    #[arg(long, value_name = "AGE", value_parser = parse_age_ms, required_unless_present = "restore")]
+    older_than: Option<i64>,
+    /// Do not count the deletion of a descendant as a change
+    #[arg(long)]
+    ignore_deletions: bool,
+    /// Carry out the plan
+    #[arg(long)]
+    apply: bool,
+    /// Append the znodes to this file before deleting them
+    #[arg(long, value_name = "FILE")]
+    undo: Option<PathBuf>,
+    /// Bring back the znodes at or below PATH from this undo file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["older_than", "ignore_deletions", "undo"])]
+    restore: Option<PathBuf>,
+    /// Maximum number of znodes to delete or bring back per second, or 0 for no limit
+    #[arg(long, value_name = "ZNODES", default_value_t = BULK_WRITE_RATE)]
+    rate: u32,
+    /// With --restore, the maximum number by which to advance the sequence counter of one znode
+    #[arg(long, value_name = "COUNT", default_value_t = RESTORE_SEQUENCE_STEPS, conflicts_with = "older_than")]
+    sequence_steps: u64,
+    /// Print one JSON object per line
+    #[arg(long)]
+    json: bool,
+    /// Set a system property of ZooKeeper's Java client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
+    property: Vec<String>,
+    /// Read the addresses and the TLS and Kerberos settings from this zoo.cfg
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+fn parse_age_ms(text: &str) -> Result<i64, &'static str> {
+    [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)]
+        .into_iter()
+        .find_map(|(unit, ms)| Some(i64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * ms))
+        .ok_or("expected a whole number followed by s, m, h or d, such as 30d")
+}
+
+/// Runs `oxkeeper prune` and returns the exit status.
+pub(crate) fn run(args: &PruneArgs) -> i32 {
+    match connect_and_run(args) {
+        Ok(is_complete) => i32::from(!is_complete),
+        Err(fault) => fault.report("prune", 1),
+    }
+}
+
+fn connect_and_run(args: &PruneArgs) -> Result<bool, CommandError> {
+    path::validate(&args.path).map_err(|e| {
+        CommandError::Usage(format!("{} is not a valid znode path: {e}", sanitize(&args.path)))
+    })?;
+    if path::is_at_or_below(&args.path, "/zookeeper") {
+        return Err(CommandError::Usage(
+            "/zookeeper belongs to the server; remove quotas with delquota".to_owned(),
+        ));
+    }
+    if args.apply && args.restore.is_none() && args.undo.is_none() {
+        return Err(CommandError::Usage("--apply needs --undo FILE, to save what it deletes".to_owned()));
+    }
+    let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
+    let multi_bytes = PRUNE_SUBTREE_BYTES.min(connection.max_buffer()? / 2);
+    let session = connection.open(&connection.connect_string())?;
+    let result = match &args.restore {
+        Some(file) => restoration(args, &session).run(file, &args.path, args.json),
+        None => prune(args, &session, multi_bytes),
+    };
+    session.close();
+    result
+}
+
+fn restoration<'a>(args: &PruneArgs, session: &'a Blocking) -> Restoration<'a> {
+    let dry_run = !args.apply;
+    let options = RecreateOptions {
+        dry_run,
+        rate: args.rate,
+        quiet: args.json || dry_run,
+        ..RecreateOptions::default()
+    };
+    Restoration { session, options, sequence_steps: args.sequence_steps }
+}
+
+/// Prints the plan and, with `--apply`, carries it out. Returns whether nothing had to be skipped.
+fn prune(args: &PruneArgs, session: &Blocking, multi_bytes: usize) -> Result<bool, CommandError> {
+    let cutoff_ms = (clock::wall_ms() - args.older_than.expect("clap requires --older-than")).max(0);
+    session.wait(session.client().sync(&args.path))?;
+    let parent = session.wait(session.client().exists(&args.path, false))?;
+    let parent = parent.ok_or_else(|| {
+        CommandError::Refused(format!("{} does not exist; check the path", sanitize(&args.path)))
+    })?;
+    let undo = args.undo.as_deref().filter(|_| args.apply).map(UndoWriter::open).transpose()?;
+    let earlier = match args.undo.as_deref().filter(|file| file.exists()) {
+        Some(file) => UndoReader::open(file)?.earlier_runs(&parent, cutoff_ms)?,
+        None => EarlierRuns::default(),
+    };
+    let criteria = Criteria { cutoff_ms, ignore_deletions: args.ignore_deletions, earlier: &earlier };
+    let mut reads = Pacer::new(args.rate.saturating_mul(PRUNE_READS_PER_DELETE));
+    let (plan, kept) = Plan::make(session, &args.path, &criteria, &mut reads)?;
+    PlanSummary::new(&plan, &kept, cutoff_ms).print(args)?;
+    let is_complete = !kept.contains_key(&KeepReason::Denied);
+    let Some(mut undo) = undo else { return Ok(is_complete) };
+    undo.append(&Record::Run { parent_ctime: parent.ctime, cutoff_ms, horizon: plan.horizon })?;
+    let mut deletion = Deletion {
+        session,
+        undo,
+        restoration: restoration(args, session),
+        reads,
+        writes: Pacer::new(args.rate),
+        multi_bytes,
+        kept: KeptByReason::new(),
+        deleted: 0,
+    };
+    let result = deletion.run(&args.path, &plan);
+    let is_complete = is_complete && result.is_ok() && deletion.kept.is_empty();
+    let printed = print_result(args, &deletion, is_complete);
+    result?;
+    printed?;
+    Ok(is_complete)
+}
+
+#[derive(Serialize)]
+struct PlanSummary<'a> {
+    cutoff: String,
+    subtrees: usize,
+    znodes: usize,
+    bytes: usize,
+    examples: Vec<&'a str>,
+    kept: &'a KeptByReason,
+}
+
+impl<'a> PlanSummary<'a> {
+    fn new(plan: &'a Plan, kept: &'a KeptByReason, cutoff_ms: i64) -> PlanSummary<'a> {
+        PlanSummary {
+            cutoff: rfc3339(cutoff_ms),
+            subtrees: plan.subtrees().count(),
+            znodes: plan.subtrees().flatten().count(),
+            bytes: plan.subtrees().flatten().map(|znode| znode.data_len).sum(),
+            examples: plan.subtrees().take(PRUNE_EXAMPLES).map(|znodes| &*znodes[0].path).collect(),
+            kept,
+        }
+    }
+
+    fn print(&self, args: &PruneArgs) -> io::Result<()> {
+        let mut out = output::stdout();
+        if args.json {
+            return writeln!(out, "{}", serde_json::json!({ "path": args.path, "plan": self }));
+        }
+        writeln!(
+            out,
+            "plan for {}: delete {} unchanged since {} ({}, {} of data)",
+            args.path.escape_debug(),
+            counted(self.subtrees, "subtree"),
+            self.cutoff,
+            counted(self.znodes, "znode"),
+            counted(self.bytes, "byte")
+        )?;
+        print_examples(&self.examples, self.subtrees as u64)?;
+        print_kept("keep", self.kept)?;
+        if !args.apply {
+            writeln!(out, "nothing was changed; to carry out this plan, add --apply --undo FILE")?;
+        }
+        Ok(())
+    }
+}
+
+fn print_result(args: &PruneArgs, deletion: &Deletion<'_>, is_complete: bool) -> io::Result<()> {
+    let mut out = output::stdout();
+    let file = deletion.undo.path().display().to_string();
+    if args.json {
+        let result = serde_json::json!({
+            "deleted": deletion.deleted, "skipped": deletion.kept, "undo": file, "complete": is_complete,
+        });
+        return writeln!(out, "{result}");
+    }
+    writeln!(out, "deleted {}", counted(deletion.deleted, "znode"))?;
+    print_kept("skipped", &deletion.kept)?;
+    if !is_complete {
+        writeln!(out, "the work is incomplete; it is safe to run the same command again")?;
+    }
+    writeln!(
+        out,
+        "to undo, run with the same connection options: oxkeeper prune {} --restore {} --apply",
+        shell_word(&args.path),
+        shell_word(&file)
+    )
+}
+
+/// Quotes a word for a command that the operator will paste into a shell.
+fn shell_word(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+fn print_kept(verb: &str, kept: &KeptByReason) -> io::Result<()> {
+    kept.iter().try_for_each(|(reason, children)| {
+        writeln!(output::stdout(), "{verb} {}: {reason}", counted(children.count, "subtree"))?;
+        print_examples(&children.examples, children.count)
+    })
+}
+
+fn print_examples(paths: &[impl AsRef<str>], total: u64) -> io::Result<()> {
+    let mut out = output::stdout();
+    for path in paths {
+        writeln!(out, "  {}", path.as_ref().escape_debug())?;
+    }
+    let more = total - paths.len() as u64;
+    if more > 0 && !paths.is_empty() {
+        writeln!(out, "  and {more} more")?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_age_needs_a_unit_and_cannot_be_negative() {
+        assert_eq!(parse_age_ms("30d"), Ok(2_592_000_000));
+        for text in ["30", "d", "-1d", "1M", "1.5h", "99999999999d"] {
+            assert!(parse_age_ms(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Tests `oxkeeper prune`, and the other tools on a parent whose list of children exceeds `jute.maxbuffer`.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+
+use bytes::Bytes;
+use oxkeeper::cli::walking::{Walk, WalkOptions};
+use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
+use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use rustix::process::Signal;
+
+use crate::support::dirs::Dir;
+use crate::support::process::{self, Process};
+use crate::support::{Server, Spec, ox};
+
+const LIMIT: Duration = Duration::from_secs(120);
+const APPLY: &str = "prune /p --older-than 0s --apply --undo undo";
+const RESTORE: &str = "prune /p --restore undo --apply";
+
+struct Site {
+    zk: Blocking,
+    server: Server,
+    dir: Dir,
+}
+
+fn acl(perms: i32) -> Vec<Acl> {
+    vec![Acl { perms, id: Id::new("world", "anyone") }]
+}
+
+impl Site {
+    fn start(paths: &[&str]) -> Site {
+        let server = ox::start(&Spec::new()).unwrap();
+        let zk = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap().0;
+        let site = Site { zk, server, dir: Dir::new("prune") };
+        site.create(paths.iter().map(|path| (*path).to_owned()));
+        site
+    }
+
+    fn create(&self, paths: impl Iterator<Item = String>) {
+        let create = |path: String| MultiOperation::Create {
+            data: Some(path.clone().into()),
+            path,
+            acl: acl(perms::ALL),
+            options: CreateMode::Persistent.into(),
+        };
+        for batch in paths.map(create).collect::<Vec<_>>().chunks(100) {
+            self.zk.wait(self.zk.client().multi(batch)).unwrap();
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        // A change in the current millisecond would count as recent.
+        sleep(Duration::from_millis(2));
+        let (name, rest) = line.split_once(' ').unwrap();
+        let mut command = ox::command(&[name, "--server", &self.server.address()]);
+        command.args(rest.split(' ')).current_dir(self.dir.path());
+        command
+    }
+
+    fn run(&self, line: &str, code: i32) -> String {
+        let (status, output) = process::run(self.command(line), None, LIMIT).unwrap();
+        assert_eq!(status.code(), Some(code), "{line}: {output}");
+        output
+    }
+
+    /// Starts to prune, and pauses the command once `path` is gone.
+    fn pause_after(&self, path: &str) -> Process {
+        let command = self.command(&format!("{APPLY} --rate 100"));
+        let mut process = Process::start(command, &self.dir.path().join("log")).unwrap();
+        let is_gone = (0..12_000).any(|_| {
+            sleep(Duration::from_millis(5));
+            self.zk.wait(self.zk.client().exists(path, false)).unwrap().is_none()
+        });
+        assert!(is_gone, "{}", process.log());
+        process.signal(Signal::STOP);
+        process
+    }
+
+    fn tree(&self) -> Vec<(String, Option<Bytes>, Vec<Acl>)> {
+        let mut walk = Walk::new(&self.zk, "/p", WalkOptions { data: true });
+        std::iter::from_fn(|| walk.step().unwrap()).map(|znode| (znode.path, znode.data, znode.acl)).collect()
+    }
+
+    fn paths(&self) -> Vec<String> {
+        self.tree().into_iter().map(|(path, ..)| path).collect()
+    }
+}
+
+fn long_path(number: u32) -> String {
+    format!("/p/large/{number:04}{}", "x".repeat(2000))
+}
+
+#[test]
+fn the_tools_read_a_list_that_exceeds_jute_maxbuffer() {
+    let site = Site::start(&["/p", "/p/large"]);
+    site.create((0..600).map(long_path));
+    assert!(site.run("shell ls /p/large", 0).contains("0599x"));
+    assert!(site.run("du /p", 1).contains("exceeds jute.maxbuffer"));
+    assert!(site.run("prune /p/large --older-than 0s", 0).contains("600 subtrees"));
+    site.run("shell deleteall -b 100 /p/large", 0);
+    assert_eq!(site.paths(), ["/p"]);
+}
+
+#[test]
+fn only_stale_subtrees_are_deleted_and_they_come_back() {
+    let site = Site::start(&["/p", "/p/held", "/p/lock", "/p/lock/a", "/p/old", "/p/old/a", "/p/old/b"]);
+    let zk = site.zk.client();
+    site.run("shell delete /p/old/b", 0);
+    site.zk.wait(zk.create("/p/null", None, &acl(perms::READ), CreateMode::Persistent)).unwrap();
+    site.zk.wait(zk.create("/p/held/e", None, &acl(perms::ALL), CreateMode::Ephemeral)).unwrap();
+    site.run("shell delete /p/lock/a", 0);
+    let before = site.tree();
+    site.run("prune /p --older-than 0s", 0);
+    site.run("prune /p --older-than 0s --apply", 2);
+    site.run("prune /p --older-than 1d --apply --undo undo", 0);
+    assert_eq!(site.tree(), before);
+    site.run(APPLY, 0);
+    assert_eq!(site.paths(), ["/p", "/p/held", "/p/held/e", "/p/lock"]);
+    site.run(&format!("{APPLY} --ignore-deletions"), 0);
+    site.run("prune /p --restore undo", 0);
+    assert_eq!(site.paths(), ["/p", "/p/held", "/p/held/e"]);
+    assert_eq!(site.dir.path().join("undo").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    site.run(RESTORE, 0);
+    site.run(RESTORE, 0);
+    assert_eq!(site.tree(), before);
+    assert!(site.run("shell create -s /p/old/n", 0).contains("n0000000002"));
+}
+
+#[test]
+fn a_run_that_is_killed_inside_a_large_subtree_is_continued_and_undone() {
+    let site = Site::start(&["/p", "/p/a", "/p/large", "/p/z"]);
+    site.create((0..600).map(long_path));
+    let before = site.tree();
+    site.pause_after(&long_path(599)).kill();
+    site.run(APPLY, 0);
+    assert_eq!(site.paths(), ["/p"]);
+    // The server does this to an empty container.
+    site.run("shell delete /p", 0);
+    site.run(RESTORE, 0);
+    assert!(site.tree() == before);
+}
+
+#[test]
+fn subtrees_that_change_during_the_run_stay_whole() {
+    let site = Site::start(&["/p", "/p/w", "/p/w/a", "/p/w/b", "/p/x", "/p/y", "/p/z"]);
+    site.create((0..400).map(|number| format!("/p/{number:03}")));
+    let mut prune = site.pause_after("/p/000");
+    let zk = site.zk.client();
+    site.zk.wait(zk.set("/p/w/a", None, -1)).unwrap();
+    site.zk.wait(zk.set_acl("/p/x", &acl(perms::READ), -1)).unwrap();
+    site.zk.wait(zk.delete("/p/y", -1)).unwrap();
+    site.zk.wait(zk.create("/p/y", None, &acl(perms::ALL), CreateMode::Ephemeral)).unwrap();
+    prune.signal(Signal::CONT);
+    assert_eq!(prune.wait(LIMIT).unwrap().code(), Some(1), "{}", prune.log());
+    assert_eq!(site.paths(), ["/p", "/p/w", "/p/w/a", "/p/w/b", "/p/x", "/p/y"]);
+    site.run(RESTORE, 0);
+    assert_eq!(site.paths().len(), 407);
+}
+
+#[test]
+fn missing_permissions_leave_subtrees_whole_and_are_failures() {
+    let site = Site::start(&["/p", "/p/large", "/p/large/0", "/p/large/0/a", "/p/small", "/p/small/a"]);
+    site.create((0..300).map(long_path));
+    site.run("shell setAcl /p/large/0 world:anyone:r", 0);
+    site.run("shell setAcl /p/small world:anyone:r", 0);
+    let before = site.tree();
+    site.run(APPLY, 1);
+    site.run("shell deleteall /p/small", 1);
+    site.run("shell --dry-run deleteall /p", 2);
+    assert!(site.tree() == before);
+    site.run("shell setAcl -R /p/small world:anyone:c", 1);
+    site.run("prune /p --older-than 0s", 1);
+    site.run("du /p", 2);
+}
