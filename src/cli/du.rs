@@ -2,6 +2,7 @@
 //!
 //! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
 
+use super::connection::ConnectionArgs;
 use super::fault::{CommandError, sanitize};
 use super::tree_args::{TreeArgs, VisitedZnode};
 use crate::cli::output::{self, counted};
@@ -37,9 +38,9 @@ pub(crate) struct DuArgs {
     /// Maximum number of rows in each table
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
     top: usize,
-    /// The jute.maxbuffer limit that your clients and servers use, in bytes
-    #[arg(long, value_name = "BYTES", default_value_t = 0xf_ffff)]
-    max_buffer: u64,
+    /// The jute.maxbuffer limit that your clients and servers use [default: its -D value, or 1048575]
+    #[arg(long, value_name = "BYTES")]
+    max_buffer: Option<u64>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -62,19 +63,21 @@ pub(crate) fn run(args: &DuArgs) -> i32 {
 /// Measures the tree and prints the tables. Returns whether any znode's data or child list is close to
 /// `jute.maxbuffer` or above it.
 fn measure_and_print(args: &DuArgs) -> Result<bool, CommandError> {
+    let property = ConnectionArgs::default().with_settings(None, &args.property).max_buffer()?;
+    let max_buffer = args.max_buffer.unwrap_or(property as u64);
     let mut sizes = Sizes::new(&args.path, args.depth, args.top);
     let forbidden = args.tree.visit(&args.property, &args.path, &mut |seen| {
         sizes.add(seen);
         Ok(())
     })?;
-    sizes.print(args, forbidden)?;
+    sizes.print(args, max_buffer, forbidden)?;
     if forbidden > 0 {
         return Err(CommandError::Refused(format!(
             "{} could not be read because of ACLs: authenticate as the super user to include all znodes",
             counted(forbidden, "znode")
         )));
     }
-    Ok(is_near_max_buffer(sizes.max_bytes, args.max_buffer))
+    Ok(is_near_max_buffer(sizes.max_bytes, max_buffer))
 }
 
 /// The size of one znode's list of children.
@@ -163,7 +166,7 @@ impl Sizes {
         self.max_bytes = self.max_bytes.max(children.reply_bytes());
     }
 
-    fn print(&self, args: &DuArgs, forbidden: u64) -> Result<(), CommandError> {
+    fn print(&self, args: &DuArgs, max_buffer: u64, forbidden: u64) -> Result<(), CommandError> {
         let mut out = output::stdout();
         let rows = largest(&self.descendants, self.max_rows, |below| *below);
         let lists = largest(&self.children, self.max_rows, ChildListSize::reply_bytes);
@@ -176,7 +179,7 @@ impl Sizes {
             );
             let all = json!({ "path": args.path, "znodes": self.total.znodes, "bytes": self.total.bytes,
                 "forbidden": forbidden, "below": below.collect::<Vec<_>>(), "largestData": data.collect::<Vec<_>>(),
-                "longestLists": lists.collect::<Vec<_>>(), "maxBuffer": args.max_buffer });
+                "longestLists": lists.collect::<Vec<_>>(), "maxBuffer": max_buffer });
             writeln!(out, "{all}")?;
             return Ok(());
         }
@@ -186,12 +189,12 @@ impl Sizes {
         for (path, Usage { znodes, bytes }) in rows {
             writeln!(out, "{znodes:>12} {bytes:>14}  below {}", sanitize(path))?;
         }
-        let mark = |size: u64| match size > args.max_buffer {
+        let mark = |size: u64| match size > max_buffer {
             true => "  exceeds jute.maxbuffer",
-            false if is_near_max_buffer(size, args.max_buffer) => "  close to jute.maxbuffer",
+            false if is_near_max_buffer(size, max_buffer) => "  close to jute.maxbuffer",
             false => "",
         };
-        writeln!(out, "\nlargest znodes by data size in bytes (jute.maxbuffer is {}):", args.max_buffer)?;
+        writeln!(out, "\nlargest znodes by data size in bytes (jute.maxbuffer is {max_buffer}):")?;
         for (size, path) in &self.largest_data {
             writeln!(out, "{size:>27}  {}{}", sanitize(path), mark(*size))?;
         }

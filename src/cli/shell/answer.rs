@@ -63,8 +63,13 @@ pub(crate) struct ShellPrinter {
 }
 
 impl ShellPrinter {
-    /// Prints one item. Write errors are ignored, so a closed pipe does not make the command fail.
+    /// Prints one item. Write errors are ignored.
     pub(crate) fn print(self, answer: &ShellOutput) {
+        let _ = self.try_print(answer);
+    }
+
+    /// Prints one item, and fails if standard output cannot be written.
+    pub(crate) fn try_print(self, answer: &ShellOutput) -> std::io::Result<()> {
         // Data that is piped to a program must arrive unchanged, so it bypasses `render`. That method escapes
         // control characters, and returns a `String`, which cannot hold invalid UTF-8.
         if let ShellOutput::Data(Some(data), DataFormat::Plain, stat) = answer
@@ -72,12 +77,11 @@ impl ShellPrinter {
             && Destination::of_stdout() == Destination::Program
         {
             let mut out = Destination::Program.stdout();
-            let _ = out.write_all(data).and_then(|()| write!(out, "\n{}", stat_text(stat.as_ref())));
-            return;
+            return out.write_all(data).and_then(|()| write!(out, "\n{}", stat_text(stat.as_ref())));
         }
         let (out, err) = self.render(answer);
-        let _ = output::stdout().write_all(out.as_bytes());
         let _ = output::stderr().write_all(err.as_bytes());
+        output::stdout().write_all(out.as_bytes())
     }
 
     /// Returns the text for standard output and the text for standard error.

@@ -23,12 +23,14 @@ mod walk;
 mod watching;
 mod writes;
 
+use crate::cli::output::report_write_error;
 use crate::client::{Client, ClientError};
 use crate::limits::SHELL_SETTLE_MS;
 use answer::{ShellError, ShellOutput, ShellPrinter};
 use link::{EventPrinter, ShellSession};
 pub(super) use startup::EXAMPLES;
 use startup::ShellOptions;
+use std::cell::Cell;
 use std::future::Future;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -61,6 +63,8 @@ pub(crate) struct Shell {
     count: usize,
     /// Exit code of the last command.
     exit: i32,
+    /// Whether a result could not be written, as on a full disk.
+    has_lost_output: Cell<bool>,
 }
 
 /// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
@@ -104,7 +108,7 @@ pub(crate) fn run(args: &[String]) -> i32 {
         }
         None => interactive::run(&mut shell),
     }
-    shell.exit
+    shell.exit.max(i32::from(shell.has_lost_output.get()))
 }
 
 /// Parses a line as the shell would, without executing it. Returns the words of the command without its
@@ -138,6 +142,7 @@ impl Shell {
             history: Vec::new(),
             count: 0,
             exit: 0,
+            has_lost_output: Cell::new(false),
         })
     }
 
@@ -174,7 +179,10 @@ impl Shell {
     }
 
     fn print(&self, answer: ShellOutput) {
-        self.printer.print(&answer);
+        let written = self.printer.try_print(&answer);
+        if !self.has_lost_output.get() {
+            self.has_lost_output.set(report_write_error("shell", written));
+        }
     }
 
     /// Prints why a part of the current command was not carried out, and makes its exit code 1.

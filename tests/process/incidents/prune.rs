@@ -99,6 +99,9 @@ fn the_tools_read_a_list_that_exceeds_jute_maxbuffer() {
     assert!(site.run("shell ls /p/large", 0).contains("0599x"));
     assert!(site.run("du /p", 1).contains("exceeds jute.maxbuffer"));
     assert!(site.run("prune /p/large --older-than 0s", 0).contains("600 subtrees"));
+    site.run("du /p -Djute.maxbuffer=16000000", 0);
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    assert_eq!(site.command("shell ls /p").stdout(full).status().unwrap().code(), Some(1));
     site.run("shell deleteall -b 100 /p/large", 0);
     assert_eq!(site.paths(), ["/p"]);
 }
