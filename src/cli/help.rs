@@ -10,7 +10,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Server", &["serve", "container", "status", "transfer", "promote"]),
     ("Data", &["shell", "du", "diff", "prune"]),
     ("Security", &["acl", "doctor", "audit", "rescue"]),
-    ("Backup and repair", &["backup", "restore", "resolve", "fsck", "dump", "txnlog", "purge"]),
+    ("Backup and repair", &["backup", "restore", "undelete", "resolve", "fsck", "dump", "txnlog", "purge"]),
 ];
 
 /// Returns `command` with a help template that lists its subcommands in groups.

@@ -23,6 +23,7 @@ pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod connection;
 pub(crate) mod container;
+mod deletions;
 pub(crate) mod diff;
 pub(crate) mod directories;
 pub(crate) mod doctor;
@@ -37,11 +38,13 @@ mod help;
 pub(crate) mod init;
 pub(crate) mod keys;
 pub(crate) mod logging;
+mod pacer;
 pub(crate) mod point_in_time;
 pub mod progress;
 pub(crate) mod promote;
 mod prune;
 pub(crate) mod purge;
+mod recreate;
 #[cfg(test)]
 mod released;
 pub(crate) mod rescue;
@@ -55,6 +58,7 @@ pub(crate) mod status;
 pub(crate) mod transfer;
 pub(crate) mod tree_args;
 pub(crate) mod txnlog;
+mod undelete;
 pub mod walking;
 
 use std::path::Path;
@@ -139,6 +143,7 @@ enum Command {
   oxkeeper txnlog version-2/log.100000001
   oxkeeper txnlog -c -z 0x1000000ff version-2/log.100000001")]
     Txnlog(RawArgs),
+    Undelete(Box<undelete::UndeleteArgs>),
 }
 
 impl Command {
@@ -179,6 +184,7 @@ impl Command {
             Command::Status(args) => status::run(args),
             Command::Transfer(args) => transfer::run(args),
             Command::Txnlog(raw) => txnlog::run(&raw.words),
+            Command::Undelete(args) => undelete::run(args),
         }
     }
 }

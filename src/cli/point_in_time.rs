@@ -94,6 +94,8 @@ pub(crate) trait ZnodeSelector {
     fn is_affected_by(&self, path: &str) -> bool;
     /// Receives a znode that is not selected, in the state that it has in the snapshot.
     fn visit_unselected(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String>;
+    /// Receives each transaction that affects selected znodes, and the tree to which it is about to be applied.
+    fn before_apply(&mut self, _tree: &Tree, _record: &Record) {}
 }
 
 /// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid of the last
@@ -127,6 +129,7 @@ pub(crate) fn rebuild<D: Disk, W: ZnodeSelector>(
         let record = txn::decode(step.entry.bytes)
             .map_err(|e| StorageError::damage(&path, step.entry.offset, Some(zxid), e.to_string()))?;
         if let Some(record) = filter_record(record, wanted) {
+            wanted.before_apply(&tree, &record);
             tree.apply(&record.header, &record.txn, &mut Changes::default());
         }
         (last, applied) = (zxid, applied + 1);
@@ -177,7 +180,13 @@ fn filter_record<W: ZnodeSelector>(record: Record, wanted: &W) -> Option<Record>
         Txn::CloseSession { paths } => Txn::CloseSession {
             paths: paths.map(|all| all.into_iter().filter(|path| wanted.is_affected_by(path)).collect()),
         },
-        other => {
+        Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error { .. } => return None,
+        other @ (Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }) => {
             if !changed_path(&other).is_some_and(|path| wanted.is_affected_by(path)) {
                 return None;
             }
@@ -193,7 +202,11 @@ fn changed_path(txn: &Txn) -> Option<&str> {
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => Some(&c.path),
         Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => Some(path),
-        _ => None,
+        Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. }
+        | Txn::Multi(_) => None,
     }
 }
 
@@ -285,7 +298,13 @@ impl TouchedPaths {
                     self.closed_without_paths.insert(session);
                 }
             }
-            other => {
+            Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error { .. } => {}
+            other @ (Txn::Create(_)
+            | Txn::CreateTtl(..)
+            | Txn::CreateContainer(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }) => {
                 if let Some(path) = changed_path(other) {
                     self.add(path);
                 }

@@ -64,8 +64,44 @@ pub(crate) const RESTORE_BATCH_BYTES: usize = 256 << 10;
 /// and the audit log.
 pub(crate) const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
 
-/// Maximum number of steps by which one multi advances a sequence counter.
-pub(crate) const RESTORE_SEQUENCE_BATCH: usize = 500;
+/// Maximum number of attempts to restore one batch of znodes. Together they outlast an election.
+pub(crate) const RESTORE_ATTEMPTS: usize = 30;
+
+/// The pause before a batch is sent again after a lost connection, in milliseconds.
+pub(crate) const RESTORE_RETRY_MS: u64 = 500;
+
+/// Number of refused znodes after which a restore stops. So many refusals have a common cause, and each adds a
+/// record to the transaction log.
+pub(crate) const RESTORE_REFUSALS: usize = 100;
+
+/// Default of `--rate` for bulk writes, in operations per second. A million znodes take 200 seconds.
+pub(crate) const BULK_WRITE_RATE: u32 = 5_000;
+
+/// Number of batches into which one second of bulk writes is divided. Smaller batches delay other clients
+/// less, but each costs a sync of the log.
+pub(crate) const BULK_BATCHES_PER_SECOND: usize = 100;
+
+/// The longest pause within one series of deletes, in milliseconds. It covers an election and a reconnect.
+pub(crate) const DELETION_PAUSE_MS: i64 = 60_000;
+
+/// The longest time between two attempts at the same recursive delete, in milliseconds. An operator may have
+/// to obtain other credentials in between.
+pub(crate) const DELETION_RETRY_MS: i64 = 3_600_000;
+
+/// Number of deletes in a series that indicates a recursive delete even by an application, whose routine
+/// deletes alternate with creates.
+pub(crate) const DELETION_WRITER_ZNODES: usize = 100;
+
+/// Number of single deletes that indicates a recursive delete if the session writes nothing else. An operator
+/// rarely types so many.
+pub(crate) const DELETION_BULK_ZNODES: usize = 10;
+
+/// Number of series of deletes that a search of the log retains, preferring recursive and recent ones. They
+/// take a few megabytes.
+pub(crate) const DELETIONS_KEPT: usize = 10_000;
+
+/// Maximum length of each list in the plan of `undelete`, so that the plan fits on a screen.
+pub(crate) const UNDELETE_LISTED: usize = 10;
 
 /// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
 pub(crate) const DIFF_RUN_BYTES: usize = 12 << 20;

@@ -21,6 +21,7 @@ pub(crate) mod folder;
 pub(crate) mod manifest;
 pub mod open;
 pub(crate) mod plan;
+pub(crate) mod source;
 pub(crate) mod tar;
 pub mod verify;
 pub(crate) mod walk;

@@ -11,9 +11,11 @@
 //! * The plan keeps its files open, so a concurrent purge cannot remove data before it has been copied.
 
 use super::checksum::{CopyThrottle, MemberHasher, copy};
+use super::disk::MemberLocation;
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
 use super::walk::{WalkedRecord, walk};
 use crate::cli::fault::CommandError;
+use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
 use crate::storage::log::follows;
@@ -49,6 +51,12 @@ impl<D: Disk> PlannedMember<D> {
     /// Returns the length that the member will have in the archive.
     pub(crate) fn size(&self) -> u64 {
         self.head.len() as u64 + self.extents.iter().map(|(_, len)| len).sum::<u64>()
+    }
+
+    /// Returns the server's file up to the end of the member, for reading it in place.
+    pub(super) fn location(&self) -> MemberLocation {
+        let len = self.extents.last().map_or(0, |(at, len)| at + len);
+        MemberLocation { file: self.path.clone(), at: 0, len }
     }
 
     /// Passes the member's bytes to `to`, and returns its checksums.
@@ -115,7 +123,7 @@ pub(crate) fn full<D: Disk>(
     let mut notices = Vec::new();
     let snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
     let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
-    let mut taken = plan_logs(disk, dirs, oldest, None, pace)?;
+    let mut taken = plan_logs(disk, dirs, oldest, None, pace, &mut Progress::silent())?;
     taken.notices.splice(0..0, notices);
     let plan = BackupPlan { snapshots, ..taken };
     // A snapshot is fuzzy: it may contain effects of transactions after its own zxid. It can only be restored
@@ -128,6 +136,37 @@ pub(crate) fn full<D: Disk>(
              snapshot was still being written; run the backup again"
         ))),
         _ => Ok(plan),
+    }
+}
+
+/// Plans every snapshot from which the log continues intact to its end, and that log.
+///
+/// A member that has received a snapshot from its leader has a gap in its older logs, which must not make the
+/// recent history unusable.
+pub(super) fn longest_history<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    progress: &mut Progress,
+) -> Result<BackupPlan<D>, CommandError> {
+    let mut pace = CopyThrottle::new(None);
+    let mut notices = Vec::new();
+    let mut snapshots = plan_snapshots(disk, dirs, true, &mut pace, &mut notices)?;
+    loop {
+        let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
+        match plan_logs(disk, dirs, oldest, None, &mut pace, progress) {
+            Ok(mut plan) => {
+                plan.notices.extend(notices);
+                return Ok(BackupPlan { snapshots, ..plan });
+            }
+            Err(CommandError::Storage(e)) if e.kind == StorageErrorKind::Damage && snapshots.len() > 1 => {
+                notices.push(format!(
+                    "skipped snapshot {oldest}, because the log after it is incomplete: {}",
+                    e.message
+                ));
+                snapshots.remove(0);
+            }
+            Err(e) => return Err(e),
+        }
     }
 }
 
@@ -150,7 +189,7 @@ pub(crate) fn incremental<D: Disk>(
     let mut notices = Vec::new();
     let mut newest =
         if from_scratch { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
-    let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
+    let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
     // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
     // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
     // in its log or as the zxid of a snapshot.
@@ -170,7 +209,7 @@ pub(crate) fn incremental<D: Disk>(
     if !from_scratch && (gap || plan.logs.is_empty() && newer()?) {
         newest = plan_snapshots(disk, dirs, false, pace, &mut notices)?;
         // Plan the log again, because it must be read after the snapshot.
-        plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
+        plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
     }
     plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
     plan.notices.extend(notices);
@@ -292,6 +331,7 @@ fn plan_logs<D: Disk>(
     after: Zxid,
     known: Option<PreviousBackup>,
     pace: &mut CopyThrottle,
+    progress: &mut Progress,
 ) -> Result<BackupPlan<D>, CommandError> {
     let all = names::logs(disk, &dirs.log())?;
     let segments = names::logs_after(&all, after).to_vec();
@@ -309,9 +349,12 @@ fn plan_logs<D: Disk>(
         done: Vec::new(),
         digest: None,
     };
+    let mut verified = 0;
     let end = walk(disk, &segments, after, &mut |step| {
         pace.consume(step.entry.bytes.len() + FRAME);
         taking.step(step, &segments)?;
+        verified += 1;
+        progress.count(verified, "transactions");
         Ok(ControlFlow::Continue(()))
     })?;
     if let (Some(Some(newest)), Some(log)) = (files.last_mut(), segments.last()) {

@@ -1,17 +1,15 @@
 //! What all kinds of backup share: the source, the planning and the summary.
 
 use std::io::Write;
-use std::path::PathBuf;
 
 use super::age::BackupStart;
 use crate::cli::archive::CopyThrottle;
-use crate::cli::archive::manifest::{Manifest, Source};
+use crate::cli::archive::manifest::Manifest;
 use crate::cli::archive::plan::{self, BackupPlan, PreviousBackup};
+use crate::cli::archive::source::{plan_with_retries, read_source};
 use crate::cli::fault::CommandError;
-use crate::disk::Disk as _;
-use crate::limits::{BACKUP_ATTEMPTS, SMALL_FILE_BYTES};
 use crate::os::disk::RealDisk;
-use crate::storage::{Dirs, names};
+use crate::storage::Dirs;
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 
@@ -72,46 +70,5 @@ impl Outcome {
         let from = self.manifest.snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
         writeln!(out, "the backup covers zxids {from} to {}", self.manifest.last())?;
         Ok(())
-    }
-}
-
-/// Calls `plan`, and retries if it fails during a purge.
-///
-/// The server may purge a file while `plan` is reading it. If the oldest log and the oldest snapshot are the
-/// same as before the attempt, nothing was purged. The failure then has another cause and is returned at
-/// once.
-fn plan_with_retries(
-    disk: &RealDisk,
-    dirs: &Dirs,
-    plan: &mut dyn FnMut() -> Result<BackupPlan<RealDisk>, CommandError>,
-) -> Result<BackupPlan<RealDisk>, CommandError> {
-    for _ in 1..BACKUP_ATTEMPTS {
-        let before = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
-        let snapshots = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
-        match plan() {
-            Ok(plan) => return Ok(plan),
-            Err(e) => {
-                let logs_now = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
-                let snapshots_now = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
-                if (logs_now, snapshots_now) == (before, snapshots) {
-                    return Err(e);
-                }
-            }
-        }
-    }
-    plan()
-}
-
-/// Reads the server's `myid` and epoch files for the manifest. A file that is missing or invalid is omitted.
-fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
-    let line = |path: PathBuf| {
-        let bytes = disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
-        Some(String::from_utf8_lossy(&bytes).lines().next()?.trim().to_owned())
-    };
-    let epoch = |name: &str| line(dirs.snap().join(name))?.parse().ok();
-    Source {
-        myid: line(dirs.data().join("myid")).filter(|id| id.parse::<u64>().is_ok()),
-        current_epoch: epoch("currentEpoch"),
-        accepted_epoch: epoch("acceptedEpoch"),
     }
 }

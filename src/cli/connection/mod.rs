@@ -45,7 +45,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options that select the servers and how to connect to them.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 pub(crate) struct ConnectionArgs {
     /// Comma-separated server addresses [default: the members in --config, or localhost:2181]
     #[arg(long, value_name = "HOST:PORT", help_heading = HEADING)]
@@ -92,6 +92,11 @@ impl ConnectionArgs {
         properties: &[String],
     ) -> Result<ConnectionConfig, ClientError> {
         self.with_settings(None, properties).load(config)
+    }
+
+    /// Returns whether any of the options was given.
+    pub(crate) fn is_given(&self) -> bool {
+        *self != ConnectionArgs::default()
     }
 
     /// Returns whether the options explicitly request TLS.

@@ -10,18 +10,19 @@
 
 pub(super) mod directory;
 mod older;
-mod point;
-mod sequence;
+pub(super) mod point;
+pub(super) mod sequence;
 pub(super) mod staging;
-mod subtree;
+pub(super) mod subtree;
 mod whole;
 
-use super::archive::{CopyThrottle, open, verify};
+use super::archive::source;
 use super::connection::ConnectionArgs;
+use super::deletions;
 use super::directories::DataArgs;
 use super::fault::CommandError;
 use super::progress::Progress;
-use crate::limits::RESTORE_SEQUENCE_STEPS;
+use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS};
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use clap::Args;
@@ -30,6 +31,10 @@ use std::path::PathBuf;
 
 /// Exit code of a restore that failed or was incomplete.
 const FAILED: i32 = 1;
+
+/// The options that conflict with `--subtree`. If one is present, clap waives `requires = "subtree"`, so the
+/// options of a subtree restore have to conflict with them too.
+const DIRECTORY_ONLY: [&str; 4] = ["accept_older", "force", "myid", "epoch"];
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,9 +50,12 @@ Examples:
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct RestoreArgs {
-    /// The archive to restore from: a directory or tar file written by oxkeeper backup
+    /// A directory or tar file written by oxkeeper backup, or the dataDir of a server, which may be running
     #[arg(long, value_name = "ARCHIVE", required_unless_present = "accept_older")]
     pub from: Option<PathBuf>,
+    /// The dataLogDir that belongs to the dataDir in --from, if it is a separate directory
+    #[arg(long, value_name = "DIR", conflicts_with = "accept_older")]
+    from_log_dir: Option<PathBuf>,
     /// Accept an older snapshot that another tool has copied into version-2; run this on every member
     #[arg(long, conflicts_with_all = ["from", "at", "before", "subtree", "force", "myid"])]
     accept_older: bool,
@@ -74,15 +82,20 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "PATH")]
     subtree: Option<String>,
     /// Restore the subtree to this path instead of its original path
-    #[arg(long, value_name = "PATH", requires = "subtree")]
+    #[arg(long, value_name = "PATH", requires = "subtree", conflicts_with_all = DIRECTORY_ONLY)]
     to: Option<String>,
     /// Overwrite the data and ACL of existing znodes that differ from the backup, instead of leaving them
     /// unchanged
-    #[arg(long, requires = "subtree")]
+    #[arg(long, requires = "subtree", conflicts_with_all = DIRECTORY_ONLY)]
     overwrite: bool,
     /// Create and delete at most this many znodes to advance the counters of sequential znodes
-    #[arg(long, value_name = "N", requires = "subtree", default_value_t = RESTORE_SEQUENCE_STEPS)]
+    #[arg(long, value_name = "N", requires = "subtree", conflicts_with_all = DIRECTORY_ONLY)]
+    #[arg(default_value_t = RESTORE_SEQUENCE_STEPS)]
     sequence_steps: u64,
+    /// Write at most this many znodes per second; 0 means no limit
+    #[arg(long, value_name = "N", requires = "subtree", conflicts_with_all = DIRECTORY_ONLY)]
+    #[arg(default_value_t = BULK_WRITE_RATE)]
+    rate: u32,
     /// Print what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -105,6 +118,13 @@ pub(crate) fn run(args: &RestoreArgs) -> i32 {
 
 /// Returns whether everything was restored.
 fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
+    if args.subtree.is_none() && (args.connection.is_given() || !args.property.is_empty()) {
+        return Err(CommandError::Usage(
+            "the connection options need --subtree; add it to restore into a running ensemble, or remove \
+             them to restore a data directory"
+                .into(),
+        ));
+    }
     // The argument parser allows `--from` to be absent only with `--accept-older`.
     let Some(from) = &args.from else {
         return older::accept(args).map(|()| true);
@@ -124,12 +144,21 @@ fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
         ));
     }
     let disk = RealDisk::new();
-    let archive = open(&disk, from)?;
     let mut progress = Progress::on_terminal();
-    verify::verify(&archive, &mut CopyThrottle::new(None), &mut progress)?;
+    let archive = source::open_verified(&disk, from, args.from_log_dir.as_deref(), &mut progress)?;
     let point = point::find(&archive, args.before.unwrap_or(args.at))?;
     let when = point.time.map(|t| format!(", {}", rfc3339(t))).unwrap_or_default();
     println!("restore point: {}{when}", point.zxid);
+    if point.zxid < archive.manifest.last() {
+        let all = deletions::scan(&archive, args.subtree.as_deref().unwrap_or("/"), &mut progress)?;
+        if let Some(deletion) = deletions::in_progress_at(&all, point.zxid) {
+            println!(
+                "warning: this point is in the middle of a deletion ({deletion}), so some of those znodes are \
+                 already missing; to get all of them, use --before {}, or oxkeeper undelete",
+                deletion.first.zxid
+            );
+        }
+    }
     match &args.subtree {
         Some(subtree) => subtree::restore(args, subtree, &archive, &point, &mut progress),
         None => whole::restore(args, &disk, &archive, &point, &mut progress).map(|()| true),

@@ -11,21 +11,24 @@
 
 use crate::cli::fault::CommandError;
 use crate::cli::output::counted;
+use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
+use crate::cli::recreate::{RecreateOptions, acl_bytes};
 use crate::client::{Blocking, ClientError, MultiOperation};
-use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_SEQUENCE_BATCH};
-use crate::tree::NodeView;
+use crate::limits::RESTORE_BATCH_BYTES;
+use crate::tree::{AclList, NodeView};
 use crate::types::{CreateMode, Owner, Stat};
+use serde::Serialize;
 
 /// The name of the child that is created and deleted.
 const FILLER: &str = "oxkeeper-restore-sequence";
 
 /// A znode's sequence counter that may have to be advanced, because its value in the backup is higher than
 /// the number of children that are restored.
-pub(crate) struct SequenceCounter<'t> {
+pub(crate) struct SequenceCounter {
     /// The path of the znode in the ensemble.
     path: String,
-    node: NodeView<'t>,
+    acl: AclList,
     /// The value of the counter in the backup.
     wanted: u64,
     /// The number of the znode's children that are restored.
@@ -35,21 +38,60 @@ pub(crate) struct SequenceCounter<'t> {
     is_in_use: bool,
 }
 
-impl<'t> SequenceCounter<'t> {
+impl SequenceCounter {
     /// Returns the counter of `node`, which is restored to `path`, or `None` if recreating its children is
     /// enough to restore the counter.
-    pub(crate) fn of(path: &str, node: NodeView<'t>) -> Option<SequenceCounter<'t>> {
-        // The persisted `cversion` counts only creates, unlike the one that clients see.
-        let wanted = u64::try_from(node.persisted().cversion).ok()?;
+    pub(crate) fn of(path: &str, node: NodeView<'_>) -> Option<SequenceCounter> {
         let is_left_out = |child: &NodeView<'_>| {
             matches!(child.owner(), Owner::Session(_)) || (child.name() == "zookeeper" && node.path() == "/")
         };
-        let restored = node.children_from(0).filter(|child| !is_left_out(child)).count() as u64;
-        (wanted > restored).then(|| {
-            let is_in_use = node.children().any(has_sequence_number);
-            SequenceCounter { path: path.to_owned(), node, wanted, restored, is_in_use }
+        let children = ChildSummary {
+            restored: node.children_from(0).filter(|child| !is_left_out(child)).count() as u64,
+            has_sequential: node.children().any(has_sequence_number),
+        };
+        SequenceCounter::new(path, node.acl(), node.persisted().cversion, children)
+    }
+
+    /// Like [`SequenceCounter::of`], for a znode that is not in a tree. `cversion` is the persisted value,
+    /// which counts only creates, unlike the one that clients see.
+    pub(crate) fn new(
+        path: &str,
+        acl: &AclList,
+        cversion: i32,
+        children: ChildSummary,
+    ) -> Option<SequenceCounter> {
+        let wanted = u64::try_from(cversion).ok()?;
+        let ChildSummary { restored, has_sequential: is_in_use } = children;
+        (wanted > restored).then(|| SequenceCounter {
+            path: path.to_owned(),
+            acl: acl.clone(),
+            wanted,
+            restored,
+            is_in_use,
         })
     }
+}
+
+/// The facts about a znode's children that matter for its counter.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ChildSummary {
+    restored: u64,
+    has_sequential: bool,
+}
+
+impl ChildSummary {
+    /// Adds a child that is restored.
+    pub(crate) fn add(&mut self, name: &str) {
+        self.restored += 1;
+        self.has_sequential |= has_sequence_number(name);
+    }
+}
+
+/// The number of counters with each outcome.
+#[derive(Default, Serialize)]
+pub(crate) struct CounterCounts {
+    pub advanced: u64,
+    pub too_low: u64,
 }
 
 /// The reason why a counter could not be advanced to its value in the backup.
@@ -67,62 +109,61 @@ enum AdvanceError {
 
 /// Advances sequence counters, using at most `steps_left` steps for all of them together.
 pub(crate) struct CounterAdvancer<'a> {
-    pub session: &'a Blocking,
-    pub steps_left: u64,
-    pub dry_run: bool,
+    session: &'a Blocking,
+    steps_left: u64,
+    options: RecreateOptions,
+    pacer: Pacer,
 }
 
-impl CounterAdvancer<'_> {
-    /// Advances each counter that is lower than in the backup. Returns `false` if the counter of a znode with
-    /// sequential children remains too low.
+impl<'a> CounterAdvancer<'a> {
+    pub(crate) fn new(session: &'a Blocking, steps: u64, options: RecreateOptions) -> CounterAdvancer<'a> {
+        CounterAdvancer { session, steps_left: steps, options, pacer: Pacer::new(options.rate) }
+    }
+
+    /// Advances each counter that is lower than in the backup.
     pub(crate) fn advance_all(
         mut self,
-        mut counters: Vec<SequenceCounter<'_>>,
+        mut counters: Vec<SequenceCounter>,
         progress: &mut Progress,
-    ) -> Result<bool, CommandError> {
+    ) -> Result<CounterCounts, CommandError> {
         // The number of steps is limited, so start with the counters that are in use. Among those, take the
         // ones that need the fewest steps first, so that as many as possible are restored.
         counters.sort_by_key(|counter| (!counter.is_in_use, counter.wanted - counter.restored));
-        let mut advanced = 0u64;
-        let mut is_complete = true;
+        let mut counts = CounterCounts::default();
         for counter in &counters {
-            let steps = counter.wanted.saturating_sub(self.current(counter)?);
-            if steps == 0 {
-                continue;
-            }
-            let path = counter.path.escape_debug();
-            match self.advance_one(counter, steps, progress)? {
+            let outcome = match self.current(counter) {
+                Ok(current) if current >= counter.wanted => continue,
+                Ok(current) => self.advance_one(counter, counter.wanted - current, progress)?,
+                Err(e @ ClientError::Refused { .. }) => Err(AdvanceError::Refused(e)),
+                Err(e) => return Err(e.into()),
+            };
+            let action = format!(
+                "advance the sequence counter of {} to {}",
+                counter.path.escape_debug(),
+                counter.wanted
+            );
+            match outcome {
                 Ok(()) => {
-                    advanced += 1;
-                    if self.dry_run {
-                        println!("advance the sequence counter of {path} to {}", counter.wanted);
+                    counts.advanced += 1;
+                    if self.options.dry_run && !self.options.quiet {
+                        println!("{action}");
                     }
                 }
                 Err(obstacle) => {
-                    let level = if counter.is_in_use { "error" } else { "note" };
-                    println!(
-                        "{level}: cannot advance the sequence counter of {path} to {}: {obstacle}",
-                        counter.wanted
-                    );
-                    is_complete &= !counter.is_in_use;
+                    counts.too_low += 1;
+                    eprintln!("error: cannot {action}: {obstacle}");
                 }
             }
         }
-        if advanced > 0 {
-            println!(
-                "sequence counters {}advanced: {advanced}",
-                if self.dry_run { "that would be " } else { "" }
-            );
-        }
-        Ok(is_complete)
+        Ok(counts)
     }
 
     /// Returns the value that the counter has in the ensemble after the children have been restored.
-    fn current(&self, counter: &SequenceCounter<'_>) -> Result<u64, CommandError> {
+    fn current(&self, counter: &SequenceCounter) -> Result<u64, ClientError> {
         let stat = self.session.wait(self.session.client().exists(&counter.path, false))?;
         Ok(match stat {
             // A dry run has not created the children, but a real run would have counted each of them.
-            _ if self.dry_run => stat.map_or(0, |stat| counter_of(&stat)).max(counter.restored),
+            _ if self.options.dry_run => stat.map_or(0, |stat| counter_of(&stat)).max(counter.restored),
             Some(stat) => counter_of(&stat),
             // The znode has been deleted in the meantime, as happens to an empty container. There is nothing
             // to advance.
@@ -134,17 +175,18 @@ impl CounterAdvancer<'_> {
     /// only this znode.
     fn advance_one(
         &mut self,
-        counter: &SequenceCounter<'_>,
+        counter: &SequenceCounter,
         steps: u64,
         progress: &mut Progress,
     ) -> Result<Result<(), AdvanceError>, CommandError> {
         let Some(steps_left) = self.steps_left.checked_sub(steps) else {
             return Ok(Err(AdvanceError::TooManySteps(steps)));
         };
-        let batch = batch(counter, steps);
-        let mut done = if self.dry_run { steps } else { 0 };
+        let batch = batch(counter, steps.min(self.pacer.batch_len().div_ceil(2) as u64));
+        let mut done = if self.options.dry_run { steps } else { 0 };
         while done < steps {
             let count = (steps - done).min(batch.len() as u64 / 2);
+            self.pacer.wait(2 * count as usize);
             match self.session.wait(self.session.client().multi(&batch[..2 * count as usize])) {
                 Ok(_) => done += count,
                 Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => {
@@ -160,12 +202,11 @@ impl CounterAdvancer<'_> {
 }
 
 /// Returns the operations for `steps` steps, or for as many steps as fit into one multi if that is fewer.
-fn batch(counter: &SequenceCounter<'_>, steps: u64) -> Vec<MultiOperation> {
+fn batch(counter: &SequenceCounter, steps: u64) -> Vec<MultiOperation> {
     let path = format!("{}/{FILLER}", counter.path.trim_end_matches('/'));
     // Use the parent's ACL, because the ensemble is known to accept it.
-    let acl = counter.node.acl().to_vec();
-    let acl_bytes: usize = acl.iter().map(|entry| entry.id.scheme.len() + entry.id.id.len() + 12).sum();
-    let fitting = (RESTORE_BATCH_BYTES / (2 * path.len() + acl_bytes + 100)).clamp(1, RESTORE_SEQUENCE_BATCH);
+    let acl = counter.acl.to_vec();
+    let fitting = (RESTORE_BATCH_BYTES / (2 * path.len() + acl_bytes(&acl) + 100)).max(1);
     let create = MultiOperation::Create {
         path: path.clone(),
         data: None,

@@ -217,7 +217,8 @@ fn copy_member(
         progress.set_offset(at);
         file.append(bytes)
     })?;
-    if len == member.size && sums.finish(member.name.clone()) != *member {
+    // The files of a data directory have no checksums in the manifest.
+    if !member.sha256.is_empty() && len == member.size && sums.finish(member.name.clone()) != *member {
         return Err(CommandError::archive(&member.name, 0, "the file changed while it was being read"));
     }
     file.finish()

@@ -91,6 +91,8 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
         (format!("diff {second} {second} --config {{config}}"), ""),
         (format!("backup --config {{config}} --to {home}/backup"), ""),
         (format!("restore --from {home}/backup --subtree /a --to /b --config {{config}}"), "created"),
+        ("shell --config {config} deleteall /b".to_owned(), ""),
+        ("undelete /b --apply --config {config}".to_owned(), "znodes created: 1"),
     ] {
         let output = succeeds(&group, &line);
         assert!(output.contains(expected), "{line}: {output}");

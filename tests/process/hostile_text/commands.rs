@@ -45,6 +45,7 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("restore --from @backup --subtree {znode} --to {znode}/copy --dry-run --server {server}", ClientText),
     ("status {config}", Other),
     ("txnlog {log}", ClientText),
+    ("undelete {znode} --data-dir {data} --server {server}", Other),
 ];
 
 /// Commands that read only the operator's own files and the state of the members.

@@ -2,3 +2,4 @@
 
 mod exits;
 mod prune;
+mod undelete;

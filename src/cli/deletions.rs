@@ -1,0 +1,356 @@
+//! Finds recursive deletes in the transaction log.
+//!
+//! The protocol has no recursive delete. A client deletes the descendants first, singly or in multis, and the
+//! root last. The log therefore shows only series of deletes by one session, which this module calls
+//! *deletions*. A `deleteall` that failed and was repeated consists of several deletions, and an application's
+//! routine deletes form deletions too. [`attempts`] joins those that clearly belong together, and
+//! [`doubtful`] finds those about which the operator has to decide.
+//!
+//! # Invariants
+//!
+//! * The writes of a restore are never a deletion, so an interrupted `undelete` finds the same ones again.
+
+use super::archive::Archive;
+use super::archive::verify::log_file;
+use super::archive::walk::walk;
+use super::fault::{CommandError, sanitize};
+use super::output::counted;
+use super::progress::Progress;
+use crate::disk::Disk;
+use crate::limits::{
+    DELETION_BULK_ZNODES, DELETION_PAUSE_MS, DELETION_RETRY_MS, DELETION_WRITER_ZNODES, DELETIONS_KEPT,
+};
+use crate::storage::StorageError;
+use crate::txn::{self, Txn, TxnHeader, kind};
+use crate::types::Zxid;
+use crate::types::java::rfc3339;
+use crate::types::path::{is_at_or_below, split};
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::fmt;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+/// A series of deletes by one session within the subtree that was searched.
+pub(crate) struct Deletion {
+    pub first: TxnHeader,
+    pub last: TxnHeader,
+    pub znodes: usize,
+    /// The closest path that all deleted znodes are at or below.
+    pub scope: String,
+    /// Whether the series may have begun before the available log does.
+    pub may_be_truncated: bool,
+    extent: Extent,
+    largest_batch: usize,
+    /// Whether the session had also written to the subtree, as an application does.
+    is_by_writer: bool,
+}
+
+/// What a deletion had removed when it ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    /// Some descendants of its scope.
+    Partial,
+    /// Its scope, which is below the root of the search.
+    Branch,
+    /// The root of the search.
+    Root,
+}
+
+impl Deletion {
+    /// Returns whether the transaction is in this series.
+    pub(crate) fn contains(&self, header: &TxnHeader) -> bool {
+        header.client_id == self.first.client_id && (self.first.zxid..=self.last.zxid).contains(&header.zxid)
+    }
+
+    /// Returns whether this looks like a recursive delete, as opposed to an application's routine work.
+    fn is_recursive(&self) -> bool {
+        self.extent == Extent::Root
+            || self.znodes >= DELETION_WRITER_ZNODES
+            || (!self.is_by_writer && (self.largest_batch > 1 || self.znodes >= DELETION_BULK_ZNODES))
+    }
+
+    fn is_shortly_before(&self, later: &Deletion) -> bool {
+        later.first.time.saturating_sub(self.last.time) <= DELETION_RETRY_MS
+    }
+
+    fn is_continued_by(&self, header: &TxnHeader, effects: &Effects<'_>) -> bool {
+        // A client that deletes in batches starts with a full one.
+        let starts_batches = self.largest_batch == 1 && effects.deleted.len() > 1;
+        self.extent != Extent::Root
+            && !effects.creates
+            && !starts_batches
+            && header.time.saturating_sub(self.last.time) <= DELETION_PAUSE_MS
+    }
+
+    fn extend(&mut self, header: &TxnHeader, paths: &[&str], top: &str) {
+        self.last = *header;
+        self.znodes += paths.len();
+        self.largest_batch = self.largest_batch.max(paths.len());
+        for &path in paths {
+            while !is_at_or_below(path, &self.scope) {
+                self.scope = String::from(split(&self.scope).map_or("/", |(parent, _)| parent));
+            }
+            self.extent = if path == top {
+                Extent::Root
+            } else if path == self.scope {
+                Extent::Branch
+            } else {
+                Extent::Partial
+            };
+        }
+    }
+}
+
+impl fmt::Display for Deletion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} at {}: session 0x{:x} deleted {} {} {}",
+            self.first.zxid,
+            rfc3339(self.first.time),
+            self.first.client_id,
+            counted(self.znodes, "znode"),
+            if self.extent == Extent::Partial { "below" } else { "ending with" },
+            sanitize(&self.scope)
+        )
+    }
+}
+
+/// What a client's transaction does to a subtree.
+#[derive(Default)]
+pub(crate) struct Effects<'t> {
+    pub deleted: Vec<&'t str>,
+    creates: bool,
+    sets_data: bool,
+}
+
+impl<'t> Effects<'t> {
+    pub(crate) fn of(txn: &'t Txn, top: &str) -> Effects<'t> {
+        let mut effects = Effects::default();
+        effects.add(txn, top);
+        // A multi that also creates znodes moves or replaces them, or advances a sequence counter.
+        if effects.creates {
+            effects.deleted.clear();
+        }
+        effects
+    }
+
+    fn add(&mut self, txn: &'t Txn, top: &str) {
+        match txn {
+            Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
+                parts.iter().for_each(|part| self.add(&part.txn, top));
+            }
+            Txn::Delete { path } if is_at_or_below(path, top) => self.deleted.push(path),
+            Txn::Create(create) | Txn::CreateTtl(create, _) | Txn::CreateContainer(create) => {
+                self.creates |= is_at_or_below(&create.path, top);
+            }
+            Txn::SetData { path, .. } => self.sets_data |= is_at_or_below(path, top),
+            Txn::Multi(_)
+            | Txn::Delete { .. }
+            | Txn::SetAcl { .. }
+            | Txn::CreateSession { .. }
+            | Txn::CloseSession { .. }
+            | Txn::Check { .. }
+            | Txn::Error { .. } => {}
+        }
+    }
+}
+
+#[derive(Default)]
+struct SessionActivity {
+    has_written: bool,
+    deletion: Option<Deletion>,
+}
+
+/// Groups the transactions of a log into deletions.
+#[derive(Default)]
+struct Scanner {
+    /// The time of the first transaction since the start of the log or its last gap.
+    log_start: Option<i64>,
+    sessions: HashMap<i64, SessionActivity>,
+    finished: Vec<Deletion>,
+}
+
+impl Scanner {
+    fn add(&mut self, header: &TxnHeader, txn: &Txn, top: &str) {
+        let log_start = *self.log_start.get_or_insert(header.time);
+        // The server itself removes empty containers and expired znodes.
+        if header.kind == kind::DELETE_CONTAINER {
+            return;
+        }
+        let is_new = !self.sessions.contains_key(&header.client_id);
+        let session = self.sessions.entry(header.client_id).or_default();
+        let effects = Effects::of(txn, top);
+        session.has_written |= effects.creates || effects.sets_data;
+        self.finished.extend(session.deletion.take_if(|open| !open.is_continued_by(header, &effects)));
+        if let Some(&path) = effects.deleted.first() {
+            let is_by_writer = session.has_written;
+            let deletion = session.deletion.get_or_insert_with(|| Deletion {
+                first: *header,
+                last: *header,
+                znodes: 0,
+                scope: path.to_owned(),
+                may_be_truncated: is_new && header.time.saturating_sub(log_start) <= DELETION_PAUSE_MS,
+                extent: Extent::Partial,
+                largest_batch: 0,
+                is_by_writer,
+            });
+            deletion.extend(header, &effects.deleted, top);
+        }
+        if header.kind == kind::CLOSE_SESSION {
+            self.finished.extend(self.sessions.remove(&header.client_id).and_then(|closed| closed.deletion));
+        }
+        if self.finished.len() >= 2 * DELETIONS_KEPT {
+            self.finished.sort_by_key(|deletion| Reverse((deletion.is_recursive(), deletion.last.zxid)));
+            self.finished.truncate(DELETIONS_KEPT);
+        }
+    }
+
+    /// Ends all series, at the end of the log or at a gap in it.
+    fn interrupt(&mut self) {
+        self.log_start = None;
+        self.finished.extend(self.sessions.drain().filter_map(|(_, session)| session.deletion));
+    }
+
+    fn finish(mut self) -> Vec<Deletion> {
+        self.interrupt();
+        self.finished.sort_by_key(|deletion| deletion.last.zxid);
+        self.finished
+    }
+}
+
+/// Returns the deletions at or below `top`, in the order in which they ended.
+pub(crate) fn scan<D: Disk>(
+    archive: &Archive<D>,
+    top: &str,
+    progress: &mut Progress,
+) -> Result<Vec<Deletion>, CommandError> {
+    let mut scanner = Scanner::default();
+    let mut previous = Zxid::ZERO;
+    for log in &archive.manifest.logs {
+        if !log.continues(previous) {
+            scanner.interrupt();
+        }
+        let name = Path::new(&log.file.name);
+        progress.begin(name, 0);
+        walk(&archive.disk, &[log_file(log)], log.last.0, &mut |step| {
+            let entry = &step.entry;
+            if entry.zxid > previous {
+                let record = txn::decode(entry.bytes)
+                    .map_err(|e| StorageError::damage(name, entry.offset, Some(entry.zxid), e.to_string()))?;
+                scanner.add(&record.header, &record.txn, top);
+            }
+            progress.set_offset(step.end);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        previous = log.last.0;
+    }
+    Ok(scanner.finish())
+}
+
+/// Returns the parts of the last recursive delete, preferring one that reached the root.
+pub(crate) fn latest(all: &[Deletion]) -> Vec<&Deletion> {
+    let of_root = all.iter().rposition(|deletion| deletion.extent == Extent::Root);
+    of_root
+        .or_else(|| all.iter().rposition(Deletion::is_recursive))
+        .map(|at| attempts(all, at))
+        .unwrap_or_default()
+}
+
+/// Returns `all[at]` and the unfinished batched deletions that led up to it, oldest first.
+fn attempts(all: &[Deletion], at: usize) -> Vec<&Deletion> {
+    let last = &all[at];
+    let mut parts: Vec<&Deletion> = all[..at]
+        .iter()
+        .rev()
+        .take_while(|earlier| earlier.extent != Extent::Root && earlier.is_shortly_before(last))
+        .filter(|earlier| {
+            earlier.extent == Extent::Partial && earlier.largest_batch > 1 && earlier.is_recursive()
+        })
+        .chain([last])
+        .collect();
+    parts.sort_by_key(|deletion| deletion.first.zxid);
+    parts
+}
+
+/// Returns the deletions that are not in `chosen`, but may be the accident or a part of it.
+pub(crate) fn doubtful<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d Deletion> {
+    let (Some(first), Some(last)) = (chosen.first(), chosen.last()) else { return Vec::new() };
+    let znodes: usize = chosen.iter().map(|deletion| deletion.znodes).sum();
+    let is_doubtful = |other: &Deletion| {
+        let may_be_attempt = other.extent == Extent::Partial || last.extent != Extent::Root;
+        other.last.zxid > last.last.zxid
+            || other.znodes > 2 * znodes
+            || (may_be_attempt && other.is_shortly_before(first))
+    };
+    others(all, chosen).into_iter().filter(|other| other.is_recursive() && is_doubtful(other)).collect()
+}
+
+/// Returns the deletions that are not in `chosen`.
+pub(crate) fn others<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d Deletion> {
+    all.iter().filter(|other| !chosen.iter().any(|deletion| deletion.contains(&other.first))).collect()
+}
+
+/// Returns the first part of a recursive delete that had begun but not ended at `point`.
+pub(crate) fn in_progress_at(all: &[Deletion], point: Zxid) -> Option<&Deletion> {
+    (0..all.len())
+        .filter(|&at| all[at].last.zxid > point && all[at].is_recursive())
+        .map(|at| if all[at].extent == Extent::Root { attempts(all, at)[0] } else { &all[at] })
+        .filter(|deletion| deletion.first.zxid <= point)
+        .min_by_key(|deletion| deletion.first.zxid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::SubTxn;
+
+    /// Scans multis, each given as its session, its time in seconds and its paths. Zxids start at 1.
+    fn scanned(multis: &[(i64, i64, &str)]) -> Vec<Deletion> {
+        let mut scanner = Scanner::default();
+        for (zxid, &(client_id, seconds, paths)) in (1..).zip(multis) {
+            let header =
+                TxnHeader { client_id, cxid: 0, zxid: Zxid(zxid), time: seconds * 1000, kind: kind::MULTI };
+            let delete =
+                |path: &str| SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: path.to_owned() } };
+            scanner.add(&header, &Txn::Multi(paths.split(' ').map(delete).collect()), "/a");
+        }
+        scanner.finish()
+    }
+
+    fn starts(deletions: &[&Deletion]) -> Vec<i64> {
+        deletions.iter().map(|deletion| deletion.first.zxid.0).collect()
+    }
+
+    #[test]
+    fn a_retry_is_joined_with_its_first_attempt_but_not_with_other_deletes() {
+        let all = scanned(&[
+            (1, 0, "/a/old/x /a/old"),
+            (2, 1, "/a/single"),
+            (2, 2, "/a/1 /a/2"),
+            (3, 3, "/a/routine"),
+            (4, 300, "/a/3 /a"),
+            (3, 301, "/ab"),
+        ]);
+        assert_eq!(starts(&latest(&all)), [3, 5]);
+        assert!(doubtful(&all, &latest(&all)).is_empty());
+        let begun =
+            [2, 3, 4, 5].map(|point| in_progress_at(&all, Zxid(point)).map(|found| found.first.zxid.0));
+        assert_eq!(begun, [None, Some(3), Some(3), None]);
+    }
+
+    #[test]
+    fn a_much_larger_deletion_is_doubtful_however_old_it_is() {
+        let all = scanned(&[(1, 0, "/a/1 /a/2 /a/3"), (2, 90_000, "/a")]);
+        assert_eq!(starts(&latest(&all)), [2]);
+        assert_eq!(starts(&doubtful(&all, &latest(&all))), [1]);
+    }
+
+    #[test]
+    fn only_a_deletion_at_the_start_of_the_log_may_be_truncated() {
+        assert!(scanned(&[(1, 0, "/a")])[0].may_be_truncated);
+        assert!(!scanned(&[(1, 0, "/b"), (1, 0, "/a")])[0].may_be_truncated);
+        assert!(!scanned(&[(2, 0, "/b"), (1, 600, "/a")])[0].may_be_truncated);
+    }
+}

@@ -1,0 +1,54 @@
+//! Limits the rate of a command's bulk writes, so that other clients keep their usual latency.
+//!
+//! Another client's write waits for at most one of the command's multis, so the size of a batch matters as
+//! much as the average rate. Time that was lost to a slow ensemble is never made up with a burst.
+
+use crate::limits::{BULK_BATCHES_PER_SECOND, RESTORE_BATCH_OPS};
+use crate::os::clock;
+use crate::types::Instant;
+use std::time::Duration;
+
+/// Spaces batches of operations evenly.
+pub(crate) struct Pacer {
+    per_second: u32,
+    previous_start: Instant,
+    /// The time that the previous batch takes at the allowed rate.
+    previous_cost: Duration,
+}
+
+impl Pacer {
+    /// Creates a pacer for `per_second` operations per second. Zero means no limit.
+    pub(crate) fn new(per_second: u32) -> Pacer {
+        Pacer { per_second, previous_start: clock::mono(), previous_cost: Duration::ZERO }
+    }
+
+    /// Returns the number of operations to put into one multi.
+    pub(crate) fn batch_len(&self) -> usize {
+        match self.per_second {
+            0 => RESTORE_BATCH_OPS,
+            rate => (rate as usize / BULK_BATCHES_PER_SECOND).clamp(1, RESTORE_BATCH_OPS),
+        }
+    }
+
+    /// Sleeps until a batch of `operations` may be sent.
+    pub(crate) fn wait(&mut self, operations: usize) {
+        std::thread::sleep(self.previous_cost.saturating_sub(clock::mono().since(self.previous_start)));
+        self.previous_start = clock::mono();
+        self.previous_cost =
+            Duration::from_secs(operations as u64).checked_div(self.per_second).unwrap_or_default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rate_determines_the_size_and_the_spacing_of_batches() {
+        for (rate, len, millis) in [(0, RESTORE_BATCH_OPS, 0), (1, 1, 1000), (5000, 50, 10)] {
+            let mut pacer = Pacer::new(rate);
+            pacer.wait(len);
+            assert_eq!((pacer.batch_len(), pacer.previous_cost), (len, Duration::from_millis(millis)));
+        }
+    }
+}

@@ -1,0 +1,389 @@
+//! Recreates a stream of znodes, parents first, in a running ensemble.
+//!
+//! Each batch is compared with the ensemble and then written with one multi. Children are never listed, so a
+//! parent can have any number of them.
+//!
+//! # Invariants
+//!
+//! * No znode is deleted. One that differs is changed only with `overwrite`, and only if it still has the
+//!   version that was compared.
+//! * A znode is created with its final data and ACL. An interrupted run therefore exposes nothing, and a
+//!   second run continues where it stopped.
+
+use super::fault::{CommandError, sanitize};
+use super::pacer::Pacer;
+use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
+use crate::error::Code;
+use crate::limits::{RESTORE_ATTEMPTS, RESTORE_BATCH_BYTES, RESTORE_REFUSALS, RESTORE_RETRY_MS, WALK_AHEAD};
+use crate::types::path::is_at_or_below;
+use crate::types::{Acl, CreateMode, Owner, Stat};
+use bytes::Bytes;
+use serde::Serialize;
+use std::fmt;
+use std::time::Duration;
+
+/// A znode to recreate.
+pub(crate) struct Znode {
+    pub path: String,
+    pub data: Option<Bytes>,
+    pub acl: Vec<Acl>,
+    pub options: CreateOptions,
+}
+
+impl Znode {
+    /// Estimates the size of the request that creates the znode.
+    fn request_bytes(&self) -> usize {
+        self.path.len() + self.data.as_ref().map_or(0, Bytes::len) + acl_bytes(&self.acl) + 100
+    }
+
+    fn create(&self) -> MultiOperation {
+        MultiOperation::Create {
+            path: self.path.clone(),
+            data: self.data.clone(),
+            acl: self.acl.clone(),
+            options: self.options,
+        }
+    }
+}
+
+/// Returns the encoded size of the entries of an ACL.
+pub(crate) fn acl_bytes(acl: &[Acl]) -> usize {
+    acl.iter().map(|entry| entry.id.scheme.len() + entry.id.id.len() + 12).sum()
+}
+
+/// Returns the options that create a znode of this kind, or `None` for an ephemeral znode, which only its own
+/// session can create.
+pub(crate) fn create_options(owner: Owner) -> Option<CreateOptions> {
+    match owner {
+        Owner::Container => Some(CreateMode::Container.into()),
+        Owner::Ttl(ttl) => Some(CreateOptions { mode: CreateMode::PersistentTtl, ttl }),
+        Owner::Persistent => Some(CreateMode::Persistent.into()),
+        Owner::Session(_) => None,
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RecreateOptions {
+    pub dry_run: bool,
+    /// Whether to replace the data and ACL of existing znodes.
+    pub overwrite: bool,
+    /// Operations per second. Zero means no limit.
+    pub rate: u32,
+    /// Whether to leave standard output to the caller.
+    pub quiet: bool,
+}
+
+/// Counts what was done, or what would be done in a dry run.
+#[derive(Default, Serialize)]
+pub(crate) struct RecreateCounts {
+    pub created: u64,
+    pub data_updated: u64,
+    pub acls_updated: u64,
+    pub identical: u64,
+    /// Existing znodes that differ and were left unchanged.
+    pub conflicts: u64,
+    /// Znodes that the ensemble did not allow to be compared or written.
+    pub failed: u64,
+}
+
+impl RecreateCounts {
+    pub(crate) fn is_complete(&self) -> bool {
+        self.conflicts == 0 && self.failed == 0
+    }
+}
+
+impl fmt::Display for RecreateCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "znodes created: {}, data updated: {}, ACLs updated: {}, already identical: {}",
+            self.created, self.data_updated, self.acls_updated, self.identical
+        )
+    }
+}
+
+/// The state of a path in the ensemble.
+enum LiveNode {
+    Missing,
+    Unreadable,
+    Present { data: Option<Bytes>, acl: Vec<Acl>, stat: Stat },
+}
+
+/// The result of comparing a znode with the ensemble.
+enum Action {
+    Create,
+    /// Sets the parts that differ, for each of which the expected version is given.
+    Update {
+        data: Option<i32>,
+        acl: Option<i32>,
+    },
+    Identical,
+    Conflict,
+    Unreadable,
+}
+
+impl Action {
+    fn of(znode: &Znode, live: LiveNode, overwrite: bool) -> Action {
+        match live {
+            LiveNode::Missing => Action::Create,
+            LiveNode::Unreadable => Action::Unreadable,
+            // The znode would disappear with its session, whatever is written to it.
+            LiveNode::Present { stat, .. } if stat.ephemeral_owner != 0 => Action::Conflict,
+            LiveNode::Present { data, acl, .. } if data == znode.data && acl == znode.acl => {
+                Action::Identical
+            }
+            LiveNode::Present { data, acl, stat } if overwrite => Action::Update {
+                data: (data != znode.data).then_some(stat.version),
+                acl: (acl != znode.acl).then_some(stat.aversion),
+            },
+            LiveNode::Present { .. } => Action::Conflict,
+        }
+    }
+}
+
+/// Collects znodes into batches and writes them.
+pub(crate) struct Recreator<'a> {
+    session: &'a Blocking,
+    options: RecreateOptions,
+    pacer: Pacer,
+    batch: Vec<Znode>,
+    batch_bytes: usize,
+    /// Whether the server has caught up with the leader since the start or the last failure. A lagging
+    /// server could still show a deleted znode, which would then not be recreated.
+    is_synced: bool,
+    /// The znodes that the ensemble refused to write. Their descendants are skipped.
+    refused: Vec<String>,
+    counts: RecreateCounts,
+}
+
+impl<'a> Recreator<'a> {
+    pub(crate) fn new(session: &'a Blocking, options: RecreateOptions) -> Recreator<'a> {
+        Recreator {
+            session,
+            options,
+            pacer: Pacer::new(options.rate),
+            batch: Vec::new(),
+            batch_bytes: 0,
+            is_synced: false,
+            refused: Vec::new(),
+            counts: RecreateCounts::default(),
+        }
+    }
+
+    /// Queues a znode whose parent exists or has been queued before.
+    pub(crate) fn push(&mut self, znode: Znode) -> Result<(), CommandError> {
+        let bytes = znode.request_bytes();
+        if self.batch.len() >= self.pacer.batch_len() || self.batch_bytes + bytes > RESTORE_BATCH_BYTES {
+            self.flush()?;
+        }
+        if !self.skip_if_parent_refused(&znode) {
+            self.batch_bytes += bytes;
+            self.batch.push(znode);
+        }
+        Ok(())
+    }
+
+    /// Writes the remaining znodes.
+    pub(crate) fn finish(mut self) -> Result<RecreateCounts, CommandError> {
+        self.flush()?;
+        Ok(self.counts)
+    }
+
+    fn skip_if_parent_refused(&mut self, znode: &Znode) -> bool {
+        let is_skipped = self.refused.iter().any(|top| is_at_or_below(&znode.path, top));
+        self.counts.failed += u64::from(is_skipped);
+        is_skipped
+    }
+
+    fn flush(&mut self) -> Result<(), CommandError> {
+        let batch = std::mem::take(&mut self.batch);
+        self.batch_bytes = 0;
+        if batch.is_empty() { Ok(()) } else { self.restore(&batch) }
+    }
+
+    /// Restores a batch. Every attempt starts with a comparison, so it does not matter whether a request
+    /// whose reply was lost took effect.
+    fn restore(&mut self, batch: &[Znode]) -> Result<(), CommandError> {
+        let mut attempts = 0;
+        loop {
+            let Err(error) = self.attempt(batch) else { return Ok(()) };
+            self.is_synced = false;
+            attempts += 1;
+            let may_retry = attempts < RESTORE_ATTEMPTS;
+            let is_refusal = matches!(error, ClientError::Multi { .. } | ClientError::Refused { .. });
+            match (error.code(), batch) {
+                (Code::ConnectionLoss | Code::ThrottledOp, _) if may_retry => {
+                    std::thread::sleep(Duration::from_millis(RESTORE_RETRY_MS));
+                }
+                (Code::NodeExists, [_]) if may_retry => {}
+                (Code::ConnectionLoss | Code::ThrottledOp | Code::SessionClosedRequireSaslAuth, _) => {
+                    return Err(self.stop(error.into()));
+                }
+                _ if !is_refusal => return Err(self.stop(error.into())),
+                (Code::BadVersion, _) => return Err(self.stop(error.into())),
+                (code, [znode]) => return self.record_refusal(znode, code),
+                _ => return self.restore_singly(batch),
+            }
+        }
+    }
+
+    /// Restores each znode of a refused batch separately, so that one znode does not hold up the others.
+    fn restore_singly(&mut self, batch: &[Znode]) -> Result<(), CommandError> {
+        for znode in batch {
+            if !self.skip_if_parent_refused(znode) {
+                self.restore(std::slice::from_ref(znode))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn attempt(&mut self, batch: &[Znode]) -> Result<(), ClientError> {
+        let session = self.session;
+        if !self.is_synced {
+            session.wait(session.client().sync("/"))?;
+            self.is_synced = true;
+        }
+        if !self.options.dry_run {
+            self.pacer.wait(batch.len());
+        }
+        let mut actions = Vec::with_capacity(batch.len());
+        for chunk in batch.chunks(WALK_AHEAD) {
+            for (znode, live) in chunk.iter().zip(session.wait(fetch_all(session.client(), chunk))?) {
+                actions.push((znode, Action::of(znode, live, self.options.overwrite)));
+            }
+        }
+        if !self.options.dry_run {
+            session.wait(write(session.client(), &actions))?;
+        }
+        for (znode, action) in &actions {
+            self.record(&znode.path, action);
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, path: &str, action: &Action) {
+        let RecreateOptions { dry_run, quiet, .. } = self.options;
+        let count = |counter: &mut u64, verb: &str| {
+            *counter += 1;
+            if dry_run && !quiet {
+                println!("{verb} {}", path.escape_debug());
+            }
+        };
+        match action {
+            Action::Create => count(&mut self.counts.created, "create"),
+            Action::Update { data, acl } => {
+                if data.is_some() {
+                    count(&mut self.counts.data_updated, "set");
+                }
+                if acl.is_some() {
+                    count(&mut self.counts.acls_updated, "set ACL of");
+                }
+            }
+            Action::Identical => self.counts.identical += 1,
+            Action::Conflict => {
+                self.counts.conflicts += 1;
+                if quiet {
+                    eprintln!("differs {}", path.escape_debug());
+                } else {
+                    println!("differs {}", path.escape_debug());
+                }
+            }
+            Action::Unreadable => {
+                self.counts.failed += 1;
+                if self.counts.failed <= RESTORE_REFUSALS as u64 {
+                    eprintln!("error: cannot read {}: {}", sanitize(path), remedy(Code::NoAuth));
+                }
+            }
+        }
+    }
+
+    fn record_refusal(&mut self, znode: &Znode, code: Code) -> Result<(), CommandError> {
+        eprintln!("error: cannot restore {} ({code:?}): {}", sanitize(&znode.path), remedy(code));
+        self.counts.failed += 1;
+        self.refused.push(znode.path.clone());
+        if self.refused.len() < RESTORE_REFUSALS {
+            return Ok(());
+        }
+        Err(self.stop(CommandError::Refused(format!(
+            "the ensemble refused {RESTORE_REFUSALS} znodes; {}",
+            remedy(code)
+        ))))
+    }
+
+    /// Reports how far the work got before `error` ended it.
+    fn stop(&self, error: CommandError) -> CommandError {
+        if !self.options.dry_run {
+            eprintln!("stopped early ({}); run the command again to continue", self.counts);
+        }
+        error
+    }
+}
+
+fn remedy(code: Code) -> &'static str {
+    match code {
+        Code::NoAuth => {
+            "an ACL or a policy denies access; authenticate as the super user, for example with --keytab and --principal"
+        }
+        Code::NoNode => {
+            "its parent is missing; make sure that no client is still deleting, and run the command again"
+        }
+        Code::NoChildrenForEphemerals => "its parent is now ephemeral; stop the client that owns the parent",
+        Code::QuotaExceeded => "raise the quota",
+        Code::InvalidAcl => {
+            "the servers no longer accept its ACL; check their authentication providers and ACL settings"
+        }
+        Code::Unimplemented => "a znode with a TTL needs extendedTypesEnabled=true on the servers",
+        _ => "see errors.md in the manual",
+    }
+}
+
+/// Sends one multi, and then the ACL changes, which a multi cannot contain.
+async fn write(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), ClientError> {
+    let operations: Vec<MultiOperation> = actions
+        .iter()
+        .filter_map(|(znode, action)| match action {
+            Action::Create => Some(znode.create()),
+            Action::Update { data, .. } => {
+                data.map(|version| MultiOperation::Set(znode.path.clone(), znode.data.clone(), version))
+            }
+            Action::Identical | Action::Conflict | Action::Unreadable => None,
+        })
+        .collect();
+    match operations.as_slice() {
+        [] => {}
+        // The largest znodes fit into a request only without the overhead of a multi.
+        [MultiOperation::Create { path, data, acl, options }] => {
+            client.create(path, data.as_deref(), acl, *options).await?;
+        }
+        several => {
+            client.multi(several).await?;
+        }
+    }
+    for (znode, action) in actions {
+        if let Action::Update { acl: Some(version), .. } = action {
+            client.set_acl(&znode.path, &znode.acl, *version).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads the paths of `znodes` concurrently, and returns the results in the same order.
+async fn fetch_all(client: &Client, znodes: &[Znode]) -> Result<Vec<LiveNode>, ClientError> {
+    let tasks: Vec<_> =
+        znodes.iter().map(|znode| tokio::spawn(fetch(client.clone(), znode.path.clone()))).collect();
+    let mut nodes = Vec::with_capacity(tasks.len());
+    for task in tasks {
+        nodes.push(match task.await.unwrap_or(Err(ClientError::Closed)) {
+            Err(ClientError::Refused { code: Code::NoNode, .. }) => LiveNode::Missing,
+            Err(ClientError::Refused { code: Code::NoAuth, .. }) => LiveNode::Unreadable,
+            other => other?,
+        });
+    }
+    Ok(nodes)
+}
+
+async fn fetch(client: Client, path: String) -> Result<LiveNode, ClientError> {
+    let (data, stat) = client.get(&path, false).await?;
+    let (acl, _) = client.get_acl(&path).await?;
+    Ok(LiveNode::Present { data, acl, stat })
+}

@@ -1,0 +1,179 @@
+//! Replays the log, and saves each znode at the moment at which one of the chosen deletions removes it.
+//!
+//! No single point in time would do. Applications keep writing during a recursive delete and between its
+//! attempts, so the state before it lacks their changes, and contains znodes that they deleted on purpose.
+
+use crate::cli::archive::Archive;
+use crate::cli::archive::verify::{log_file, snapshot_file};
+use crate::cli::deletions::{Deletion, Effects};
+use crate::cli::fault::CommandError;
+use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
+use crate::cli::progress::Progress;
+use crate::cli::recreate::{Znode, create_options};
+use crate::cli::restore::point::{self, PointSpec};
+use crate::cli::restore::sequence::{ChildSummary, SequenceCounter};
+use crate::client::CreateOptions;
+use crate::disk::Disk;
+use crate::tree::{AclList, NodeView, Tree};
+use crate::txn::Record;
+use crate::txn::snapshot::SnapshotNode;
+use crate::types::path::{is_at_or_below, split};
+use crate::types::{Acl, Zxid};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Why a znode was saved.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Deleted,
+    /// An ancestor of a deleted znode. It is needed only if it has disappeared too, as an emptied container
+    /// does.
+    Ancestor,
+}
+
+pub(super) struct SavedNode {
+    pub role: Role,
+    pub options: CreateOptions,
+    data: Option<Bytes>,
+    acl: AclList,
+    cversion: i32,
+    children: ChildSummary,
+}
+
+impl SavedNode {
+    /// Returns `None` for an ephemeral znode.
+    fn of(node: NodeView<'_>, role: Role) -> Option<SavedNode> {
+        Some(SavedNode {
+            role,
+            options: create_options(node.owner())?,
+            data: node.data().map(Bytes::copy_from_slice),
+            acl: node.acl().clone(),
+            cversion: node.persisted().cversion,
+            children: ChildSummary::default(),
+        })
+    }
+
+    pub(super) fn counter(&self, path: &str) -> Option<SequenceCounter> {
+        SequenceCounter::new(path, &self.acl, self.cversion, self.children)
+    }
+
+    pub(super) fn into_znode(self, path: String) -> Znode {
+        Znode { path, data: self.data, acl: self.acl.to_vec(), options: self.options }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct DeletedNodes {
+    /// The znodes by path, in which order parents come before their children.
+    pub nodes: BTreeMap<String, SavedNode>,
+    pub ephemerals: u64,
+    /// The number of deletes of znodes that the snapshot and the log do not contain.
+    pub unknown: u64,
+}
+
+impl DeletedNodes {
+    fn save(&mut self, tree: &Tree, path: &str) {
+        let Some(node) = tree.get(path) else {
+            self.unknown += 1;
+            return;
+        };
+        let Some(saved) = SavedNode::of(node, Role::Deleted) else {
+            self.ephemerals += 1;
+            return;
+        };
+        match self.nodes.get_mut(path) {
+            Some(known) if known.role == Role::Ancestor => {
+                *known = SavedNode { children: known.children, ..saved }
+            }
+            // An application recreated the znode between two attempts. The original has the lost data.
+            Some(_) => {}
+            None => {
+                self.nodes.insert(path.to_owned(), saved);
+                self.save_ancestors(tree, path);
+            }
+        }
+    }
+
+    fn save_ancestors(&mut self, tree: &Tree, mut path: &str) {
+        while let Some((parent, name)) = split(path) {
+            if let Some(known) = self.nodes.get_mut(parent) {
+                known.children.add(name);
+                return;
+            }
+            let Some(mut saved) = tree.get(parent).and_then(|node| SavedNode::of(node, Role::Ancestor))
+            else {
+                return;
+            };
+            saved.children.add(name);
+            self.nodes.insert(parent.to_owned(), saved);
+            path = parent;
+        }
+    }
+}
+
+struct Collector<'a> {
+    top: &'a str,
+    chosen: &'a [&'a Deletion],
+    deleted: DeletedNodes,
+}
+
+impl ZnodeSelector for Collector<'_> {
+    fn wants(&self, path: &str) -> bool {
+        is_at_or_below(path, self.top) || is_at_or_below(self.top, path)
+    }
+
+    fn is_affected_by(&self, path: &str) -> bool {
+        self.wants(path)
+    }
+
+    fn visit_unselected(&mut self, _: &SnapshotNode<'_>, _: &[Acl]) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn before_apply(&mut self, tree: &Tree, record: &Record) {
+        if self.chosen.iter().any(|deletion| deletion.contains(&record.header)) {
+            for path in Effects::of(&record.txn, self.top).deleted {
+                self.deleted.save(tree, path);
+            }
+        }
+    }
+}
+
+/// Returns the znodes at or below `top` that the `chosen` deletions removed.
+pub(super) fn collect<D: Disk>(
+    archive: &Archive<D>,
+    top: &str,
+    chosen: &[&Deletion],
+    progress: &mut Progress,
+) -> Result<DeletedNodes, CommandError> {
+    let first = chosen.iter().map(|deletion| deletion.first.zxid).min().unwrap_or_default();
+    let last = chosen.iter().map(|deletion| deletion.last.zxid).max().unwrap_or_default();
+    let unavailable = |what: &str| {
+        CommandError::Refused(format!(
+            "the deletion began at {first} or earlier, but {} {what}; run the command on another member, \
+             or pass a backup to --from; nothing was changed",
+            archive.path.display()
+        ))
+    };
+    let snapshot = match point::find(archive, PointSpec::Zxid(Zxid(first.0 - 1))) {
+        Err(CommandError::Refused(_)) => {
+            return Err(unavailable(
+                "has no usable snapshot that is known to have been finished before that",
+            ));
+        }
+        other => other?.snapshot,
+    };
+    let mut logs = Vec::new();
+    let mut reached = snapshot.zxid.0;
+    for log in archive.manifest.logs.iter().filter(|log| log.last > snapshot.zxid && log.first.0 <= last) {
+        if log.first.0 > reached && !log.continues(reached) {
+            return Err(unavailable(&format!("lacks the transactions after {reached}")));
+        }
+        reached = log.last.0;
+        logs.push(log_file(log));
+    }
+    let range = ReplayRange { snapshot: snapshot_file(snapshot), logs, until: Some(last) };
+    let mut collector = Collector { top, chosen, deleted: DeletedNodes::default() };
+    rebuild(&archive.disk, &range, &mut collector, progress)?;
+    Ok(collector.deleted)
+}

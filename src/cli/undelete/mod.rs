@@ -1,0 +1,243 @@
+//! `oxkeeper undelete`: brings back a deleted subtree from a member's own snapshots and logs.
+//!
+//! The command only reads the files, and writes through a client session. It exits with status 0 if everything
+//! was restored (or, in a plan, if no obstacle was found), with 2 after a usage error, and with 1 otherwise.
+
+mod deleted;
+mod report;
+
+use super::archive::manifest::parse_zxid;
+use super::archive::{Archive, source};
+use super::connection::{ConnectionArgs, HEADING};
+use super::deletions::{self, Deletion};
+use super::directories::DataArgs;
+use super::fault::{CommandError, sanitize};
+use super::output::{self, counted};
+use super::progress::Progress;
+use super::recreate::{RecreateOptions, Recreator};
+use super::restore::sequence::CounterAdvancer;
+use crate::client::{Blocking, ClientError, ConnectString};
+use crate::error::Code;
+use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, UNDELETE_LISTED};
+use crate::os::disk::RealDisk;
+use crate::types::java::rfc3339;
+use crate::types::{CreateMode, Zxid, path};
+use clap::Args;
+use deleted::{DeletedNodes, Role};
+use report::{Report, list};
+use std::path::PathBuf;
+
+const FAILED: i32 = 1;
+
+const TRY_ELSEWHERE: &str = "run the command on another member, or pass a backup to --from";
+
+/// Bring back a deleted znode and its descendants from a member's own files
+///
+/// Run this on a member, while the ensemble is running. The command finds the last deletion of PATH in the
+/// transaction log and prints a plan. With --apply it restores data, ACLs and sequence counters. If it is
+/// interrupted, run it again. See incidents.md in the manual.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper undelete /hbase --config /etc/oxkeeper/zoo.cfg
+  oxkeeper undelete /hbase --config /etc/oxkeeper/zoo.cfg --keytab admin.keytab --principal zkadmin --apply")]
+pub(crate) struct UndeleteArgs {
+    /// The znode that was deleted, or whose descendants were
+    path: String,
+    /// Restore the znodes instead of printing the plan
+    #[arg(long)]
+    apply: bool,
+    /// Undo exactly these deletions, each named by the zxid that the plan shows
+    #[arg(long, value_name = "ZXID,...", value_delimiter = ',', value_parser = zxid)]
+    deletion: Vec<Zxid>,
+    /// Replace the data and ACL of znodes that have been created again since the deletion
+    #[arg(long)]
+    overwrite: bool,
+    /// Write at most this many znodes per second; 0 means no limit
+    #[arg(long, value_name = "N", default_value_t = BULK_WRITE_RATE)]
+    rate: u32,
+    /// Create and delete at most this many znodes to advance the counters of sequential znodes
+    #[arg(long, value_name = "N", default_value_t = RESTORE_SEQUENCE_STEPS)]
+    sequence_steps: u64,
+    /// Read this backup, which must include the deletion, instead of the member's files
+    #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["data_dir", "data_log_dir"])]
+    from: Option<PathBuf>,
+    /// Print the plan or the result as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    data: DataArgs,
+    /// Set a system property of the ZooKeeper Java client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
+    property: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+fn zxid(text: &str) -> Result<Zxid, &'static str> {
+    parse_zxid(text).ok_or("expected a zxid, such as 0x100000a1b")
+}
+
+/// Runs `oxkeeper undelete` and returns the exit status.
+pub(crate) fn run(args: &UndeleteArgs) -> i32 {
+    match undelete(args) {
+        Ok(true) => 0,
+        Ok(false) => FAILED,
+        Err(error) => error.report("undelete", FAILED),
+    }
+}
+
+/// Returns whether everything was restored.
+fn undelete(args: &UndeleteArgs) -> Result<bool, CommandError> {
+    path::validate(&args.path).map_err(|e| {
+        CommandError::Usage(format!("{} is not a valid znode path: {e}", sanitize(&args.path)))
+    })?;
+    let connection = args.connection.resolve(args.data.config.as_deref(), &args.property)?;
+    let servers = connection.connect_string();
+    if !ConnectString::parse(&servers)?.chroot.is_empty() {
+        return Err(CommandError::Usage(
+            "the log contains full paths; move the chroot from --server to the start of PATH".into(),
+        ));
+    }
+    let disk = RealDisk::new();
+    let mut progress = Progress::on_terminal();
+    let archive = match &args.from {
+        Some(from) => source::open_verified(&disk, from, None, &mut progress)?,
+        None => source::open_data_directory(&disk, &args.data.dirs()?, &mut progress)?,
+    };
+    let all = deletions::scan(&archive, &args.path, &mut progress)?;
+    if all.is_empty() {
+        return Err(no_deletion(&archive, &args.path));
+    }
+    let chosen = if args.deletion.is_empty() { choose(&all)? } else { look_up(&all, &args.deletion)? };
+    let deleted = deleted::collect(&archive, &args.path, &chosen, &mut progress)?;
+    let mut report = Report {
+        is_applied: args.apply,
+        others: deletions::others(&all, &chosen),
+        ephemerals: deleted.ephemerals,
+        warnings: missing_history(&chosen, &deleted),
+        chosen,
+        ..Report::default()
+    };
+    let session = connection.open(&servers)?;
+    let result = restore(args, &session, deleted, &mut report, &mut progress);
+    session.close();
+    drop(progress);
+    result?;
+    if args.json {
+        report.write_json(&mut output::stdout())?;
+    } else {
+        report.write_text(&mut output::stdout())?;
+    }
+    Ok(report.is_complete())
+}
+
+fn no_deletion(archive: &Archive<RealDisk>, top: &str) -> CommandError {
+    let logs = &archive.manifest.logs;
+    let coverage = match logs.first().zip(logs.last()) {
+        Some((first, last)) => {
+            format!("covers {} to {}", rfc3339(first.first_time), rfc3339(last.latest_time))
+        }
+        None => "is empty (a separate dataLogDir needs --data-log-dir)".to_owned(),
+    };
+    CommandError::Refused(format!(
+        "found no deletion at or below {} in the log of {}, which {coverage}. Znodes that expired or ended \
+         with their session do not count. Check the path, {TRY_ELSEWHERE}",
+        sanitize(top),
+        archive.path.display()
+    ))
+}
+
+/// Chooses the deletions to undo, unless the log allows more than one reading.
+fn choose(all: &[Deletion]) -> Result<Vec<&Deletion>, CommandError> {
+    let chosen = deletions::latest(all);
+    let mut candidates =
+        if chosen.is_empty() { all.iter().collect() } else { deletions::doubtful(all, &chosen) };
+    if candidates.is_empty() {
+        return Ok(chosen);
+    }
+    candidates.extend(chosen);
+    // A long list is shortened at its start, so the largest deletions go last.
+    candidates.sort_by_key(|deletion| deletion.znodes);
+    Err(CommandError::Refused(format!(
+        "the log does not show which of these deletions were unintended, so nothing was changed; name those \
+         to undo with --deletion ZXID,ZXID:{}",
+        list(&candidates)
+    )))
+}
+
+fn look_up<'d>(all: &'d [Deletion], starts: &[Zxid]) -> Result<Vec<&'d Deletion>, CommandError> {
+    let find = |start: &Zxid| {
+        all.iter().find(|deletion| deletion.first.zxid == *start).ok_or_else(|| {
+            let known: Vec<&Deletion> = all.iter().collect();
+            CommandError::Refused(format!(
+                "no deletion begins at {start}; choose from these:{}",
+                list(&known)
+            ))
+        })
+    };
+    starts.iter().map(find).collect()
+}
+
+fn missing_history(chosen: &[&Deletion], deleted: &DeletedNodes) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if chosen.iter().any(|deletion| deletion.may_be_truncated) {
+        warnings
+            .push(format!("the deletion may have begun before the oldest available log; {TRY_ELSEWHERE}"));
+    }
+    if deleted.unknown > 0 {
+        warnings.push(format!(
+            "the files lack the contents of {}; {TRY_ELSEWHERE}",
+            counted(deleted.unknown, "deleted znode")
+        ));
+    }
+    warnings
+}
+
+/// Recreates the znodes and advances their counters, or only compares them with the ensemble for a plan.
+fn restore(
+    args: &UndeleteArgs,
+    session: &Blocking,
+    deleted: DeletedNodes,
+    report: &mut Report<'_>,
+    progress: &mut Progress,
+) -> Result<(), CommandError> {
+    let options =
+        RecreateOptions { dry_run: !args.apply, overwrite: args.overwrite, rate: args.rate, quiet: true };
+    let mut recreator = Recreator::new(session, options);
+    let mut counters = Vec::new();
+    let unit = format!("of {} znodes", deleted.nodes.len());
+    session.wait(session.client().sync("/"))?;
+    for (done, (znode, saved)) in (1..).zip(deleted.nodes) {
+        progress.count(done, &unit);
+        if znode != "/" && path::is_at_or_below(&znode, &args.path) {
+            counters.extend(saved.counter(&znode));
+        }
+        if saved.role == Role::Ancestor {
+            if exists(session, &znode)? {
+                continue;
+            }
+            if znode == args.path && saved.options.mode == CreateMode::Persistent {
+                report.warnings.push(format!(
+                    "{} itself was removed by a later deletion, which is not undone; if that deletion is not \
+                     listed, {TRY_ELSEWHERE}",
+                    sanitize(&znode)
+                ));
+            }
+        }
+        if report.sample.len() < UNDELETE_LISTED {
+            report.sample.push(znode.clone());
+        }
+        recreator.push(saved.into_znode(znode))?;
+    }
+    report.znodes = recreator.finish()?;
+    report.counters =
+        CounterAdvancer::new(session, args.sequence_steps, options).advance_all(counters, progress)?;
+    Ok(())
+}
+
+fn exists(session: &Blocking, znode: &str) -> Result<bool, ClientError> {
+    match session.wait(session.client().exists(znode, false)) {
+        Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(true),
+        other => other.map(|stat| stat.is_some()),
+    }
+}
