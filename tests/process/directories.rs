@@ -11,7 +11,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::platform::{NOBODY, give_to_server};
 use crate::support::raw_client::Wire;
-use crate::support::{Server, Spec, ox, ports, process};
+use crate::support::{Server, Spec, ox, ports, process, skip};
 
 fn run(args: &[&str]) -> Result<String, String> {
     let (status, output) = process::run(ox::command(args), None, Duration::from_secs(60)).unwrap();
@@ -24,9 +24,7 @@ fn text(path: &Path) -> &str {
 
 /// Returns a stopped server with one znode, and a directory that only root can enter, with a `backup` of it.
 fn backed_up_server() -> Result<(Server, Dir), String> {
-    if !rustix::process::geteuid().is_root() {
-        return Err("needs root".to_owned());
-    }
+    skip::root()?;
     let mut server = ox::start(&Spec::new()).unwrap();
     assert_eq!(Wire::connect(server.port(), 30_000).unwrap().create("/a", b"", 0).unwrap(), 0);
     server.stop();

@@ -12,6 +12,7 @@ use oxkeeper::proto::{CreateKind, OpCode};
 use oxkeeper::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, login, set};
+use crate::need;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Server, Spec};
 use crate::support::{fourlw, ox, platform, process, skip};
@@ -34,9 +35,7 @@ fn rescued(server: &Server) -> Option<u64> {
 
 #[test]
 fn root_gives_a_session_super_rights_for_a_time() {
-    if !rustix::process::getuid().is_root() {
-        return skip::not_run("rescue socket", "only root may use it, and this test is not running as root");
-    }
+    need!("rescue socket", skip::root());
     let home = crate::support::dirs::Dir::new("rescue");
     let socket = home.path().join("rescue.sock");
     let audit = home.path().join("audit.log");

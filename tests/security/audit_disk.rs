@@ -11,6 +11,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::process::Process;
 use crate::support::raw_client::Wire;
+use crate::support::skip;
 
 /// With paths of [`PATH_BYTES`], this many records are more than the audit queue holds.
 const WRITES: usize = 1600;
@@ -41,6 +42,7 @@ fn stall_audit_thread(group: &mut Group, id: u64) -> Result<Process, String> {
 
 #[test]
 fn the_leaders_audit_disk_delays_only_its_own_writers() {
+    need!("a hanging audit disk", skip::root());
     let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3])).expect("members");
     for id in group.ids() {
         let member = group.member(id);

@@ -1,7 +1,8 @@
 //! Records the tests that were skipped.
 //!
 //! Each skipped test or part of a test adds a line to a file that `make test` prints at the end, so that a
-//! passing run is not mistaken for a complete one.
+//! passing run is not mistaken for a complete one. In CI, a line that `tests/permitted-skips.txt` does not
+//! cover is a failure.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -18,13 +19,18 @@ pub fn list() -> PathBuf {
 
 /// Records that `part` did not run, and why. The caller then skips that part.
 pub fn not_run(part: &str, why: &str) {
-    let line = format!("not run: {part}: {why}\n");
+    let line = format!("not run: {part}: {}\n", why.trim().replace('\n', " "));
     eprint!("{line}");
     let file = OpenOptions::new().create(true).append(true).open(list());
     if let Ok(mut file) = file {
         // Use a single short write, so that lines from concurrent test binaries are not interleaved.
         let _ = file.write_all(line.as_bytes());
     }
+}
+
+/// The prerequisite of tests that use the rescue socket, trace a server or change the owner of a file.
+pub fn root() -> Result<(), String> {
+    rustix::process::geteuid().is_root().then_some(()).ok_or_else(|| "needs root".to_owned())
 }
 
 /// Unwraps the result of looking for a prerequisite. On an error, records the part as not run and returns

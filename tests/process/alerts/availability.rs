@@ -4,6 +4,7 @@ use super::lab::{Lab, Recording};
 use crate::ensemble::run_exclusively;
 use crate::ensemble::second_site::{prepare, promote_when_possible};
 use crate::support::ensemble::Security;
+use crate::support::skip;
 
 pub fn one_member_dies() -> Recording {
     let mut lab = Lab::plain(3, &[]);
@@ -74,6 +75,7 @@ pub fn a_member_has_another_history() -> Recording {
 }
 
 pub fn the_sites_are_separated() -> Recording {
+    skip::root()?;
     let _turn = run_exclusively();
     let (group, wan) = prepare(Security::PLAIN, &[]);
     let mut lab = Lab::start(group);

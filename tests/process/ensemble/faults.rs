@@ -13,6 +13,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::now;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Plan, Security};
+use crate::support::skip;
 use crate::support::small_disk::SmallDisk;
 
 #[test]
@@ -153,6 +154,8 @@ impl SlowDisk {
     }
 
     pub fn possible() -> Result<(), String> {
+        // The server is not dumpable, so even its own user cannot attach to it.
+        skip::root()?;
         let tried = SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)
             .output()
             .map_err(|e| format!("strace: {e}"))?;

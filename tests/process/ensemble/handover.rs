@@ -6,7 +6,7 @@ use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::need;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan};
-use crate::support::{ox, process};
+use crate::support::{ox, process, skip};
 
 /// Runs `oxkeeper transfer` against the rescue socket of member `of`, and returns its exit code and output.
 pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i32>, String) {
@@ -20,6 +20,7 @@ pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i
 
 #[test]
 fn ensemble_leadership_is_transferred_without_losing_sessions() {
+    need!("ensemble: transfer", skip::root());
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let lines = vec!["rescue.socket={home}/rescue.sock".to_owned()];

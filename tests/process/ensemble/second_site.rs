@@ -21,7 +21,7 @@ use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::state::State;
 use crate::support::ensemble::{Group, Plan, Security};
-use crate::support::{Kind, ox, ports, process};
+use crate::support::{Kind, ox, ports, process, skip};
 
 /// Returns the ids of the members that vote in a generation. The sites swap roles with each generation.
 pub(super) fn site_members(generation: usize) -> RangeInclusive<u64> {
@@ -114,6 +114,7 @@ fn median_and_max(mut seconds: Vec<f64>) -> String {
 
 #[test]
 fn ensemble_a_planned_switch_of_sites_loses_nothing() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (mut loaded, _wan) = start_loaded();
@@ -213,6 +214,7 @@ fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> SiteLoss
 
 #[test]
 fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (mut loaded, wan) = start_loaded();
@@ -292,6 +294,7 @@ fn ensemble_the_link_between_sites_is_rate_limited_and_resumes_from_the_log() {
 
 #[test]
 fn ensemble_a_partitioned_site_sets_its_lost_writes_aside_for_diff() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     let (mut group, wan) = start(Security::PLAIN, &[]);
     create(&session(&mut group, 4), "/both", 1);
@@ -308,6 +311,7 @@ fn ensemble_a_partitioned_site_sets_its_lost_writes_aside_for_diff() {
 
 #[test]
 fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "no objection", |group| promote(group, 4, &["--force", "--dry-run"]).0 == Some(0));
@@ -332,6 +336,7 @@ fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
 
 #[test]
 fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "heartbeats show that the standby site has the data", |group| {

@@ -7,6 +7,7 @@ use super::Shows::{ClientText, Other};
 use super::scene::{BINARY, Scene};
 use super::{Findings, HOSTILE, Shows, ZNODE, terminal};
 use crate::support::ox;
+use crate::support::skip;
 
 /// Command lines, in the order in which they run. See [`command`] for the placeholders.
 const COMMANDS: &[(&str, Shows)] = &[
@@ -150,6 +151,12 @@ fn in_every_command() {
     scene.admin("/commands/snapshot?streaming=false");
     let mut findings = Findings::default();
     for (line, shows) in COMMANDS {
+        if line.contains("@rescue.sock")
+            && let Err(why) = skip::root()
+        {
+            skip::not_run("hostile text: the rescue socket", &why);
+            continue;
+        }
         let output = terminal::run(command(&scene, line));
         assert!(!output.contains("Usage:"), "{line}: {output}");
         findings.check_text(line, &output, *shows);

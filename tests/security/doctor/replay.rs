@@ -40,12 +40,7 @@ fn recorder(server: u16) -> (u16, Arc<Mutex<Vec<u8>>>) {
 /// Case 20, "Request is a replay", diagnosed on the server side.
 #[test]
 fn logins_that_are_presented_twice() {
-    if !rustix::process::getuid().is_root() {
-        return skip::not_run(
-            "doctor: replays",
-            "the rescue socket accepts only root, and this test is not running as root",
-        );
-    }
+    need!("doctor: replays", skip::root());
     let realm = need!("doctor: replays", Realm::start("ZK.TEST"));
     let keytab = realm.keytab(&[SERVICE]).unwrap();
     let clients = realm.keytab(&["alice"]).unwrap();

@@ -49,12 +49,7 @@ fn doctor_until(env: &[(String, String)], args: &[&str], text: &str) -> DoctorRe
 /// Cases 14 and 11, diagnosed on the server side.
 #[test]
 fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
-    if !rustix::process::getuid().is_root() {
-        return skip::not_run(
-            "doctor: sessions",
-            "the rescue socket accepts only root, and this test is not running as root",
-        );
-    }
+    need!("doctor: sessions", skip::root());
     let realm = need!("doctor: sessions", Realm::start("ZK.TEST"));
     let keytab = realm.keytab(&[SERVICE]).unwrap();
     let clients = realm.keytab(&["alice"]).unwrap();

@@ -9,11 +9,8 @@ use crate::login::site::{Site, start};
 use crate::need;
 use crate::support::pki::eventually;
 use crate::support::platform::NOBODY;
+use crate::support::skip::root;
 use crate::support::{Kind, ox};
-
-fn root() -> Result<(), String> {
-    rustix::process::geteuid().is_root().then_some(()).ok_or_else(|| "needs root".to_owned())
-}
 
 fn sh(directory: &Path, script: &str) {
     let mut shell = Command::new("sh");

@@ -11,6 +11,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Security, size};
+use crate::support::skip;
 
 /// The environment variable that sets the number of leader changes in the first test. The second test makes a
 /// third as many.
@@ -158,9 +159,12 @@ impl FailoverRun {
 
 fn kill_terminate_and_transfer(lines: &[&str], changes: usize) {
     let mut run = FailoverRun::start(lines);
-    for change in
-        [FailoverRun::kill, FailoverRun::terminate, FailoverRun::transfer].iter().cycle().take(changes)
-    {
+    let mut kinds: Vec<fn(&mut FailoverRun)> = vec![FailoverRun::kill, FailoverRun::terminate];
+    match skip::root() {
+        Ok(()) => kinds.push(FailoverRun::transfer),
+        Err(why) => skip::not_run("ensemble: transfer", &why),
+    }
+    for change in kinds.iter().cycle().take(changes) {
         change(&mut run);
     }
     run.report_and_check();
@@ -211,6 +215,7 @@ fn clients_do_not_notice_a_reconfiguration_that_removes_the_leader() {
 
 #[test]
 fn clients_do_not_notice_a_planned_switch_of_sites() {
+    need!("ensemble: promote", skip::root());
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (group, _wan) = second_site::prepare(Security::FULL, &[]);
