@@ -268,11 +268,25 @@ mod tests {
         assert_eq!((file.len(), &file[4499..4512]), (1 << 20, &[1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 0, 0][..]));
     }
 
+    /// Adds a line to the list of skipped tests that `make test` prints.
+    fn report_not_run(line: &str) {
+        eprint!("{line}");
+        if let Some(list) = std::env::var_os("OXKEEPER_NOT_RUN") {
+            let mut list = File::options().create(true).append(true).open(list).unwrap();
+            std::io::Write::write_all(&mut list, line.as_bytes()).unwrap();
+        }
+    }
+
     #[test]
     fn appends_use_direct_io_where_possible() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let Some(mut appender) = File::create(&path).ok().and_then(|_| Appender::open(&path)) else { return };
+        File::create(&path).unwrap();
+        if let Err(why) = rustix::fs::open(&path, OFlags::WRONLY | OFlags::DIRECT, rustix::fs::Mode::empty())
+        {
+            return report_not_run(&format!("not run: appends with direct I/O: {why}\n"));
+        }
+        let mut appender = Appender::open(&path).expect("the file system supports direct I/O");
         let cached = File::options().read(true).write(true).open(&path).unwrap();
         assert!(!appender.append(&cached, b"no room yet", 0).unwrap());
         cached.set_len(3 * BLOCK as u64 + 1).unwrap();

@@ -5,7 +5,7 @@ use crate::mixed::cell;
 use crate::mixed::matrix::{kinds, supports};
 use crate::need;
 use crate::support::ensemble::{Plan, Security};
-use crate::support::{Kind, java};
+use crate::support::{Kind, java, skip};
 
 fn control(kind: Kind, security: Security) {
     let _turn = crate::mixed::run_exclusively();
@@ -32,7 +32,7 @@ fn control(kind: Kind, security: Security) {
 #[test]
 fn java_only_ensembles_of_every_version_lose_no_writes() {
     if !crate::mixed::full() {
-        return;
+        return skip::not_run("mixed: control with only ZooKeeper", "`make mixed` runs it");
     }
     // `OXKEEPER_CELL` selects versions by a substring of their name, as it does for cells.
     let part = std::env::var("OXKEEPER_CELL").unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan};
-use crate::support::{Kind, fourlw, java, ports};
+use crate::support::{Kind, fourlw, java, ports, skip};
 
 /// Waits until `mntr` shows that the observer is connected to a server whose id satisfies `wanted`, and
 /// returns that id.
@@ -118,7 +118,7 @@ fn observers_learn_from_followers_of_the_other_kind() {
 #[test]
 fn observers_learn_from_followers_of_their_own_kind() {
     if !crate::mixed::full() {
-        return;
+        return skip::not_run("mixed: observers of the same kind", "`make mixed` runs it");
     }
     let _turn = crate::mixed::run_exclusively();
     println!("{}", run_scenario(Kind::Oxkeeper, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}")));

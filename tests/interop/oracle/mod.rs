@@ -215,7 +215,8 @@ fn every_defect_that_clients_can_see_is_found() {
         let found = (1..=40).find(|seed| {
             let script = make::script(profile, *seed, REQUESTS_PER_SCRIPT);
             requests += script.requests();
-            rig.run(&script).map_or(true, |found| found.iter().any(|d| d.intended.is_none()))
+            let differences = rig.run(&script).unwrap_or_else(|why| panic!("{name}, seed {seed}: {why}"));
+            differences.iter().any(|d| d.intended.is_none())
         });
         match found {
             Some(_) => println!("{name}: found within {requests} requests"),
