@@ -59,6 +59,7 @@ test:       ## check formatting, lints and dependencies, and run all tests
 
 oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, and compare every reply
 	@packaging/setup.sh all
+	OXKEEPER_ORACLE_REQUESTS=1000 $(PLAIN) --test interop oracle::java_against -- --nocapture
 	OXKEEPER_ORACLE_REQUESTS=$${OXKEEPER_ORACLE_REQUESTS:-100000} $(PLAIN) --test interop oracle::oxkeeper -- --nocapture
 	$(CARGO) test --locked --features mutants --test interop oracle::every_defect -- --nocapture
 

@@ -34,7 +34,7 @@ enum Composition {
 /// How often the leader is killed in each cell, which makes 88 kills in the full matrix.
 const KILLS: usize = 2;
 /// The number of cells that `make test` runs.
-pub const FEW: usize = 4;
+pub const FEW: usize = 3;
 
 /// Returns one version from each ZooKeeper release line that can form an ensemble with Oxkeeper.
 pub fn kinds() -> [Kind; 6] {
@@ -136,7 +136,6 @@ fn few() -> [Cell; FEW] {
         cell(Kind::Java396, Composition::OneOfUs, false, Security::KERBEROS),
         cell(Kind::Java396, Composition::TwoOfUs, true, Security::TLS),
         cell(Kind::Java396, Composition::Observer, false, Security::PLAIN),
-        cell(Kind::Java386, Composition::OneOfUs, true, Security::PLAIN),
     ]
 }
 

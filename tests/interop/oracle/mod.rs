@@ -171,6 +171,9 @@ fn conclude(report: &Report) {
 /// masked, and no script depends on timing or chance.
 #[test]
 fn java_against_java_shows_no_difference() {
+    if setting("OXKEEPER_ORACLE_REQUESTS").is_none() {
+        return crate::support::skip::not_run("oracle: control with only ZooKeeper", "`make oracle` runs it");
+    }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     conclude(&compare_profiles(Kind::Java396, requests(1000)));
 }

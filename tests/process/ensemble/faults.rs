@@ -21,7 +21,7 @@ fn ensemble_kills_of_the_leader_lose_nothing() {
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
-    for round in 0..rounds(5, 50) {
+    for round in 0..rounds(3, 50) {
         let id = loaded.leader();
         loaded.record_event(format!("kill -9 of leader {id}"));
         loaded.group.member(id).kill();

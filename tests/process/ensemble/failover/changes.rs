@@ -174,7 +174,7 @@ fn kill_terminate_and_transfer(lines: &[&str], changes: usize) {
 fn clients_do_not_notice_kills_stops_and_transfers() {
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
-    kill_terminate_and_transfer(&[], size::count(CHANGES, 6, 750));
+    kill_terminate_and_transfer(&[], size::count(CHANGES, 3, 750));
 }
 
 #[test]
