@@ -6,20 +6,15 @@
 //! * The server checks whether a learner may join as soon as the learner's name is known, which is before the
 //!   last reply. A learner is therefore never rejected after it has been told that authentication succeeded.
 
-use super::{AllowedPrincipals, TokenVerdict, TokenVerifier};
+use super::{TokenVerdict, TokenVerifier};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslStep};
 use crate::kerberos::server::{NameMapper, SaslServer};
 use std::sync::Arc;
 
 /// Returns the name mapper for a [`SaslServer`] that authenticates members. A Kerberos principal must be
-/// allowed by `members`. Every DIGEST-MD5 user is allowed, because the JAAS section lists only members.
-pub fn member_name_mapper(members: AllowedPrincipals) -> NameMapper {
-    dynamic_name_mapper(move |name| members.allows(name))
-}
-
-/// Like `member_name_mapper`, but calls `allow` for each authentication, so the allowed principals can change
-/// at runtime.
+/// accepted by `allow`, which is called for each authentication, so the allowed principals can change at
+/// runtime. Every DIGEST-MD5 user is allowed, because the JAAS section lists only members.
 pub(super) fn dynamic_name_mapper(allow: impl Fn(&str) -> bool + Send + Sync + 'static) -> NameMapper {
     Arc::new(move |mechanism, name| match mechanism {
         Mechanism::Gssapi if !allow(name) => {
@@ -32,9 +27,8 @@ pub(super) fn dynamic_name_mapper(allow: impl Fn(&str) -> bool + Send + Sync + '
     })
 }
 
-/// Returns the verifier for one connection. `server` must have been built with one of the name mappers in
-/// this module.
-pub fn token_verifier(server: &SaslServer) -> impl TokenVerifier + use<> {
+/// Returns the verifier for one connection. `server` must have been built with [`dynamic_name_mapper`].
+pub(crate) fn token_verifier(server: &SaslServer) -> impl TokenVerifier + use<> {
     let mut exchange = server.exchange();
     move |token: &[u8]| match exchange.step(Some(token)) {
         SaslStep::Challenge(token) => TokenVerdict::Challenge(token),

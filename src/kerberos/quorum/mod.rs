@@ -3,8 +3,7 @@
 //!
 //! As in ZooKeeper, the member that opens the connection is called the *learner* here and the member that
 //! accepts it the *server*, regardless of their roles in the ensemble. Both sides are state machines that
-//! consume and produce packets. `net::peering` runs them over the real connections, and [`drive_learner`] and
-//! [`drive_server`] run them over a blocking stream.
+//! consume and produce packets. `net::peering` runs them over the connections.
 //!
 //! # Invariants
 //!
@@ -17,7 +16,6 @@
 
 mod config;
 mod doubts;
-mod drive;
 mod host_names;
 mod judge;
 mod learner;
@@ -31,11 +29,9 @@ mod tests;
 pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use doubts::config_warning;
-pub use drive::{DriveError, drive_learner, drive_server};
-pub use host_names::HostNaming;
-pub use judge::{member_name_mapper, token_verifier};
+pub(crate) use host_names::HostNaming;
+pub(crate) use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};
-pub use members::AllowedPrincipals;
+pub(crate) use members::AllowedPrincipals;
 pub(crate) use prefetch::LearnerLogin;
-pub use server::LearnerAdmission;
-pub(crate) use server::{AuthServer, ServerStep, TokenVerdict, TokenVerifier};
+pub(crate) use server::{AuthServer, LearnerAdmission, ServerStep, TokenVerdict, TokenVerifier};

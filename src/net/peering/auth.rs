@@ -48,7 +48,7 @@ pub enum PeerAuthError {
 
 /// The result of SASL authentication for a peer that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PeerAuthStatus {
+pub enum PeerAuthStatus {
     /// This server does not have quorum SASL enabled.
     NotConfigured,
     /// The peer did not attempt to authenticate, and authentication is optional.
@@ -177,10 +177,7 @@ impl PeerAuth {
     ///
     /// Returns the reason why the peer is refused. The peer has already been notified, where the protocol
     /// allows that.
-    pub(crate) async fn authenticate_peer(
-        &self,
-        conn: &mut PeerConnection,
-    ) -> Result<PeerAuthStatus, AuthRefusal> {
+    pub async fn authenticate_peer(&self, conn: &mut PeerConnection) -> Result<PeerAuthStatus, AuthRefusal> {
         let Some(logins) = &self.incoming_sasl else { return Ok(PeerAuthStatus::NotConfigured) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
         timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(timeout_refusal()))
@@ -342,5 +339,81 @@ async fn read(conn: &mut PeerConnection) -> io::Result<Option<AuthPacket>> {
                 ));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::jaas::parse_jaas;
+    use tokio::net::TcpListener;
+
+    const PROTOCOL: &[u8] = b"FOLLOWERINFO";
+
+    /// A member that accepts the password `pw`, and presents `password`.
+    fn member(required: bool, password: &str) -> PeerAuth {
+        let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+        let jaas = format!(
+            "QuorumServer {{ {module} user_learner=\"pw\"; }};
+             QuorumLearner {{ {module} username=\"learner\" password=\"{password}\"; }};"
+        );
+        let mut settings = Settings::default();
+        settings.quorum.sasl.enable = true;
+        settings.quorum.sasl.learner_require = true;
+        settings.quorum.sasl.server_require = required;
+        settings.jaas = Some(Arc::new(parse_jaas(&jaas, &|_| None).unwrap()));
+        PeerAuth::new(&settings).unwrap()
+    }
+
+    async fn pair() -> [PeerConnection; 2] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let dialled = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        [dialled, accepted].map(|stream| PeerConnection::new(PeerStream::Plain(stream)))
+    }
+
+    #[tokio::test]
+    async fn a_learner_logs_in_and_the_protocol_goes_on() {
+        for required in [true, false] {
+            let auth = member(required, "pw");
+            let [mut learner, mut server] = pair().await;
+            let (login, status) =
+                tokio::join!(auth.log_in(&mut learner, "localhost"), auth.authenticate_peer(&mut server));
+            login.unwrap();
+            assert_eq!(status.unwrap(), PeerAuthStatus::Authenticated("learner".into()));
+            learner.write(PROTOCOL).await.unwrap();
+            server.fill(PROTOCOL.len()).await.unwrap();
+            assert_eq!(&server.read_buffer[..], PROTOCOL);
+        }
+    }
+
+    #[tokio::test]
+    async fn failed_authentication_is_refused_even_if_not_required() {
+        for required in [true, false] {
+            let auth = member(required, "wrong");
+            let [mut learner, mut server] = pair().await;
+            let (login, status) =
+                tokio::join!(auth.log_in(&mut learner, "localhost"), auth.authenticate_peer(&mut server));
+            assert_eq!(login.unwrap_err().reason, Reason::AuthRefused);
+            assert_eq!(status.unwrap_err().reason, Reason::DigestRefused);
+        }
+    }
+
+    #[tokio::test]
+    async fn unauthenticated_learner_is_admitted_only_if_sasl_is_optional() {
+        let [mut learner, mut server] = pair().await;
+        learner.write(PROTOCOL).await.unwrap();
+        drop(learner);
+        let status = member(false, "pw").authenticate_peer(&mut server).await;
+        assert_eq!(status.unwrap(), PeerAuthStatus::Unauthenticated);
+        server.fill(PROTOCOL.len()).await.unwrap();
+        assert_eq!(&server.read_buffer[..], PROTOCOL);
+
+        let [mut learner, mut server] = pair().await;
+        learner.write(PROTOCOL).await.unwrap();
+        let status = member(true, "pw").authenticate_peer(&mut server).await;
+        assert_eq!(status.unwrap_err().reason, Reason::AuthRequired);
+        drop(server);
+        assert!(learner.read_more().await.is_err(), "the server answered");
     }
 }

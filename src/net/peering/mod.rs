@@ -33,8 +33,7 @@ pub(crate) mod names;
 pub(crate) mod runtime;
 
 pub(crate) use acceptor::PeerAcceptor;
-pub use auth::PeerAuth;
-pub(crate) use auth::PeerAuthStatus;
+pub use auth::{PeerAuth, PeerAuthStatus};
 pub use conn::PeerConnection;
 pub(crate) use conn::describe_io_error;
 pub(crate) use error::PortError;

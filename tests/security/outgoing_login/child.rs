@@ -3,26 +3,25 @@
 //!
 //! The child reports to its parent on standard output, with lines that start with `port` or `outcome`.
 
-use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper::config::Secret;
+use oxkeeper::auth::sasl::AuthRefusal;
+use oxkeeper::config::Settings;
 use oxkeeper::config::jaas::parse_jaas;
-use oxkeeper::kerberos::GssapiConfig;
-use oxkeeper::kerberos::digest_md5::{CLIENTS, DigestConfig, QUORUM};
+use oxkeeper::config::quorum::parse_member;
+use oxkeeper::kerberos::digest_md5::CLIENTS;
 use oxkeeper::kerberos::initiator::{
     Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
 };
-use oxkeeper::kerberos::quorum::{
-    AllowedPrincipals, DriveError, LearnerAdmission, drive_learner, drive_server, member_name_mapper,
-    token_verifier,
-};
-use oxkeeper::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslServerConfig};
 use oxkeeper::kerberos::tickets::{TicketSource, Tickets};
 use oxkeeper::kerberos::token;
+use oxkeeper::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
+use oxkeeper::tls::quorum::PeerStream;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::support::dirs::Dir;
 
 /// The environment variable that holds the child's task, as tab-separated words.
 const TASK: &str = "OXKEEPER_OUTWARD_TASK";
@@ -44,7 +43,7 @@ fn does_its_task() {
     let words: Vec<&str> = task.split('\t').collect();
     let done = match words.as_slice() {
         ["learner", port, service, login @ ..] => learner(port.parse().expect("a port"), service, login),
-        ["server", keytab, principal, hosts, users] => server(keytab, principal, hosts, users),
+        ["server", login @ ..] => server(login),
         ["asks", host] => requested_service(host),
         ["tickets", cache] => wait_for_renewal(cache),
         ["keytab", keytab, principal] => wait_for_second_login(keytab, principal),
@@ -53,55 +52,60 @@ fn does_its_task() {
     println!("\noutcome {}", done.map_or_else(|why| format!("refused {why}"), |name| format!("in {name}")));
 }
 
-fn refused(e: DriveError) -> String {
-    match e {
-        DriveError::Io(e) => e.to_string(),
-        DriveError::Refused(refusal) => format!("{}: {}", refusal.reason, refusal.detail),
-    }
+fn refused(refusal: AuthRefusal) -> String {
+    format!("{}: {}", refusal.reason, refusal.detail)
 }
 
-fn learner(port: u16, service: &str, login: &[&str]) -> Result<String, String> {
-    let credentials = match login {
-        ["keytab", path, principal] => {
-            InitiatorCredentials::Keytab { path: PathBuf::from(path), principal: (*principal).to_owned() }
-        }
+/// Returns the settings of a member on localhost that uses `login` as both learner and server.
+fn member_settings(login: &[&str], data: &Dir) -> Settings {
+    let digest = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let module = match login {
+        ["keytab", path, principal] => format!(
+            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true \
+             keyTab=\"{path}\" principal=\"{principal}\""
+        ),
         [user, password] => {
-            InitiatorCredentials::Password { user: (*user).to_owned(), password: Secret::new(*password) }
+            format!("{digest} username=\"{user}\" password=\"{password}\" user_{user}=\"{password}\"")
         }
         other => panic!("no login: {other:?}"),
     };
-    let service = ServiceRule::between_servers(service, "localhost", None);
-    let outward = InitiatorConfig { credentials, service, names: QUORUM, mutual: true, fips: None };
-    let speak = Initiator::new(outward).begin("localhost").map_err(|r| r.detail)?;
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).map_err(|e| e.to_string())?;
-    stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
-    drive_learner(&mut stream, speak).map(|()| String::new()).map_err(refused)
+    let jaas = format!(
+        "QuorumServer {{ {module}; }}; QuorumLearner {{ {module}; }}; Unused {{ {digest} user_a=\"b\"; }};"
+    );
+    let mut settings = Settings::default();
+    settings.quorum.sasl.enable = true;
+    settings.quorum.sasl.learner_require = true;
+    settings.quorum.sasl.server_require = true;
+    settings.quorum.ensemble.members.insert(1, parse_member("localhost:2888:3888").expect("a member"));
+    settings.jaas = Some(Arc::new(parse_jaas(&jaas, &|_| None).expect("sections")));
+    settings.storage.data_dir = data.path().to_owned();
+    settings
 }
 
-fn server(keytab: &str, principal: &str, hosts: &str, users: &str) -> Result<String, String> {
-    let members = AllowedPrincipals::for_hosts(principal, hosts.split(','))?;
-    let text = format!("S {{ org.apache.zookeeper.server.auth.DigestLoginModule required {users}; }};");
-    let jaas = parse_jaas(&text, &|_| None).map_err(|e| e.expected)?;
-    let digest = DigestConfig::of_quorum(&jaas.sections[0].modules[0])?;
-    let config = SaslServerConfig {
-        gssapi: Some(GssapiConfig {
-            keytab: keytab.into(),
-            principal: principal.to_owned(),
-            replay_cache: Some(format!("{keytab}.rcache").into()),
-        }),
-        digest: Some(DigestMode::Users(Arc::new(digest))),
-        names: member_name_mapper(members),
-        meters: Arc::new(NoKerberosMetrics),
-    };
-    let server = SaslServer::new(config).map_err(|e| e.to_string())?;
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
-    println!("\nport {}", listener.local_addr().map_err(|e| e.to_string())?.port());
-    let (mut stream, _) = listener.accept().map_err(|e| e.to_string())?;
-    stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
-    match drive_server(&mut stream, token_verifier(&server), true) {
-        Ok((LearnerAdmission::Authenticated(name), _)) => Ok(name),
-        Ok((LearnerAdmission::Unauthenticated, _)) => Err("let in without a login".to_owned()),
-        Err(e) => Err(refused(e)),
+#[tokio::main(flavor = "current_thread")]
+async fn learner(port: u16, service: &str, login: &[&str]) -> Result<String, String> {
+    let data = Dir::new("learner");
+    let mut settings = member_settings(login, &data);
+    settings.quorum.sasl.service_principal = service.to_owned();
+    // This member accepts no connections, so its own principal need not be usable by a server.
+    settings.quorum.sasl.server_login_context = "Unused".to_owned();
+    let auth = PeerAuth::new(&settings).expect("credentials");
+    let stream = TcpStream::connect(("127.0.0.1", port)).await.expect("a connection");
+    let mut conn = PeerConnection::new(PeerStream::Plain(stream));
+    auth.log_in(&mut conn, "localhost").await.map(|()| String::new()).map_err(refused)
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn server(login: &[&str]) -> Result<String, String> {
+    let data = Dir::new("server");
+    let auth = PeerAuth::new(&member_settings(login, &data)).expect("credentials");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    println!("\nport {}", listener.local_addr().expect("an address").port());
+    let (stream, _) = listener.accept().await.expect("a connection");
+    let mut conn = PeerConnection::new(PeerStream::Plain(stream));
+    match auth.authenticate_peer(&mut conn).await.map_err(refused)? {
+        PeerAuthStatus::Authenticated(name) => Ok(name),
+        other => panic!("admitted without authentication: {other:?}"),
     }
 }
 

@@ -21,7 +21,7 @@ fn servers_authenticate_to_each_other_with_machine_account_keys() {
     };
     // The JAAS file may spell the principal in a different case than the keytab does.
     for spelling in [MEMBER, "zkquorum/LocalHost@CORP.TEST"] {
-        let server = ours(&["server", &keytab, MEMBER, "localhost", "user_learner=\"pw\""]);
+        let server = ours(&["server", "keytab", &keytab, MEMBER]);
         let met = run_handshake(&corp.path(""), server, |port| {
             ours(&["learner", port, "zkquorum/_HOST", "keytab", &keytab, spelling])
         });

@@ -154,10 +154,13 @@ fn line_value(log: &str, what: &str) -> Option<String> {
 fn servers_log_in_to_each_other_as_javas_do() {
     let ensemble = need!("logins between servers", Ensemble::new());
     let keytab = ensemble.keytab.display().to_string();
-    let our_server = || ensemble.ours(&["server", &keytab, OWN, "localhost", "user_learner=\"pw\""]);
+    let our_server = |section: &str| match section {
+        "Member" => ensemble.ours(&["server", "keytab", &keytab, OWN]),
+        _ => ensemble.ours(&["server", "learner", "pw"]),
+    };
     for case in ensemble.cases() {
-        let java_section = if case.login[0] == "keytab" { "Member" } else { "Users" };
-        let java_server = || ensemble.java(&["server", java_section, "localhost"]);
+        let section = if case.login[0] == "keytab" { "Member" } else { "Users" };
+        let java_server = || ensemble.java(&["server", section, "localhost"]);
         let java_learner = |port: &str| ensemble.java(&["learner", case.section, "zkquorum/_HOST", port]);
         let our_learner = |port: &str| {
             let mut task = vec!["learner", port, "zkquorum/_HOST"];
@@ -166,9 +169,9 @@ fn servers_log_in_to_each_other_as_javas_do() {
         };
         let control = ensemble.run_handshake(java_server(), java_learner);
         for (pair, met) in [
-            ("Java's learner, our server", ensemble.run_handshake(our_server(), java_learner)),
+            ("Java's learner, our server", ensemble.run_handshake(our_server(section), java_learner)),
             ("our learner, Java's server", ensemble.run_handshake(java_server(), our_learner)),
-            ("our learner, our server", ensemble.run_handshake(our_server(), our_learner)),
+            ("our learner, our server", ensemble.run_handshake(our_server(section), our_learner)),
         ] {
             println!("{:<10} {pair:<28} server: {:.60}  learner: {:.60}", case.section, met.0, met.1);
             for (who, outcome, java) in [("server", &met.0, &control.0), ("learner", &met.1, &control.1)] {
@@ -184,8 +187,9 @@ fn servers_log_in_to_each_other_as_javas_do() {
     }
     // Running on a host of the ensemble is not enough: the principal of another service on that host must be
     // refused.
-    let (met, _) = ensemble
-        .run_handshake(our_server(), |port| ensemble.java(&["learner", "Http", "zkquorum/_HOST", port]));
+    let (met, _) = ensemble.run_handshake(our_server("Member"), |port| {
+        ensemble.java(&["learner", "Http", "zkquorum/_HOST", port])
+    });
     assert!(met.starts_with("refused AUTH_REFUSED"), "{met}");
 }
 
