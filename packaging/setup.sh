@@ -20,7 +20,7 @@ MODE=${1:-all}
 . packaging/arch.sh
 CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 NOT_HAD=$CACHE/not-had.txt
-MIN_RUST=1.88
+MIN_RUST=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
 KAZOO=2.11.0
 failed=0
 
@@ -387,6 +387,17 @@ python_linter() {
     fi
 }
 
+# --- cargo-deny, and the oldest Rust that Cargo.toml declares -------------------------------------
+
+conda_tool() { # conda_tool NAME PACKAGE...
+    (. packaging/toolchain.sh && conda_prefix "$@") 2> "$CACHE/$1.log" || not_had "$1" "$(tail -n 1 "$CACHE/$1.log")"
+}
+rust_tools() {
+    conda_tool cargo-deny cargo-deny=0.19.0
+    # Its dependencies include a C compiler, which the machine already has.
+    conda_tool minimum-rust --no-deps "rust=$MIN_RUST" "rust-std-$(uname -m)-unknown-linux-gnu=$MIN_RUST"
+}
+
 # --- main --------------------------------------------------------------------------------------
 
 [ "$MODE" = test ] || lacking_for_build
@@ -401,6 +412,7 @@ if for_tests; then
     java_peers
     kazoo
     python_linter
+    rust_tools
     c_sasl
     rust_client
     prometheus_tools
