@@ -197,6 +197,33 @@ fn only_test_modules_are_left_unchecked() {
     assert_eq!(test_modules(Path::new("a/b.rs"), &text), ["a/b/tests", "a/other_tests"].map(PathBuf::from));
 }
 
+/// The oracle does not count, because `make test` builds it without mutants.
+#[test]
+fn every_mutant_is_injected_and_named_by_a_test() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut files = Vec::new();
+    for folder in ["src", "tests/sim", "tests/storage"] {
+        collect_rust_files(&root.join(folder), &mut files);
+    }
+    files.retain(|file| !file.ends_with("types/mutant.rs"));
+    let mut production = String::new();
+    let mut everything = String::new();
+    for file in &files {
+        let text = fs::read_to_string(file).expect("a source file");
+        everything.extend(text.lines().filter(|line| !line.trim_start().starts_with("//")));
+        if !file.strip_prefix(root).expect("a file of the project").to_string_lossy().contains("tests") {
+            production.extend(production_lines(&text).into_iter().map(|(_, line)| line));
+        }
+    }
+    let production: Vec<&str> = production.split('"').collect();
+    let everything: Vec<&str> = everything.split('"').collect();
+    for (name, _) in oxkeeper::types::mutant::ALL {
+        let count = |strings: &[&str]| strings.iter().filter(|string| *string == name).count();
+        assert!(count(&production) > 0, "the mutant {name} is never injected");
+        assert!(count(&everything) > count(&production), "the mutant {name} has no test");
+    }
+}
+
 fn collect_rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries {

@@ -378,17 +378,19 @@ fn a_full_disk_stalls_an_append_and_takes_it_later() {
 
 #[test]
 fn truncation_is_exact_and_removes_later_snapshots() {
-    let disk = MemDisk::new();
-    let (_, mut r) = open(&disk).unwrap();
-    for round in 0..4 {
-        append(&mut r.storage, round * 5 + 1..=round * 5 + 5);
-        snapshot(&r.storage, round * 5 + 5);
-        r.storage.roll();
-    }
-    assert_eq!(*r.storage.truncate(Zxid(8)).unwrap().get(), Zxid(8));
-    let (list, mut r) = open(&disk.crash_losing_all()).unwrap();
-    assert_eq!(list.zxids, (1..=8).collect::<Vec<_>>());
-    append(&mut r.storage, [Zxid::new(1, 1).0]);
+    crate::types::mutant::assert_detects(&["cut-keeps-snapshots"], || {
+        let disk = MemDisk::new();
+        let (_, mut r) = open(&disk).unwrap();
+        for round in 0..4 {
+            append(&mut r.storage, round * 5 + 1..=round * 5 + 5);
+            snapshot(&r.storage, round * 5 + 5);
+            r.storage.roll();
+        }
+        assert_eq!(*r.storage.truncate(Zxid(8)).unwrap().get(), Zxid(8));
+        let (list, mut r) = open(&disk.crash_losing_all()).unwrap();
+        assert_eq!(list.zxids, (1..=8).collect::<Vec<_>>());
+        append(&mut r.storage, [Zxid::new(1, 1).0]);
+    });
 }
 
 #[test]

@@ -104,13 +104,11 @@ fn an_unusable_data_directory_exits_with_status_3() {
     std::fs::write(foreign.join("version-2"), "no folder").expect("written");
     let (code, log) = refused(&zoo_cfg(&foreign, ""));
     assert_eq!(code, Some(3), "{log}");
-    if !rustix::process::geteuid().is_root() {
-        let closed = home.path().join("closed");
-        std::fs::create_dir(&closed).expect("made");
-        std::fs::set_permissions(&closed, std::fs::Permissions::from_mode(0o500)).expect("set");
-        let (code, log) = refused(&zoo_cfg(&closed, ""));
-        assert_eq!(code, Some(3), "{log}");
-    }
+    let closed = home.path().join("closed");
+    std::fs::create_dir(&closed).expect("made");
+    std::fs::set_permissions(&closed, std::fs::Permissions::from_mode(0o500)).expect("set");
+    let (code, log) = refused(&zoo_cfg(&closed, ""));
+    assert_eq!(code, Some(3), "{log}");
 }
 
 #[test]

@@ -401,22 +401,24 @@ fn a_diverged_replica_serves_no_client_until_its_state_is_replaced() {
 
 #[test]
 fn a_wrong_digest_after_a_write_to_the_root_is_tolerated_until_it_lasts_too_long() {
-    let mut e = TestEnsemble::plain(2);
-    let c = e.connect(1);
-    let set_root = Request::SetData { path: "/".into(), data: None, version: -1 };
-    assert_eq!(e.ask(1, &c, OpCode::SetData, &set_root), 0);
-    let w = &mut e.members[1];
-    let written = w.shared.store().tree.get("/").unwrap().stat().mtime;
-    let limit = crate::limits::MISPREDICTION_MS as i64;
-    for (delay, diverges) in [(0, false), (limit, false), (limit + 1, true)] {
-        let zxid = Zxid(w.node.last_proposed().0 + 1);
-        let mut record = crate::txn::decode(&with_wrong_digest(zxid).bytes).unwrap();
-        record.header.time = written + delay;
-        w.node.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
-        w.node.handle_committed(zxid, w.now);
-        assert_eq!(w.node.divergence().is_some(), diverges, "after {delay} ms");
-        assert_eq!(c.phase() == ConnPhase::Closed, diverges, "after {delay} ms");
-    }
+    crate::types::mutant::assert_detects(&["difference-served"], || {
+        let mut e = TestEnsemble::plain(2);
+        let c = e.connect(1);
+        let set_root = Request::SetData { path: "/".into(), data: None, version: -1 };
+        assert_eq!(e.ask(1, &c, OpCode::SetData, &set_root), 0);
+        let w = &mut e.members[1];
+        let written = w.shared.store().tree.get("/").unwrap().stat().mtime;
+        let limit = crate::limits::MISPREDICTION_MS as i64;
+        for (delay, diverges) in [(0, false), (limit, false), (limit + 1, true)] {
+            let zxid = Zxid(w.node.last_proposed().0 + 1);
+            let mut record = crate::txn::decode(&with_wrong_digest(zxid).bytes).unwrap();
+            record.header.time = written + delay;
+            w.node.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
+            w.node.handle_committed(zxid, w.now);
+            assert_eq!(w.node.divergence().is_some(), diverges, "after {delay} ms");
+            assert_eq!(c.phase() == ConnPhase::Closed, diverges, "after {delay} ms");
+        }
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! admission correctly predicts the result of applying each write.
 
 use super::*;
+use crate::types::mutant::assert_detects;
 use proptest::prelude::*;
 
 #[test]
@@ -29,6 +30,54 @@ fn a_multi_is_all_or_nothing() {
     assert_eq!(r.string().unwrap().as_deref(), Some("/m"));
     assert_eq!(crate::proto::MultiHeader::decode(&mut r).unwrap().kind, 1);
     assert_eq!(r.string().unwrap().as_deref(), Some("/m/s-0000000000"));
+}
+
+#[test]
+fn children_are_named_and_counted_as_in_zookeeper() {
+    assert_detects(&["error-code", "sequence-without-padding", "cversion-skips-delete"], || {
+        let mut w = NodeHarness::plain();
+        let c = w.connect();
+        assert_eq!(w.create(&c, "/a/s-", 2), Code::NoNode.number());
+        assert_eq!(w.create(&c, "/a", 0), 0);
+        assert_eq!(w.create(&c, "/a/s-", 2), 0);
+        let delete = Request::Delete { path: "/a/s-0000000000".into(), version: -1 };
+        assert_eq!(w.ask(&c, OpCode::Delete, &delete).0.err, 0);
+        assert_eq!(w.shared.store().tree.get("/a").unwrap().stat().cversion, 2);
+    });
+}
+
+#[test]
+fn a_hard_quota_refuses_a_create() {
+    assert_detects(&["quota-ignored"], || {
+        let mut w = NodeHarness::new(|config| config.enforce_quota = true);
+        let c = w.connect();
+        for (path, data) in [
+            ("/q", ""),
+            ("/zookeeper/quota/q", ""),
+            ("/zookeeper/quota/q/zookeeper_limits", "count=-1,bytes=-1=;countHardLimit=2"),
+            ("/zookeeper/quota/q/zookeeper_stats", "count=0,bytes=0"),
+            ("/q/a", ""),
+        ] {
+            let data = Some(data.as_bytes());
+            let acl = vec![Acl::open()];
+            let request =
+                Request::Create { kind: CreateKind::Create, path: path.into(), data, acl, flags: 0 };
+            assert_eq!(w.ask(&c, OpCode::Create, &request).0.err, 0, "{path}");
+        }
+        assert_eq!(w.create(&c, "/q/b", 0), Code::QuotaExceeded.number());
+    });
+}
+
+#[test]
+fn the_reply_to_an_auth_packet_has_no_zxid() {
+    assert_detects(&["zxid-in-auth-reply"], || {
+        let mut w = NodeHarness::plain();
+        let c = w.connect();
+        assert_eq!(w.create(&c, "/a", 0), 0);
+        let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"bob:pw")) };
+        let (header, _) = w.ask(&c, OpCode::Auth, &auth);
+        assert_eq!((header.err, header.zxid), (0, Zxid::ZERO));
+    });
 }
 
 #[test]
