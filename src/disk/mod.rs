@@ -119,6 +119,12 @@ pub trait Disk: Clone + Send + 'static {
     /// report a size. That is the case for ramfs and for many FUSE and network file systems.
     fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>>;
 
+    /// Runs `job` on a new thread that helps to load a snapshot. If there is no such thread, as on a simulated
+    /// disk, the job is dropped and the caller does all the work.
+    fn spawn_loader(job: Box<dyn FnOnce() + Send>) {
+        drop(job);
+    }
+
     /// Reads a whole file. Fails if it is larger than `limit` bytes.
     fn read_small(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
         let file = self.open_read(path)?;

@@ -16,7 +16,7 @@ use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
     Storage, StorageError, StorageRules, recover,
 };
-use crate::tree::TreeConfig;
+use crate::tree::{Spawn, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record};
 use crate::types::Zxid;
@@ -91,6 +91,7 @@ pub(crate) enum LoadProgress {
 /// Rebuilds the tree and the sessions from a snapshot and the log, and retains the last few transactions.
 pub(super) struct DiskLoader<'a> {
     rebuild: Rebuild,
+    spawn: Spawn,
     window: VecDeque<Proposal>,
     /// The total size of `window`, which is at most [`WINDOW_BYTES`].
     window_bytes: usize,
@@ -107,9 +108,10 @@ pub(super) struct DiskLoader<'a> {
 }
 
 impl<'a> DiskLoader<'a> {
-    pub(super) fn new(tree: TreeConfig, keep: usize) -> DiskLoader<'a> {
+    pub(super) fn new(tree: TreeConfig, keep: usize, spawn: Spawn) -> DiskLoader<'a> {
         DiskLoader {
             rebuild: Rebuild::new(tree),
+            spawn,
             stored_lineage: Lineage::default(),
             lineage: LineageTracker::default(),
             window: VecDeque::new(),
@@ -158,6 +160,7 @@ impl DatabaseLoader for DiskLoader<'_> {
     fn begin(&mut self, _: &SnapshotFile) {
         // Recovery may try several snapshots, so anything left from an earlier attempt is discarded.
         self.rebuild.begin_snapshot();
+        self.rebuild.use_thread(self.spawn);
         self.window.clear();
         self.window_bytes = 0;
         self.count = 0;
@@ -223,7 +226,7 @@ pub(crate) fn start_with_progress<D: Disk>(
     tree: TreeConfig,
     notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<LoadedDatabase<D>> {
-    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0) };
+    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0, D::spawn_loader) };
     load_database(disk, dirs, rules, load).map(|begun| begun.start)
 }
 
@@ -268,7 +271,7 @@ fn start_damaged_member<D: Disk>(
     damage: StorageError,
 ) -> Result<MemberFiles<D>> {
     let (storage, evidence) = Storage::with_damaged_files(disk, dirs, rules, damage.clone())?;
-    let mut load = DiskLoader::new(tree, 0);
+    let mut load = DiskLoader::new(tree, 0, D::spawn_loader);
     // This builds an empty tree in memory. The snapshot of that tree is not written, because nothing may be
     // written until the damaged files have been moved aside.
     let _unwritten = load.fresh();
@@ -302,7 +305,7 @@ fn open_member<D: Disk>(
     window: usize,
     notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<MemberFiles<D>> {
-    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, window) };
+    let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, window, D::spawn_loader) };
     let DatabaseWithWindow { start, window } = load_database(disk, dirs, rules, load)?;
     let epochs = Epochs::load(disk, dirs, start.last)?;
     let (current, accepted) = epochs.durable();

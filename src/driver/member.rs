@@ -468,7 +468,7 @@ impl<D: Disk> MemberWorker<D> {
         };
         held.mark_files_replaced();
         // Applied transactions cannot be undone, so the tree is rebuilt from the snapshot and the log.
-        let mut load = DiskLoader::new(self.rules.tree, self.rules.window);
+        let mut load = DiskLoader::new(self.rules.tree, self.rules.window, D::spawn_loader);
         let found = storage.reload(&mut load)?;
         if found.last != *last.get() {
             let text =

@@ -1,9 +1,9 @@
 //! Executes the disk operations that the replicated state machine requests, using the storage layer.
 //!
-//! This module starts no threads and reads no clock. The server runs a [`LogWorker`] on its disk thread and a
-//! [`SnapshotJob`] on its snapshot thread, and the simulator runs the same code in virtual time. A
-//! [`MemberWorker`] wraps the log worker and adds the other operations of an ensemble member, such as writing
-//! epochs and truncating the log. [`SnapshotSender`], [`SnapshotReceiver`] and [`LogSender`] transfer
+//! This module starts no threads itself and reads no clock. The server runs a [`LogWorker`] on its disk
+//! thread and a [`SnapshotJob`] on its snapshot thread, and the simulator runs the same code in virtual time.
+//! A [`MemberWorker`] wraps the log worker and adds the other operations of an ensemble member, such as
+//! writing epochs and truncating the log. [`SnapshotSender`], [`SnapshotReceiver`] and [`LogSender`] transfer
 //! snapshots and log ranges between members.
 //!
 //! # Invariants

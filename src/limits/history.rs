@@ -13,10 +13,6 @@ pub(crate) const IMAGE_PIECE_BYTES: usize = 4 << 20;
 /// lock.
 pub(crate) const SNAPSHOT_CHILDREN_AT_ONCE: usize = 4096;
 
-/// Number of znodes that are indexed in one batch while a snapshot is loaded. It is small enough that little
-/// work remains after the last znode has been read.
-pub(crate) const INDEXED_AT_ONCE: u32 = 1 << 16;
-
 /// Number of znodes or transactions between two progress updates during startup. This is a few tens of
 /// milliseconds of work.
 pub(crate) const PROGRESS_EVERY: u64 = 1 << 16;

@@ -127,6 +127,10 @@ impl Disk for RealDisk {
         Ok(Synced::by_disk())
     }
 
+    fn spawn_loader(job: Box<dyn FnOnce() + Send>) {
+        let _ = std::thread::Builder::new().name("load-snapshot".to_owned()).spawn(job);
+    }
+
     fn lock(&self, folder: &Path) -> io::Result<()> {
         let path = folder.join("lock");
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);

@@ -16,7 +16,7 @@
 use super::digest_check::{DigestCheck, DigestVerdict};
 use super::digest_state::Divergence;
 use super::input::RecoveredDatabase;
-use crate::tree::{Changes, LoadError, Tree, TreeBuilder, TreeConfig};
+use crate::tree::{Changes, LoadError, Spawn, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record, Txn};
 use crate::types::{Zxid, mutant};
@@ -84,6 +84,13 @@ impl Rebuild {
     pub(crate) fn begin_snapshot(&mut self) {
         let config = self.config;
         *self = Rebuild { builder: Some(TreeBuilder::new(config)), ..Rebuild::new(config) };
+    }
+
+    /// Lets a second thread share the work of loading the snapshot that has just begun.
+    pub(crate) fn use_thread(&mut self, spawn: Spawn) {
+        if let Some(builder) = &mut self.builder {
+            builder.use_thread(spawn);
+        }
     }
 
     /// Loads the snapshot's sessions and ACL table.

@@ -94,14 +94,14 @@ impl Tree {
     }
 
     /// Fills in the `digest` and `excluded` fields of `node`.
-    pub(super) fn with_digest(&self, path: &str, data: Option<&[u8]>, mut node: Node) -> Node {
+    fn with_digest(&self, path: &str, data: Option<&[u8]>, mut node: Node) -> Node {
         node.digest = self.digest_of(path, data, &node.stat());
         node.excluded = digest::excluded(path);
         node
     }
 
     /// Adds a newly inserted node to the data size, the owner index and the tree digest.
-    pub(super) fn register_node(&mut self, id: u32, path: &str) {
+    fn register_node(&mut self, id: u32, path: &str) {
         self.path_units += java_length(path.as_bytes()) as u64;
         self.owners.add(id, self.cfg.owner(self.store.node(id).owner));
         self.add_to_digest(id);

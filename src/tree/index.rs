@@ -19,11 +19,23 @@ const SHARDS: usize = 1024;
 /// A shard shrinks when it has more than this many buckets per entry.
 const SPARSE: usize = 8;
 
+/// Number of entries that [`Index::insert_consecutive`] brings into the processor's cache together.
+const PREFETCHED: usize = 64;
+
 /// The hash of a key. The upper 32 bits select the shard, and the lower 32 bits are stored as the tag.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyHash(u64);
 
 impl KeyHash {
+    #[inline]
+    pub(super) fn of_child(seed: u64, parent: u32, name: &[u8]) -> KeyHash {
+        let state = FixedState::with_seed(seed);
+        let mut h = state.build_hasher();
+        h.write_u32(parent);
+        h.write(name);
+        KeyHash(h.finish())
+    }
+
     fn shard(self) -> usize {
         (self.0 >> 32) as usize & (SHARDS - 1)
     }
@@ -48,24 +60,21 @@ fn spread(tag: u32) -> u64 {
 #[derive(Debug)]
 pub(super) struct Index {
     shards: Vec<HashTable<TaggedNumber>>,
-    state: FixedState,
+    seed: u64,
 }
 
 impl Index {
     pub(super) fn new(seed: u64) -> Index {
-        Index { shards: (0..SHARDS).map(|_| HashTable::new()).collect(), state: FixedState::with_seed(seed) }
+        Index { shards: (0..SHARDS).map(|_| HashTable::new()).collect(), seed }
     }
 
     #[inline]
     pub(super) fn hash(&self, parent: u32, name: &[u8]) -> KeyHash {
-        let mut h = self.state.build_hasher();
-        h.write_u32(parent);
-        h.write(name);
-        KeyHash(h.finish())
+        KeyHash::of_child(self.seed, parent, name)
     }
 
     pub(super) fn hash_of(&self, key: impl Hash) -> KeyHash {
-        KeyHash(self.state.hash_one(key))
+        KeyHash(FixedState::with_seed(self.seed).hash_one(key))
     }
 
     /// Looks up a key by its hash. `is` is called for each candidate number and must return whether that
@@ -93,15 +102,25 @@ impl Index {
         }
     }
 
-    /// Reserves enough capacity in each shard to insert entries with these hashes.
-    pub(super) fn reserve(&mut self, hashes: &[KeyHash]) {
-        let mut counts = vec![0usize; SHARDS];
-        for hash in hashes {
-            counts[hash.shard()] += 1;
+    /// Inserts one number for each hash, counting from `first`. Skips and returns the numbers whose keys may
+    /// be in the index already.
+    pub(super) fn insert_consecutive(&mut self, first: u32, hashes: &[KeyHash]) -> Vec<u32> {
+        let mut collisions = Vec::new();
+        let mut numbers = first..;
+        for group in hashes.chunks(PREFETCHED) {
+            // In a large index, nearly every lookup misses the cache. The processor overlaps the misses of
+            // a short loop that writes nothing to the index.
+            for &hash in group {
+                std::hint::black_box(self.find(hash, |_| true));
+            }
+            for (&hash, number) in group.iter().zip(&mut numbers) {
+                match self.find(hash, |_| true) {
+                    Some(_) => collisions.push(number),
+                    None => self.insert(hash, number),
+                }
+            }
         }
-        for (shard, more) in self.shards.iter_mut().zip(counts) {
-            shard.reserve(more, |e| spread(e.tag));
-        }
+        collisions
     }
 }
 

@@ -7,13 +7,20 @@
 //!
 //! Loading fails with a [`LoadError`] if a node appears twice or before its parent.
 
+use super::index::KeyHash;
+use super::link::{Linker, PartialTree, PreparedNode, Spawn};
 use super::node::{Node, ROOT};
-use super::{Tree, TreeConfig};
+use super::payload::Payloads;
+use super::{Tree, TreeConfig, digest, java_length};
 use crate::error::Culprit;
-use crate::limits::{INDEXED_AT_ONCE, QUOTED_INPUT};
+use crate::limits::QUOTED_INPUT;
 use crate::txn::snapshot::SnapshotNode;
-use crate::types::{Acl, Id, Zxid, mutant, path};
+use crate::types::{Acl, Zxid, mutant, path};
 use std::fmt;
+
+/// Number of nodes after which the builder waits for the [`Linker`] and checks for duplicates. This limits
+/// the nodes in flight to about 7 MB.
+const INDEXED_AT_ONCE: u32 = 1 << 16;
 
 /// The reason why a snapshot's records do not form a valid tree.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -55,12 +62,18 @@ impl std::error::Error for LoadError {}
 /// [`TreeBuilder::finish`].
 ///
 /// Snapshots are written depth-first, so a node's parent is almost always the previous node or one of its
-/// ancestors, and can be found without an index lookup. That allows nodes to be indexed in batches of
-/// [`INDEXED_AT_ONCE`]. Indexing is not deferred until the end, so that the tree is ready soon after the last
-/// record arrives.
+/// ancestors, and can be found without an index lookup. That allows two stages of similar cost to overlap: the
+/// builder computes the digests and stores the names and data, and the [`Linker`] does the rest.
 #[derive(Debug)]
 pub(crate) struct TreeBuilder {
-    tree: Tree,
+    cfg: TreeConfig,
+    linker: Linker,
+    /// The tree's names and data, which it gets back when it is finished.
+    payloads: Payloads,
+    /// The total length of the paths, in UTF-16 code units.
+    path_units: u64,
+    /// The ID that the next node will get. Nothing is deleted while loading, so IDs are consecutive.
+    next_id: u32,
     has_root: bool,
     /// The path of the most recently added node.
     path: String,
@@ -68,25 +81,35 @@ pub(crate) struct TreeBuilder {
     ancestors: Vec<(u32, usize)>,
     /// All nodes with an ID lower than this have been indexed.
     indexed: u32,
-    unknown_acls: u64,
 }
 
 impl TreeBuilder {
     /// Creates a builder with an empty tree.
     pub(crate) fn new(cfg: TreeConfig) -> TreeBuilder {
+        let mut tree = Tree::bare(cfg);
+        let mut payloads = Payloads::new();
+        tree.store.swap_payloads(&mut payloads);
         TreeBuilder {
-            tree: Tree::bare(cfg),
+            cfg,
+            linker: Linker::new(tree),
+            payloads,
+            path_units: 0,
+            next_id: ROOT + 1,
             has_root: false,
             path: String::new(),
             ancestors: Vec::new(),
             indexed: ROOT + 1,
-            unknown_acls: 0,
         }
+    }
+
+    /// Moves the second stage to another thread, if `spawn` can start one.
+    pub(crate) fn use_thread(&mut self, spawn: Spawn) {
+        self.linker.use_thread(spawn);
     }
 
     /// Adds one entry of the snapshot's ACL table.
     pub(crate) fn acl(&mut self, id: i64, list: Vec<Acl>) {
-        self.tree.acls.load(id, list);
+        self.linker.flush().tree.acls.load(id, list);
     }
 
     /// Adds one node. Its parent must have been added before.
@@ -104,11 +127,19 @@ impl TreeBuilder {
         if mutant::on("cversion-forgotten") {
             new = Node::new(&crate::types::StatPersisted { cversion: 0, ..node.stat });
         }
-        new.acl = self.slot(node.acl);
-        let new = self.tree.with_digest(node.path, node.data, new);
-        let id = self.tree.store.attach_unindexed(parent, name, node.data, new);
-        self.tree.register_node(id, node.path);
-        if self.tree.store.allocated_ids() - self.indexed >= INDEXED_AT_ONCE {
+        new.parent = parent;
+        new.excluded = digest::excluded(node.path);
+        if self.cfg.digest && !new.excluded {
+            new.digest = digest::of(node.path, node.data, &new.stat());
+        }
+        let location = self.payloads.store(name.as_bytes(), node.data.unwrap_or_default());
+        new.set_payload(location, name.len(), node.data.map(<[u8]>::len));
+        let hash = KeyHash::of_child(self.cfg.hash_seed, parent, name.as_bytes());
+        self.linker.push(PreparedNode { node: new, acl_id: node.acl, hash });
+        self.path_units += java_length(node.path.as_bytes()) as u64;
+        let id = self.next_id;
+        self.next_id += 1;
+        if self.next_id - self.indexed >= INDEXED_AT_ONCE {
             self.index()?;
         }
         self.ancestors.push((id, node.path.len()));
@@ -123,8 +154,10 @@ impl TreeBuilder {
         }
         self.has_root = true;
         let mut new = Node::new(&node.stat);
-        new.acl = self.slot(node.acl);
-        self.tree.replace(ROOT, node, &new);
+        self.with_tree(|partial| {
+            new.acl = partial.slot(node.acl);
+            partial.tree.replace(ROOT, node, &new);
+        });
         Ok(())
     }
 
@@ -149,44 +182,53 @@ impl TreeBuilder {
         // The snapshot is not in depth-first order here. Bring the index up to date and look the parent up.
         self.index()?;
         self.ancestors.clear();
-        self.tree.find_raw(parent_path).ok_or_else(|| LoadError::ParentMissing(path.to_owned()))
+        self.with_tree(|partial| partial.tree.find_raw(parent_path))
+            .ok_or_else(|| LoadError::ParentMissing(path.to_owned()))
     }
 
     /// Indexes the nodes added since the last call. This is also where duplicate paths are detected.
     fn index(&mut self) -> Result<(), LoadError> {
-        let from = std::mem::replace(&mut self.indexed, self.tree.store.allocated_ids());
-        self.tree.store.index_from(from).map_err(|id| LoadError::DuplicatePath(self.tree.store.path(id)))
+        self.indexed = self.next_id;
+        let collisions = std::mem::take(&mut self.linker.flush().collisions);
+        if collisions.is_empty() {
+            return Ok(());
+        }
+        self.with_tree(|partial| {
+            let store = &mut partial.tree.store;
+            store.index_by_name(&collisions).map_err(|id| LoadError::DuplicatePath(store.path(id)))
+        })
     }
 
-    /// Returns the slot for an ACL ID and retains it. An unknown ID gets a placeholder ACL that grants no
-    /// permissions.
-    fn slot(&mut self, id: i64) -> u32 {
-        if let Some(slot) = self.tree.acls.retain_by_id(id) {
-            return slot;
-        }
-        self.unknown_acls += 1;
-        let nobody = Acl { perms: 0, id: Id::new("world", "anyone") };
-        self.tree.acls.load(id, vec![nobody]);
-        self.tree.acls.retain_by_id(id).unwrap_or(super::acl::OPEN_SLOT)
+    /// Calls `access` with a tree that has all nodes added so far, including their names and data.
+    fn with_tree<T>(&mut self, access: impl FnOnce(&mut PartialTree) -> T) -> T {
+        let mut partial = self.linker.flush();
+        partial.tree.store.swap_payloads(&mut self.payloads);
+        let result = access(&mut partial);
+        partial.tree.store.swap_payloads(&mut self.payloads);
+        result
     }
 
     /// Returns the number of ACL IDs that nodes referred to but the snapshot's ACL table did not contain.
     /// This is normal for a fuzzy snapshot, as long as replaying the log replaces those ACLs.
     #[cfg(test)]
-    pub(crate) fn unknown_acls(&self) -> u64 {
-        self.unknown_acls
+    pub(crate) fn unknown_acls(&mut self) -> u64 {
+        self.linker.flush().unknown_acls
     }
 
     /// Returns the finished tree, after recomputing the quota usage and dropping unused ACLs.
     pub(crate) fn finish(mut self, last_zxid: Zxid) -> Result<Tree, LoadError> {
         self.index()?;
-        self.tree.setup_quotas();
-        self.tree.acls.purge_unused();
-        self.tree.last_zxid = last_zxid;
+        let mut tree = self.linker.finish();
+        assert_eq!(tree.store.allocated_ids(), self.next_id, "every node has been linked");
+        tree.store.swap_payloads(&mut self.payloads);
+        tree.path_units += self.path_units;
+        tree.setup_quotas();
+        tree.acls.purge_unused();
+        tree.last_zxid = last_zxid;
         if mutant::on("digest-misloaded") {
-            self.tree.digest = self.tree.digest.wrapping_add(1);
+            tree.digest = tree.digest.wrapping_add(1);
         }
-        Ok(self.tree)
+        Ok(tree)
     }
 }
 
@@ -218,6 +260,49 @@ mod tests {
         assert_eq!((deep.node_count(), deep.last_zxid()), (8, Zxid(5)));
         deep.check_shape();
         wide.check_shape();
+    }
+
+    const THREAD: Spawn = |job| drop(std::thread::spawn(job));
+    const NO_THREAD: Spawn = drop;
+
+    /// Returns more than [`INDEXED_AT_ONCE`] paths. The last one is not in depth-first order.
+    fn many_paths() -> Vec<String> {
+        let pairs = (0..35_000).flat_map(|n| [format!("/{n}"), format!("/{n}/é")]);
+        [String::new()].into_iter().chain(pairs).chain(["/34000/late".to_owned()]).collect()
+    }
+
+    #[test]
+    fn the_tree_is_the_same_whether_or_not_a_thread_starts() {
+        let paths = many_paths();
+        let [with, without] = [THREAD, NO_THREAD].map(|spawn| {
+            let mut builder = TreeBuilder::new(TreeConfig::default());
+            builder.use_thread(spawn);
+            for path in &paths {
+                builder.node(&SnapshotNode { data: Some(path.as_bytes()), ..node(path) }).unwrap();
+            }
+            let tree = builder.finish(Zxid(5)).unwrap();
+            tree.check_shape();
+            for (id, path) in (ROOT..).zip(&paths) {
+                assert_eq!((tree.store.find(path), tree.store.data(id)), (Some(id), Some(path.as_bytes())));
+            }
+            assert_eq!(tree.approximate_data_size() as i64, tree.compute_data_size());
+            (tree.digest(), tree.footprint())
+        });
+        assert_eq!(with, without);
+    }
+
+    #[test]
+    fn the_first_duplicate_is_reported_at_the_same_record_with_a_thread() {
+        let mut paths = many_paths();
+        paths.insert(9001, "/3".to_owned());
+        paths.insert(5001, "/7".to_owned());
+        for spawn in [THREAD, NO_THREAD] {
+            let mut builder = TreeBuilder::new(TreeConfig::default());
+            builder.use_thread(spawn);
+            let failure =
+                (ROOT..).zip(&paths).find_map(|(id, path)| Some((id, builder.node(&node(path)).err()?)));
+            assert_eq!(failure, Some((INDEXED_AT_ONCE, LoadError::DuplicatePath("/7".into()))));
+        }
     }
 
     #[test]

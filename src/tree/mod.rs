@@ -30,6 +30,7 @@ mod images;
 mod index;
 #[cfg(test)]
 mod java_tests;
+mod link;
 mod load;
 #[cfg(test)]
 mod model;
@@ -54,6 +55,7 @@ pub(crate) use apply::{NodeChange, TxnResult, delete_cost};
 pub(crate) use children::ChildNames;
 pub(crate) use expiry::ExpiryScan;
 pub(crate) use footprint::znode_bytes;
+pub(crate) use link::Spawn;
 pub(crate) use load::{LoadError, TreeBuilder};
 pub(crate) use node::NodeId;
 pub(crate) use quota::{QuotaExceeded, QuotaKind};
@@ -379,6 +381,9 @@ const DIGEST_LOG_INTERVAL: i64 = 128;
 
 /// Returns the length of UTF-8 text in UTF-16 code units, which is what Java's `String.length` returns.
 fn java_length(utf8: &[u8]) -> usize {
+    if utf8.is_ascii() {
+        return utf8.len();
+    }
     // Every byte other than a continuation byte starts a character. A four-byte character takes two code
     // units (a surrogate pair).
     utf8.iter().map(|&b| usize::from(b & 0xc0 != 0x80) + usize::from(b >= 0xf0)).sum()

@@ -18,7 +18,7 @@ use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
 use super::size_index::SizeIndex;
 use super::slab::Slab;
-use crate::limits::{COMPACTED_PER_CHANGE, INDEXED_AT_ONCE};
+use crate::limits::COMPACTED_PER_CHANGE;
 use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
@@ -250,62 +250,63 @@ impl NodeStore {
     /// Adds a node as a child of `parent` and returns its ID. The parent must not already have a child with
     /// this name.
     pub(super) fn attach(&mut self, parent: u32, name: &str, data: Option<&[u8]>, node: Node) -> u32 {
-        let id = self.link(parent, name, data, node, 1);
+        let id = self.link(parent, name, data, node);
         self.index.insert(self.index.hash(parent, name.as_bytes()), id);
         id
     }
 
-    /// Like [`NodeStore::attach`], for loading a snapshot. The node is not counted as a write, and lookups do
-    /// not find it until [`NodeStore::index_from`] has been called.
-    pub(super) fn attach_unindexed(
-        &mut self,
-        parent: u32,
-        name: &str,
-        data: Option<&[u8]>,
-        node: Node,
-    ) -> u32 {
-        self.link(parent, name, data, node, 0)
-    }
-
-    fn link(&mut self, parent: u32, name: &str, data: Option<&[u8]>, mut node: Node, writes: u64) -> u32 {
+    fn link(&mut self, parent: u32, name: &str, data: Option<&[u8]>, mut node: Node) -> u32 {
         self.compact();
         let location = self.payloads.store(name.as_bytes(), data.unwrap_or_default());
         node.set_payload(location, name.len(), data.map(<[u8]>::len));
         node.parent = parent;
+        self.link_stored(node, 1)
+    }
+
+    /// Adds a node whose parent and payload location are set, and counts it as `writes` writes. Lookups do
+    /// not find the node until it is indexed.
+    #[inline]
+    pub(super) fn link_stored(&mut self, mut node: Node, writes: u64) -> u32 {
+        let parent = node.parent;
+        let name_len = node.name_len();
+        let bytes = node.data_len().unwrap_or(0);
         node.position = self.list_of(parent).len() as u32;
         self.name_cache.invalidate(parent, node.position as usize);
         node.children = NONE;
         self.footprint += znode_bytes(node.payload_len());
         let id = self.nodes.insert(node, self.barrier);
         self.list_of(parent).push(id);
-        let bytes = data.map_or(0, <[u8]>::len);
         self.add_to_totals(parent, 1, bytes as i64, writes);
-        self.count_name(parent, 1, name.len());
+        self.count_name(parent, 1, name_len);
         self.by_data.resize(id, 0, bytes as u64);
         self.live += 1;
         id
     }
 
-    /// Indexes all nodes with an ID of `from` or higher. None of them may be indexed already or have been
-    /// deleted.
-    ///
-    /// Fails with the ID of the first node that has the same path as another node.
-    pub(super) fn index_from(&mut self, from: u32) -> Result<(), u32> {
-        let hash = |id| self.index.hash(self.nodes[id].parent, self.name(id));
-        let hashes: Vec<KeyHash> = (from..self.nodes.end()).map(hash).collect();
-        if hashes.len() >= INDEXED_AT_ONCE as usize {
-            self.index.reserve(&hashes);
-        }
-        for (id, hash) in (from..).zip(hashes) {
+    /// Indexes the newest nodes, whose IDs start at `first`, without reading their names. Returns those that
+    /// need [`NodeStore::index_by_name`] instead.
+    pub(super) fn index_by_hash(&mut self, first: u32, hashes: &[KeyHash]) -> Vec<u32> {
+        assert_eq!(first as usize + hashes.len(), self.nodes.end() as usize, "the IDs are consecutive");
+        self.index.insert_consecutive(first, hashes)
+    }
+
+    /// Indexes nodes. Fails with the ID of the first one that has the same path as another node.
+    pub(super) fn index_by_name(&mut self, ids: &[u32]) -> Result<(), u32> {
+        for &id in ids {
             let parent = self.nodes[id].parent;
-            let name = self.name(id);
-            let same = |other: u32| self.nodes[other].parent == parent && self.name(other) == name;
-            if self.index.find(hash, same).is_some() {
+            if self.child(parent, self.name(id)).is_some() {
                 return Err(id);
             }
+            let hash = self.index.hash(parent, self.name(id));
             self.index.insert(hash, id);
         }
         Ok(())
+    }
+
+    /// Lends the payloads to the loader of a snapshot, or takes them back. In between, no name or data may be
+    /// accessed through the store.
+    pub(super) fn swap_payloads(&mut self, payloads: &mut Payloads) {
+        std::mem::swap(&mut self.payloads, payloads);
     }
 
     /// Returns the number of node IDs allocated so far, including those that have been freed.
@@ -515,13 +516,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_hash_collision_is_not_a_duplicate() {
+        let mut store = NodeStore::new(1);
+        let ids = ["a", "b", "b"].map(|name| store.link(ROOT, name, None, Node::default()));
+        let collisions = store.index_by_hash(ids[0], &[KeyHash::of_child(1, ROOT, b"a"); 3]);
+        assert_eq!(collisions, ids[1..]);
+        assert_eq!(store.index_by_name(&collisions), Err(ids[2]));
+        assert_eq!([store.find("/a"), store.find("/b")], [Some(ids[0]), Some(ids[1])]);
+    }
+
+    #[test]
     fn scattered_survivors_do_not_keep_their_chunks() {
         let mut store = NodeStore::new(1);
         let mut survivors = Vec::new();
         for size in (1000..2000).step_by(200) {
             let create = |n: u32| {
                 let data = vec![n as u8; size];
-                (store.link(ROOT, &format!("{size}-{n}"), Some(&data), Node::default(), 0), data)
+                (store.link(ROOT, &format!("{size}-{n}"), Some(&data), Node::default()), data)
             };
             let nodes: Vec<_> = (0..20_000).map(create).collect();
             for (n, (id, data)) in nodes.into_iter().enumerate() {

@@ -91,6 +91,7 @@ pub fn encode_end<S: Sink + ?Sized>(out: &mut S) {
 }
 
 /// Reads one node, or returns `None` at the end marker.
+#[inline]
 pub fn decode_node<'a>(r: &mut Reader<'a>) -> Result<Option<SnapshotNode<'a>>, JuteError> {
     let path = r.buffer()?.ok_or(JuteError::Null("path of a node"))?;
     let path = std::str::from_utf8(path).map_err(|e| {

@@ -389,9 +389,26 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
         Ok(self.length_at(0)? == 1 && *self.array()? == SEAL)
     }
 
+    /// Returns the size of the node at the current position in the common case: its lengths are valid, it
+    /// cannot be the end marker, and all of it is buffered.
+    #[inline]
+    fn buffered_node_len(&self) -> Option<usize> {
+        let bytes = self.buf.get(self.at..)?;
+        let length_at = |at: usize| match i32::from_be_bytes(*bytes.get(at..)?.first_chunk::<4>()?) {
+            -1 => Some(0),
+            n => usize::try_from(n).ok(),
+        };
+        let path = length_at(0)?;
+        let len = 4 + path + 4 + length_at(4 + path)? + NODE_TAIL_BYTES;
+        (path != 1 && len <= bytes.len().min(SNAPSHOT_RECORD_BYTES)).then_some(len)
+    }
+
     /// Buffers the whole node at the current position, and returns its size. Returns `None` at the end
     /// marker.
     fn node_len(&mut self) -> Result<Option<usize>> {
+        if let Some(len) = self.buffered_node_len() {
+            return Ok(Some(len));
+        }
         if self.is_at_end_mark()? {
             return Ok(None);
         }
