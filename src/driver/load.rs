@@ -56,7 +56,7 @@ pub struct MemberFiles<D: Disk> {
     /// The epoch files, ready to be updated.
     pub epochs: Epochs<D>,
     /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub promises: DurableState,
+    pub durable_state: DurableState,
     /// The last transactions that were replayed after the snapshot, oldest first.
     pub window: Vec<Proposal>,
     /// The reason why the files are unusable, if they are. The member then starts without a history, and the
@@ -293,8 +293,8 @@ fn start_damaged_member<D: Disk>(
         divergence: None,
         lineage: LineageTracker::default(),
     };
-    let promises = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
-    Ok(MemberFiles { start, epochs, promises, window, damage: Some(damage) })
+    let durable_state = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
+    Ok(MemberFiles { start, epochs, durable_state, window, damage: Some(damage) })
 }
 
 fn open_member<D: Disk>(
@@ -309,9 +309,9 @@ fn open_member<D: Disk>(
     let DatabaseWithWindow { start, window } = load_database(disk, dirs, rules, load)?;
     let epochs = Epochs::load(disk, dirs, start.last)?;
     let (current, accepted) = epochs.durable();
-    let promises =
+    let durable_state =
         DurableState { last_zxid: start.durable, current_epoch: current, accepted_epoch: accepted };
-    Ok(MemberFiles { start, epochs, promises, window, damage: None })
+    Ok(MemberFiles { start, epochs, durable_state, window, damage: None })
 }
 
 struct DatabaseWithWindow<D: Disk> {

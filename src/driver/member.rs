@@ -21,9 +21,9 @@
 //!   member's vote, so the other members have every committed transaction. The files are then moved aside
 //!   before anything is written.
 
-use super::branch::HistoryLock;
 use super::checkpoint::{CheckpointSchedule, CheckpointTask};
 use super::exact::ExactFrom;
+use super::history_lock::HistoryLock;
 use super::lineage::LineageWriter;
 use super::load::DiskLoader;
 use super::policy::SnapshotPolicy;
@@ -146,18 +146,18 @@ impl<D: Disk> MemberWorker<D> {
         policy: SnapshotPolicy,
         rules: MemberWorkerConfig,
     ) -> MemberWorker<D> {
-        let branch = HistoryLock::default();
+        let history_lock = HistoryLock::default();
         if storage.database() == Database::Missing {
             // Block snapshots until a leader has supplied a database. A snapshot of the empty placeholder
             // tree would be taken for a valid database at the next start.
-            branch.lock().mark_files_replaced();
+            history_lock.lock().mark_files_replaced();
         }
         MemberWorker {
             worker: LogWorker::new(storage, policy),
             epochs: None,
             rules,
             background: None,
-            history_lock: branch,
+            history_lock,
             lineage: LineageWriter::default(),
             checkpoints: CheckpointSchedule::default(),
             waiting: VecDeque::new(),
@@ -451,10 +451,10 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Removes all transactions after `to`, and rebuilds the database from the remaining files.
     fn truncate(&mut self, to: Zxid) -> Result<DiskDone> {
-        let branch = self.history_lock.clone();
+        let history_lock = self.history_lock.clone();
         // The lock prevents a snapshot that contains the removed transactions from being completed during or
         // after the truncation.
-        let mut held = branch.lock();
+        let mut held = history_lock.lock();
         let storage = self.worker.storage_mut();
         let last: Durable<Zxid> = match storage.truncate(to) {
             Ok(last) => last,
@@ -487,8 +487,8 @@ impl<D: Disk> MemberWorker<D> {
         let Some((_, staged)) = staged else {
             return Err(StorageError::bug(format!("there is no snapshot from {link} to install")));
         };
-        let branch = self.history_lock.clone();
-        let mut held = branch.lock();
+        let history_lock = self.history_lock.clone();
+        let mut held = history_lock.lock();
         let StagedSnapshot { writer, tail, recovered } = staged;
         // An error is permanent even if the cause is a full disk, because the storage has already recorded
         // that an installation is in progress.

@@ -15,9 +15,9 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
-mod branch;
 mod checkpoint;
 mod exact;
+mod history_lock;
 mod lineage;
 mod load;
 mod member;
@@ -31,7 +31,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use branch::HistoryLock;
+pub use history_lock::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};
 pub(crate) use member::BackgroundWork;

@@ -7,7 +7,7 @@
 //!   the view.
 //! * If a leader replaces the history while the job is running, no snapshot file is produced.
 
-use super::branch::HistoryLock;
+use super::history_lock::HistoryLock;
 use crate::disk::{Disk, Durable};
 use crate::replica::{Shared, SnapshotTask};
 use crate::storage::lineage_files::sync_lineage;
@@ -41,11 +41,11 @@ impl<D: Disk> SnapshotJob<D> {
         disk: &D,
         dir: &Path,
         rules: &StorageRules,
-        branch: &HistoryLock,
+        history_lock: &HistoryLock,
     ) -> Result<Option<SnapshotJob<D>>> {
         // The version is read before the view is opened. If the history is replaced in between, `finish` sees
         // a different version and discards the snapshot.
-        let Some(number) = branch.version() else { return Err(history_replaced_error()) };
+        let Some(history_version) = history_lock.version() else { return Err(history_replaced_error()) };
         let Some(task) = shared.begin_snapshot() else { return Ok(None) };
         let mut head = Vec::new();
         task.encode_head(&mut head);
@@ -58,7 +58,7 @@ impl<D: Disk> SnapshotJob<D> {
         match SnapshotWriter::begin(disk, dir, zxid, &head, rules.compression) {
             Ok(writer) => {
                 let shared = shared.clone();
-                let branch = branch.clone();
+                let history_lock = history_lock.clone();
                 let buffer = Vec::new();
                 let task = Some(task);
                 let writer = Some(writer);
@@ -66,8 +66,8 @@ impl<D: Disk> SnapshotJob<D> {
                     shared,
                     disk: disk.clone(),
                     dir: dir.to_owned(),
-                    history_lock: branch,
-                    history_version: number,
+                    history_lock,
+                    history_version,
                     task,
                     writer,
                     zxid,
@@ -109,10 +109,10 @@ impl<D: Disk> SnapshotJob<D> {
         self.close_view();
         // Recovery will no longer replay the transactions from which it could derive the earlier spans.
         sync_lineage(&self.disk, &self.dir)?;
-        let branch = self.history_lock.clone();
+        let history_lock = self.history_lock.clone();
         // The lock is held until the file has been renamed, so that the history cannot be replaced between
         // the check and the rename.
-        let Some(_same) = branch.lock_if_version(self.history_version) else {
+        let Some(_same) = history_lock.lock_if_version(self.history_version) else {
             return Err(history_replaced_error());
         };
         match self.writer.take().filter(|_| complete) {

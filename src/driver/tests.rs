@@ -46,7 +46,7 @@ struct WorkerFixture {
 struct RecoveredSummary {
     znodes: usize,
     window: Vec<i64>,
-    promises: crate::zab::DurableState,
+    durable_state: crate::zab::DurableState,
 }
 
 fn open(disk: &MemDisk) -> WorkerFixture {
@@ -62,9 +62,9 @@ fn open_with(disk: &MemDisk, rules: &StorageRules) -> WorkerFixture {
     let start = RecoveredSummary {
         znodes: found.start.recovered.tree.node_count(),
         window: found.window.iter().map(|p| p.zxid.0).collect(),
-        promises: found.promises,
+        durable_state: found.durable_state,
     };
-    let last = found.promises.last_zxid;
+    let last = found.durable_state.last_zxid;
     let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules());
     WorkerFixture { disk: disk.clone(), worker, start }
 }
@@ -126,9 +126,9 @@ fn operations_are_answered_in_order_and_appends_together() {
     }
     assert!(rig.disk.ops() > before);
     let again = open(&rig.disk.crash_losing_all());
-    assert_eq!(*again.start.promises.last_zxid.get(), Zxid::new(1, 5));
+    assert_eq!(*again.start.durable_state.last_zxid.get(), Zxid::new(1, 5));
     assert_eq!(
-        (*again.start.promises.current_epoch.get(), *again.start.promises.accepted_epoch.get()),
+        (*again.start.durable_state.current_epoch.get(), *again.start.durable_state.accepted_epoch.get()),
         (1, 1)
     );
     assert_eq!(again.start.window, epoch(1, 2..=5).map(|z| z.0).collect::<Vec<_>>());
@@ -146,7 +146,7 @@ fn a_standalone_server_records_its_whole_log_as_committed() {
     let mut worker = MemberWorker::standalone(
         found.start.storage,
         &found.start.lineage,
-        found.promises.last_zxid,
+        found.durable_state.last_zxid,
         policy,
         member_rules(),
     );
@@ -212,7 +212,7 @@ fn a_checkpoint_does_not_outlive_the_transactions_that_it_covers() {
 fn a_truncation_returns_the_database_at_that_zxid() {
     let mut rig = open(&MemDisk::new());
     rig.submit(appends(epoch(1, 1..=9)));
-    let branch = rig.worker.history_lock();
+    let history_lock = rig.worker.history_lock();
     let mut done = rig.submit([DiskOp::Truncate(Zxid::new(1, 6))]);
     match done.pop() {
         Some(DiskDone::Reloaded { last, recovered, window, .. }) => {
@@ -226,7 +226,7 @@ fn a_truncation_returns_the_database_at_that_zxid() {
         }
         other => panic!("{other:?}"),
     }
-    assert_eq!(branch.version(), None, "the node has not switched to the new tree yet");
+    assert_eq!(history_lock.version(), None, "the node has not switched to the new tree yet");
     assert!(matches!(rig.submit(appends(epoch(2, 1..=1)))[..], [DiskDone::Logged { durable: Some(_), .. }]));
     // If the log does not contain the requested zxid, it is truncated to the last transaction before it.
     match rig.submit([DiskOp::Truncate(Zxid::new(2, 0))]).pop() {
@@ -285,7 +285,7 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
         assert_eq!(receiver.bytes(), bytes.len() as u64);
         // The snapshot is not installed yet, so a crash at this point recovers the old history.
         let seen = open(&rig.disk.crash_losing_all());
-        assert_eq!(*seen.start.promises.last_zxid.get(), Zxid::new(1, 9));
+        assert_eq!(*seen.start.durable_state.last_zxid.get(), Zxid::new(1, 9));
         rig.worker.stage(LinkId(link), receiver.finish().unwrap());
     }
     match rig.submit([DiskOp::Install { link: LinkId(4) }]).pop() {
@@ -299,9 +299,12 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
     rig.submit([DiskOp::SetAcceptedEpoch(4)]);
     rig.submit(appends(epoch(4, 21..=22)));
     let again = open(&rig.disk.crash_losing_all());
-    assert_eq!((*again.start.promises.last_zxid.get(), again.start.znodes), (Zxid::new(4, 22), EMPTY + 22));
     assert_eq!(
-        (*again.start.promises.current_epoch.get(), *again.start.promises.accepted_epoch.get()),
+        (*again.start.durable_state.last_zxid.get(), again.start.znodes),
+        (Zxid::new(4, 22), EMPTY + 22)
+    );
+    assert_eq!(
+        (*again.start.durable_state.current_epoch.get(), *again.start.durable_state.accepted_epoch.get()),
         (0, 4)
     );
 }
@@ -370,21 +373,23 @@ fn a_snapshot_is_discarded_if_the_log_is_truncated_while_it_is_written() {
     let config = crate::replica::ReplicaConfig::standalone(&Default::default(), 0);
     let silent = std::sync::Arc::new(crate::replica::NoopObserver);
     let node = crate::replica::Node::new(config, found.start.recovered, Default::default(), silent);
-    let branch = rig.worker.history_lock();
+    let history_lock = rig.worker.history_lock();
     let dir = dirs().snap();
     let names = || crate::storage::names::snapshots(&rig.disk, &dir).unwrap().len();
     let before = names();
-    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
+    let mut job =
+        SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &history_lock).unwrap().unwrap();
     while job.step(100).unwrap() {}
     rig.worker.handle(&mut vec![DiskOp::Truncate(Zxid::new(1, 6))]);
     assert!(job.finish().is_err());
     assert_eq!(names(), before);
     assert!(
-        SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).is_err(),
+        SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &history_lock).is_err(),
         "the node has not switched to the new tree yet"
     );
-    branch.mark_tree_replaced();
-    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
+    history_lock.mark_tree_replaced();
+    let mut job =
+        SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &history_lock).unwrap().unwrap();
     while job.step(100).unwrap() {}
     assert!(job.finish().is_ok());
 }

@@ -44,7 +44,7 @@ fn worker() -> MemberWorker<MemDisk> {
     let member = MemberWorkerConfig { tree, window: 5, snapshot_size_factor: Some(0.0) };
     let policy = SnapshotPolicy::new(&settings.storage, 1);
     let mut worker =
-        MemberWorker::new(found.start.storage, found.epochs, found.promises.last_zxid, policy, member);
+        MemberWorker::new(found.start.storage, found.epochs, found.durable_state.last_zxid, policy, member);
     let done = worker.handle(&mut (1..=LAST).map(entry).collect());
     assert!(matches!(done.last(), Some(DiskDone::Logged { durable: Some(d), .. }) if *d.get() == z(LAST)));
     let log = dirs.log().join("log.100000001");

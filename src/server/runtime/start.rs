@@ -384,12 +384,12 @@ impl Starting {
 
     fn serve_member(mut self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
         let integrity = files.integrity();
-        let MemberFiles { start, epochs, promises, window, damage: _ } = files;
+        let MemberFiles { start, epochs, durable_state, window, damage: _ } = files;
         let committed = start.storage.committed();
         let conflict = start.storage.conflict();
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
-        let worker = MemberWorker::new(start.storage, epochs, promises.last_zxid, policy, rules);
+        let worker = MemberWorker::new(start.storage, epochs, durable_state.last_zxid, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let begin = MemberStart {
             recovered: start.recovered,
@@ -398,7 +398,7 @@ impl Starting {
             conflict,
             integrity,
             committed,
-            promises,
+            promises: durable_state,
             window,
         };
         let machine = ensemble::setup::member(&mut self, begin, &handles)?;

@@ -233,7 +233,7 @@ impl World {
         let doubtful = found.start.doubtful;
         let recovered = &found.start.recovered;
         self.see(&Observation::Recovered { who, last, least, doubtful, found: recovered, differences });
-        let promises = found.promises;
+        let promises = found.durable_state;
         self.record_recovery(who, last);
         let accepted = *promises.accepted_epoch.get();
         let current = *promises.current_epoch.get();

@@ -76,7 +76,7 @@ fn open(disk: &MemDisk, rules: &StorageRules) -> Result<MemberWorker<MemDisk>, S
     let files = start_member(disk, &dirs(), rules, TreeConfig::default(), 4)?;
     let policy = SnapshotPolicy::new(&Default::default(), 1);
     let member = MemberWorkerConfig { tree: TreeConfig::default(), window: 4, snapshot_size_factor: None };
-    Ok(MemberWorker::new(files.start.storage, files.epochs, files.promises.last_zxid, policy, member))
+    Ok(MemberWorker::new(files.start.storage, files.epochs, files.durable_state.last_zxid, policy, member))
 }
 
 impl<'a> Script<'a> {

@@ -62,11 +62,11 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
         let found = start_member(&image, &dirs(), &rules(), TreeConfig::default(), 4);
         let found = found.unwrap_or_else(|e| panic!("after {done} operations: {e}"));
         let waits = found.start.storage.database() == oxkeeper::storage::Database::Missing
-            || found.promises.is_unadopted();
-        assert!(waits || done >= adopting, "after {done} operations it votes with {:?}", found.promises);
+            || found.durable_state.is_unadopted();
+        assert!(waits || done >= adopting, "after {done} operations it votes with {:?}", found.durable_state);
         assert!(!waits || done <= adopted, "after {done} operations it has forgotten what it learned");
         in_place += u64::from(found.damage.is_some());
-        learned += u64::from(*found.promises.last_zxid.get() >= Zxid::new(2, 3));
+        learned += u64::from(*found.durable_state.last_zxid.get() >= Zxid::new(2, 3));
     });
     println!("{images} images: {in_place} with the damaged files in place, {learned} with the new history");
     assert!(in_place > 0 && learned > 0 && images > in_place + learned);

@@ -130,7 +130,7 @@ impl Cluster {
         let policy = SnapshotPolicy::new(&Default::default(), 1);
         let member_rules =
             MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
-        let last = found.promises.last_zxid;
+        let last = found.durable_state.last_zxid;
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
         let conflict = found.start.storage.conflict();
@@ -142,7 +142,7 @@ impl Cluster {
             recovered: found.start.recovered,
             integrity,
             committed,
-            promises: found.promises,
+            promises: found.durable_state,
             window: found.window,
         };
         let member = Member::new(config, start, self.now, Arc::new(NoopObserver));

@@ -56,10 +56,10 @@ impl HistoryLock {
         HistoryGuard(self.0.lock())
     }
 
-    /// Like [`HistoryLock::lock`], but returns `None` if the history no longer has the version `number`.
-    pub(super) fn lock_if_version(&self, number: u64) -> Option<HistoryGuard<'_>> {
+    /// Like [`HistoryLock::lock`], but returns `None` if the history no longer has this `version`.
+    pub(super) fn lock_if_version(&self, version: u64) -> Option<HistoryGuard<'_>> {
         let state = self.0.lock();
-        (state.version == number).then_some(HistoryGuard(state))
+        (state.version == version).then_some(HistoryGuard(state))
     }
 }
 
@@ -69,13 +69,13 @@ mod tests {
 
     #[test]
     fn a_version_from_before_a_replacement_cannot_be_locked() {
-        let branch = HistoryLock::default();
-        let begun = branch.version().unwrap();
-        assert!(branch.lock_if_version(begun).is_some());
-        branch.lock().mark_files_replaced();
-        assert!(branch.lock_if_version(begun).is_none());
-        assert_eq!(branch.version(), None, "the tree is still the old one");
-        branch.mark_tree_replaced();
-        assert!(branch.version().is_some_and(|n| n != begun));
+        let history_lock = HistoryLock::default();
+        let begun = history_lock.version().unwrap();
+        assert!(history_lock.lock_if_version(begun).is_some());
+        history_lock.lock().mark_files_replaced();
+        assert!(history_lock.lock_if_version(begun).is_none());
+        assert_eq!(history_lock.version(), None, "the tree is still the old one");
+        history_lock.mark_tree_replaced();
+        assert!(history_lock.version().is_some_and(|n| n != begun));
     }
 }
