@@ -22,7 +22,7 @@ use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
-use crate::storage::names::RESTORING;
+use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
 
 use super::configuration::OnDisk;
@@ -113,7 +113,7 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     // The ZooKeeper server looks for the `initialize` file in `dataLogDir`, but `zkServer-initialize.sh`
     // creates it in `dataDir`. Create it in both.
     for directory in distinct_directories(&data, &log) {
-        write_synced(directory, "initialize", "")?;
+        write_synced(directory, names::INITIALIZE, "")?;
     }
     Ok(())
 }
@@ -124,7 +124,7 @@ fn distinct_directories<'a>(data: &'a Path, log: &'a Path) -> impl Iterator<Item
 }
 
 fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
-    if !directory.join("version-2").is_dir() {
+    if !directory.join(names::VERSION_DIR).is_dir() {
         return Ok(());
     }
     let shown = directory.display();
@@ -135,9 +135,9 @@ fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
 /// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
 fn prepare(directory: &Path) -> io::Result<()> {
     ignore_not_found(fs::remove_file(directory.join("myid")))?;
-    ignore_not_found(fs::remove_dir_all(directory.join("version-2")))?;
+    ignore_not_found(fs::remove_dir_all(directory.join(names::VERSION_DIR)))?;
     ignore_not_found(fs::remove_dir_all(directory.join(RESTORING)))?;
-    fs::create_dir_all(directory.join("version-2"))?;
+    fs::create_dir_all(directory.join(names::VERSION_DIR))?;
     File::open(directory)?.sync_all()
 }
 

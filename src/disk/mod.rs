@@ -19,6 +19,9 @@ pub mod mem;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The name of the file that [`Disk::lock`] locks.
+pub(crate) const LOCK_FILE: &str = "lock";
+
 /// Proof that a sync of a file or directory has completed.
 ///
 /// Only implementations of [`Disk`] and [`DiskFile`] may create one. `tests/architecture.rs` checks the

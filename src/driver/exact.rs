@@ -11,12 +11,12 @@
 //! mismatches before that transaction, but still produces the correct tree.
 
 use crate::disk::Disk;
+use crate::storage::names;
 use crate::storage::{Dirs, Storage, ZxidDigest};
 use crate::txn;
 use crate::types::Zxid;
 use crate::zab::Proposal;
 
-const FILE_NAME: &str = "exact-from";
 /// The maximum size of the file in bytes. It contains a single line.
 const MAX_FILE_BYTES: usize = 256;
 
@@ -40,12 +40,12 @@ impl ExactFrom {
     pub(crate) fn store<D: Disk>(&self, storage: &Storage<D>) {
         let ZxidDigest { zxid, version, digest } = self.digest;
         let text = format!("{:x} {:x} {version} {digest}\n", self.snapshot.0, zxid.0);
-        let _ = storage.write_text_file(FILE_NAME, &text);
+        let _ = storage.write_text_file(names::EXACT_FROM, &text);
     }
 
     /// Reads the file. Returns `None` if it is missing or invalid.
     pub(crate) fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Option<ExactFrom> {
-        let bytes = disk.read_small(&dirs.oxkeeper().join(FILE_NAME), MAX_FILE_BYTES).ok()?;
+        let bytes = disk.read_small(&dirs.oxkeeper().join(names::EXACT_FROM), MAX_FILE_BYTES).ok()?;
         let text = String::from_utf8(bytes).ok()?;
         let mut words = text.split_whitespace();
         let mut zxid = || i64::from_str_radix(words.next()?, 16).ok().map(Zxid);

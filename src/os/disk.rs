@@ -13,7 +13,7 @@
 use super::append::Appender;
 use super::medium;
 use super::rlimit::{is_shortage, retry_during_shortage};
-use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, OutOfDescriptors, Synced};
+use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, LOCK_FILE, OutOfDescriptors, Synced};
 use crate::limits::BACKGROUND_CLOSE_BYTES;
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
 use std::fs::{File, OpenOptions};
@@ -132,7 +132,7 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, folder: &Path) -> io::Result<()> {
-        let path = folder.join("lock");
+        let path = folder.join(LOCK_FILE);
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
         let file = with_path(&path, file)?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);

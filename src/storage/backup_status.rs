@@ -8,13 +8,11 @@
 use std::io;
 
 use super::Dirs;
+use super::names;
 use crate::disk::{Disk, DiskFile as _};
 use crate::limits::SMALL_FILE_BYTES;
 use crate::types::Zxid;
 use crate::types::backup::LastBackup;
-
-const IN_SYNC: &str = "in-sync";
-const LAST_BACKUP: &str = "last-backup";
 
 /// A moment at which the server was in sync with its ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,7 +26,7 @@ pub(crate) struct SyncPoint {
 impl SyncPoint {
     /// Returns `None` if the file is missing or invalid.
     pub(crate) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<SyncPoint> {
-        let bytes = disk.read_small(&dirs.oxkeeper().join(IN_SYNC), SMALL_FILE_BYTES).ok()?;
+        let bytes = disk.read_small(&dirs.oxkeeper().join(names::IN_SYNC), SMALL_FILE_BYTES).ok()?;
         let line = std::str::from_utf8(&bytes).ok()?.lines().next()?;
         let mut words = line.split(' ');
         let at_ms = words.next()?.parse().ok()?;
@@ -39,7 +37,7 @@ impl SyncPoint {
     /// Overwrites the file in place and does not sync it, which keeps this work away from the syncs of the
     /// log. A lost or torn write only makes a backup look older than it is.
     pub(crate) fn write<D: Disk>(self, disk: &D, dirs: &Dirs) -> io::Result<()> {
-        let path = dirs.oxkeeper().join(IN_SYNC);
+        let path = dirs.oxkeeper().join(names::IN_SYNC);
         let mut file = disk.open_write(&path).or_else(|_| disk.create_new(&path))?;
         file.write_all_at(self.line().as_bytes(), 0)
     }
@@ -52,7 +50,7 @@ impl SyncPoint {
 
 /// Returns the result of the scheduled backups. A file that cannot be understood counts as a failure.
 pub(crate) fn read_last_backup<D: Disk>(disk: &D, dirs: &Dirs) -> LastBackup {
-    match disk.read_small(&dirs.oxkeeper().join(LAST_BACKUP), SMALL_FILE_BYTES) {
+    match disk.read_small(&dirs.oxkeeper().join(names::LAST_BACKUP), SMALL_FILE_BYTES) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => LastBackup::NotScheduled,
         read => read
             .ok()
@@ -68,5 +66,5 @@ pub(crate) fn write_last_backup<D: Disk>(
     current_at_ms: Option<i64>,
 ) -> io::Result<()> {
     let text = current_at_ms.map_or("none\n".to_owned(), |ms| format!("{ms}\n"));
-    disk.replace(&dirs.oxkeeper().join(LAST_BACKUP), text.as_bytes()).map(drop)
+    disk.replace(&dirs.oxkeeper().join(names::LAST_BACKUP), text.as_bytes()).map(drop)
 }

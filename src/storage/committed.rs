@@ -9,13 +9,11 @@
 
 use super::checkpoint::Checkpoint;
 use super::error::{Result, StorageError};
-use super::names::{Dirs, LINEAGE};
+use super::names::{self, Dirs, LINEAGE};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SMALL_FILE_BYTES;
 use crate::types::{Zxid, mutant};
 use std::io;
-
-pub(super) const NAME: &str = "committed";
 
 fn encode(zxid: Zxid) -> String {
     format!("{:016x} {:08x}\n", zxid.0, crc32fast::hash(&zxid.0.to_be_bytes()))
@@ -29,7 +27,7 @@ pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
 
 /// Returns `None` if the file is missing, unreadable or corrupt.
 fn read_file<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
-    let bytes = disk.read_small(&dirs.oxkeeper().join(NAME), SMALL_FILE_BYTES).ok()?;
+    let bytes = disk.read_small(&dirs.oxkeeper().join(names::COMMITTED), SMALL_FILE_BYTES).ok()?;
     let text = std::str::from_utf8(&bytes).ok()?;
     let zxid = Zxid(i64::from_str_radix(text.get(..16)?, 16).ok()?);
     // Encoding the value again verifies both the format and the checksum.
@@ -38,7 +36,7 @@ fn read_file<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
 
 /// Records `zxid`. The write is synced only if it creates the file.
 pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()> {
-    let path = dirs.oxkeeper().join(NAME);
+    let path = dirs.oxkeeper().join(names::COMMITTED);
     let text = encode(zxid);
     if disk.exists(&path)? {
         // The text has a fixed length, so it overwrites the previous value completely.
@@ -58,7 +56,7 @@ pub(super) fn remove_if_after<D: Disk>(disk: &D, dirs: &Dirs, end: Zxid) -> Resu
     if read_file(disk, dirs).is_none_or(|zxid| zxid <= end) {
         return Ok(());
     }
-    let path = dirs.oxkeeper().join(NAME);
+    let path = dirs.oxkeeper().join(names::COMMITTED);
     let removed = disk.remove(&path).and_then(|()| disk.sync_dir(&dirs.oxkeeper()));
     removed.map(drop).map_err(|e| StorageError::io("cannot remove", &path, &e))
 }

@@ -12,24 +12,21 @@
 use super::error::{Result, StorageError};
 use super::log::format;
 use super::log::write::LogEntry;
-use super::names::Dirs;
+use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{CUT_FILE_BYTES, CUT_FILES};
 use crate::types::Zxid;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const REPLACED: &str = "log.";
-const DAMAGED: &str = "damaged.";
-
 /// Returns the directory that holds the copies.
 pub(crate) fn directory(dirs: &Dirs) -> PathBuf {
-    dirs.oxkeeper().join("cut")
+    dirs.oxkeeper().join(names::CUT_DIR)
 }
 
 /// Returns the number of `damaged.<zxid>` files, or 0 if the directory cannot be listed.
 pub(crate) fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
-    list(disk, &directory(dirs), DAMAGED).map_or(0, |files| files.len())
+    list(disk, &directory(dirs), names::CUT_DAMAGED_PREFIX).map_or(0, |files| files.len())
 }
 
 /// Saves `entries` as a log file and returns its path. Entries beyond the size limit are omitted.
@@ -41,7 +38,7 @@ pub(super) fn save_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries
         }
         format::frame(entry.bytes(), &mut bytes);
     }
-    save(disk, dirs, REPLACED, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
+    save(disk, dirs, names::LOG_PREFIX, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
 }
 
 /// Saves the bytes of `segment` from `offset` onward. `last` is the zxid of the last valid record before
@@ -60,7 +57,7 @@ pub(super) fn save_damaged<D: Disk>(
     file.read_at(&mut bytes, offset).map_err(unreadable)?;
     // Trailing zeros are preallocated space and not worth saving.
     bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
-    save(disk, dirs, DAMAGED, last, &bytes)
+    save(disk, dirs, names::CUT_DAMAGED_PREFIX, last, &bytes)
 }
 
 /// Durably writes `bytes` to `<prefix><zxid>`, and removes the files with the lowest zxids if there are too
@@ -69,7 +66,7 @@ fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
     let dir = directory(dirs);
     let path = dir.join(format!("{prefix}{:x}", zxid.0));
     // Every attempt uses the same temporary name, so that failed attempts cannot pile up.
-    let incoming = dir.join("incoming");
+    let incoming = dir.join(names::CUT_INCOMING);
     let write = || -> io::Result<()> {
         disk.create_dir_all(&dir)?;
         let _directory = disk.sync_dir(&dirs.oxkeeper())?;
@@ -110,9 +107,9 @@ mod tests {
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
         for zxid in 1..=20 {
-            save(&disk, &dirs, DAMAGED, Zxid(zxid), b"tail").unwrap();
+            save(&disk, &dirs, names::CUT_DAMAGED_PREFIX, Zxid(zxid), b"tail").unwrap();
         }
-        let kept = list(&disk, &directory(&dirs), DAMAGED).unwrap();
+        let kept = list(&disk, &directory(&dirs), names::CUT_DAMAGED_PREFIX).unwrap();
         assert_eq!((kept.len(), kept[0].0), (CUT_FILES, 13));
     }
 }

@@ -17,7 +17,7 @@
 //!   syncing the file when it is loaded.
 
 use super::error::{Result, StorageError};
-use super::names::Dirs;
+use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile, Durable, Synced, is_full};
 use crate::limits::SMALL_FILE_BYTES;
 use crate::types::{Zxid, mutant};
@@ -29,9 +29,6 @@ pub struct Epochs<D: Disk> {
     current: Durable<u32>,
     accepted: Durable<u32>,
 }
-
-const CURRENT: &str = "currentEpoch";
-const ACCEPTED: &str = "acceptedEpoch";
 
 impl<D: Disk> Epochs<D> {
     /// Creates a placeholder with both epochs set to 0, for a member whose files are damaged.
@@ -61,8 +58,8 @@ impl<D: Disk> Epochs<D> {
         // otherwise write an epoch that it cannot read back.
         let of_zxid = last.max(Zxid::ZERO).epoch();
         let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
-        let accepted = files.read(ACCEPTED)?;
-        let current = files.read(CURRENT)?;
+        let accepted = files.read(names::ACCEPTED_EPOCH)?;
+        let current = files.read(names::CURRENT_EPOCH)?;
         let mut known = current.unwrap_or(of_zxid);
         let mut write_current = current.is_none();
         // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted. In that
@@ -70,7 +67,7 @@ impl<D: Disk> Epochs<D> {
         let interrupted = accepted.is_some_and(|a| a >= of_zxid);
         // `currentEpoch.tmp` is left by a crash during an update of `currentEpoch`. It may be incomplete, so
         // it is ignored if it cannot be parsed or does not fit the log and the accepted epoch.
-        let adopted = files.read("currentEpoch.tmp").ok().flatten();
+        let adopted = files.read(names::CURRENT_EPOCH_TEMP).ok().flatten();
         let adopted = adopted.filter(|t| *t >= of_zxid && accepted.is_none_or(|a| *t <= a));
         if of_zxid > known
             && let Some(adopted) = adopted
@@ -101,8 +98,8 @@ impl<D: Disk> Epochs<D> {
             |name, epoch, changed| if changed { files.write(name, epoch) } else { files.sync(name, epoch) };
         // `acceptedEpoch` goes first, so that a crash between the two steps cannot leave it below
         // `currentEpoch`.
-        let accepted = write(ACCEPTED, accepted_epoch, accepted.is_none())?;
-        let current = write(CURRENT, known, write_current)?;
+        let accepted = write(names::ACCEPTED_EPOCH, accepted_epoch, accepted.is_none())?;
+        let current = write(names::CURRENT_EPOCH, known, write_current)?;
         Ok(Epochs { files, current, accepted })
     }
 
@@ -127,7 +124,7 @@ impl<D: Disk> Epochs<D> {
         if epoch < known {
             return Err(StorageError::bug(format!("attempt to lower acceptedEpoch from {known} to {epoch}")));
         }
-        self.accepted = self.files.update(ACCEPTED, self.accepted, epoch)?;
+        self.accepted = self.files.update(names::ACCEPTED_EPOCH, self.accepted, epoch)?;
         Ok(self.accepted)
     }
 
@@ -142,7 +139,7 @@ impl<D: Disk> Epochs<D> {
                 "attempt to change currentEpoch from {current} to {epoch} while acceptedEpoch is {accepted}"
             )));
         }
-        self.current = self.files.update(CURRENT, self.current, epoch)?;
+        self.current = self.files.update(names::CURRENT_EPOCH, self.current, epoch)?;
         Ok(self.current)
     }
 }
@@ -302,7 +299,7 @@ mod tests {
             epochs.set_accepted(epoch).unwrap();
             assert_eq!(disk.ops() - before == 2, epoch % 10 != 0, "epoch {epoch}");
             epochs.set_current(epoch).unwrap();
-            for name in [ACCEPTED, CURRENT] {
+            for name in [names::ACCEPTED_EPOCH, names::CURRENT_EPOCH] {
                 let text = disk.read_small(&dirs.snap().join(name), 9).unwrap();
                 assert_eq!(text, epoch.to_string().as_bytes());
             }

@@ -19,8 +19,6 @@ use crate::lineage::{Conflict, Lineage};
 use std::io;
 use std::path::{Path, PathBuf};
 
-const CONFLICT: &str = "oxkeeper.conflict";
-
 /// Size limit for reading either file. A conflict between two full lineages takes 4 KiB.
 const MAX_FILE_BYTES: usize = 64 << 10;
 
@@ -126,12 +124,12 @@ pub(crate) fn sync_lineage<D: Disk>(disk: &D, dir: &Path) -> Result<()> {
 }
 
 pub(crate) fn read_conflict<D: Disk>(disk: &D, dir: &Path) -> Option<Conflict> {
-    read(disk, &dir.join(CONFLICT), Conflict::read)
+    read(disk, &dir.join(names::CONFLICT), Conflict::read)
 }
 
 /// Durably records a conflict, or that there is none.
 pub(crate) fn write_conflict<D: Disk>(disk: &D, dir: &Path, conflict: Option<&Conflict>) -> Result<()> {
-    let path = dir.join(CONFLICT);
+    let path = dir.join(names::CONFLICT);
     let write = || match conflict {
         Some(conflict) => disk.replace(&path, &frame(|out| conflict.encode(out))).map(drop),
         None if disk.exists(&path)? => disk.remove(&path).and_then(|()| disk.sync_dir(dir)).map(drop),

@@ -17,7 +17,7 @@ const TEXT: &str = "The transaction logs that follow these snapshots are in data
 
 /// Returns the path of the witness file.
 pub(crate) fn path(dirs: &Dirs) -> PathBuf {
-    dirs.snap().join("oxkeeper.has-log-dir")
+    dirs.snap().join(names::LOG_WITNESS)
 }
 
 /// Writes the witness file if `dataLogDir` is a separate directory and the file does not exist yet.

@@ -20,7 +20,7 @@
 
 use super::error::{Result, StorageError};
 use super::log::format::HEADER;
-use super::names::{Dirs, log_name, log_zxid};
+use super::names::{self, Dirs, log_name, log_zxid};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{MARK_FILE_BYTES, MARK_SEGMENTS};
 use crate::types::Zxid;
@@ -316,7 +316,7 @@ impl<D: Disk> MarkFiles<D> {
 }
 
 fn paths(dirs: &Dirs) -> [PathBuf; 2] {
-    [dirs.oxkeeper().join("mark.0"), dirs.oxkeeper().join("mark.1")]
+    names::MARKS.map(|name| dirs.oxkeeper().join(name))
 }
 
 #[cfg(test)]

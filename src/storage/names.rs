@@ -13,6 +13,51 @@ use crate::disk::Disk;
 use crate::types::Zxid;
 use std::path::{Path, PathBuf};
 
+// Entries of `dataDir` and `dataLogDir`.
+pub(crate) const VERSION_DIR: &str = "version-2";
+pub(crate) const OXKEEPER_DIR: &str = "oxkeeper";
+pub(crate) const INITIALIZE: &str = "initialize";
+/// The name of a new directory while a restore fills it. A server ignores it.
+pub(crate) const STAGING: &str = "version-2.staging";
+/// The directory that holds restored files while they are exchanged with `version-2`. As long as it exists in
+/// `dataDir` or `dataLogDir`, the two may belong to different histories.
+pub const RESTORING: &str = "version-2.restoring";
+
+// Entries of `version-2`.
+pub(crate) const LOG_PREFIX: &str = "log.";
+pub(crate) const SNAPSHOT_PREFIX: &str = "snapshot.";
+pub(crate) const ACCEPTED_EPOCH: &str = "acceptedEpoch";
+pub(crate) const CURRENT_EPOCH: &str = "currentEpoch";
+pub(super) const CURRENT_EPOCH_TEMP: &str = "currentEpoch.tmp";
+pub(super) const CONFLICT: &str = "oxkeeper.conflict";
+pub(super) const LOG_WITNESS: &str = "oxkeeper.has-log-dir";
+/// The file in the snapshot directory that holds the lineage and its checkpoints.
+pub(super) const LINEAGE: &str = "oxkeeper.lineage";
+/// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
+pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
+
+// Entries of `oxkeeper`.
+pub(crate) const LOCK: &str = crate::disk::LOCK_FILE;
+pub(crate) const MARKS: [&str; 2] = ["mark.0", "mark.1"];
+pub(crate) const RESERVE: &str = "reserve";
+pub(crate) const EXACT_FROM: &str = "exact-from";
+pub(super) const COMMITTED: &str = "committed";
+pub(super) const RELEARN: &str = "relearn";
+pub(super) const IN_SYNC: &str = "in-sync";
+pub(super) const LAST_BACKUP: &str = "last-backup";
+/// The files that describe the history and are meaningless without it.
+pub(super) const HISTORY_METADATA: [&str; 4] = [MARKS[0], MARKS[1], EXACT_FROM, COMMITTED];
+
+// The directories that keep discarded history, and their entries.
+pub(super) const BEFORE_SNAPSHOT_PREFIX: &str = "before-snapshot-";
+pub(super) const BEFORE_RESYNC_PREFIX: &str = "before-resync-";
+pub(super) const BEFORE_PROMOTION_PREFIX: &str = "before-promotion-";
+pub(super) const README: &str = "README";
+pub(super) const REASON: &str = "reason.txt";
+pub(super) const CUT_DIR: &str = "cut";
+pub(super) const CUT_INCOMING: &str = "incoming";
+pub(super) const CUT_DAMAGED_PREFIX: &str = "damaged.";
+
 /// The data directories of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Dirs {
@@ -28,12 +73,12 @@ impl Dirs {
 
     /// Returns the directory that holds the snapshots and the epoch files.
     pub fn snap(&self) -> PathBuf {
-        self.data.join("version-2")
+        self.data.join(VERSION_DIR)
     }
 
     /// Returns the directory that holds the transaction logs.
     pub fn log(&self) -> PathBuf {
-        self.data_log.join("version-2")
+        self.data_log.join(VERSION_DIR)
     }
 
     /// Returns the snapshot directory and, if it is a different one, the log directory.
@@ -43,7 +88,12 @@ impl Dirs {
 
     /// Returns the directory that holds Oxkeeper's own files, such as the durable marks and the reserve file.
     pub fn oxkeeper(&self) -> PathBuf {
-        self.data_log.join("oxkeeper")
+        self.data_log.join(OXKEEPER_DIR)
+    }
+
+    /// Returns the file in `dataLogDir` that a running server keeps locked.
+    pub(crate) fn lock(&self) -> PathBuf {
+        self.oxkeeper().join(LOCK)
     }
 
     /// Returns `dataDir`.
@@ -59,7 +109,7 @@ impl Dirs {
     /// Returns the path of the file `initialize`, which allows the server to start once with an empty
     /// database.
     pub fn initialize(&self) -> PathBuf {
-        self.data_log.join("initialize")
+        self.data_log.join(INITIALIZE)
     }
 
     /// Returns whether `dataDir` and `dataLogDir` are different paths.
@@ -70,7 +120,7 @@ impl Dirs {
 
 /// Returns the file name of a log segment: `log.<hex zxid>`.
 pub(crate) fn log_name(first: Zxid) -> String {
-    format!("log.{:x}", first.0)
+    format!("{LOG_PREFIX}{:x}", first.0)
 }
 
 /// Returns the file name of a snapshot: `snapshot.<hex zxid>[.gz|.snappy]`.
@@ -80,28 +130,23 @@ pub(crate) fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
         Compression::Gzip => ".gz",
         Compression::Snappy => ".snappy",
     };
-    format!("snapshot.{:x}{extension}", zxid.0)
+    format!("{SNAPSHOT_PREFIX}{:x}{extension}", zxid.0)
 }
 
-/// The directory that holds restored files while they are exchanged with `version-2`. As long as it exists in
-/// `dataDir` or `dataLogDir`, the two may belong to different histories.
-pub const RESTORING: &str = "version-2.restoring";
-
-/// The file in the snapshot directory that holds the lineage and its checkpoints.
-pub(super) const LINEAGE: &str = "oxkeeper.lineage";
-
-/// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
-pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
+/// Returns the name of a `version-2` directory that is no longer in use.
+pub(crate) fn set_aside_name(suffix: &str) -> String {
+    format!("{VERSION_DIR}.{suffix}")
+}
 
 /// Parses the zxid from the file name of a log segment. Returns `None` for any other name.
 pub fn log_zxid(name: &str) -> Option<Zxid> {
-    hex(name.strip_prefix("log.")?)
+    hex(name.strip_prefix(LOG_PREFIX)?)
 }
 
 /// Parses the zxid and the compression method from the file name of a snapshot. Returns `None` for any other
 /// name, including those of ZooKeeper's unfinished snapshots (`.tmp`).
 pub(crate) fn snapshot_zxid(name: &str) -> Option<(Zxid, Compression)> {
-    let rest = name.strip_prefix("snapshot.")?;
+    let rest = name.strip_prefix(SNAPSHOT_PREFIX)?;
     let (digits, compression) = match rest.split_once('.') {
         None => (rest, Compression::None),
         Some((d, "gz")) => (d, Compression::Gzip),

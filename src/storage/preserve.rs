@@ -25,8 +25,6 @@ use std::path::{Path, PathBuf};
 const README: &str = "This is a copy of this server's data from before it synchronized with a leader that may lack \
     some of it. Compare it with the ensemble using `oxkeeper diff`, then remove this directory.\n";
 
-const RESYNC_PREFIX: &str = "before-resync-";
-
 /// The prefix of the last line of a `README`. That line holds the sequence number of the copy. Zxids cannot
 /// be used to order the copies, because a member that follows a new ensemble starts again at a low zxid.
 const NUMBER_PREFIX: &str = "Copy number: ";
@@ -35,12 +33,12 @@ const NUMBER_PREFIX: &str = "Copy number: ";
 const README_BYTES: usize = 4096;
 
 pub(super) fn before_promotion<D: Disk>(disk: &D, dirs: &Dirs, generation: Generation) -> Result<PathBuf> {
-    preserve(disk, dirs, dirs.data().join(format!("before-promotion-{generation}")), README)
+    preserve(disk, dirs, dirs.data().join(format!("{}{generation}", names::BEFORE_PROMOTION_PREFIX)), README)
 }
 
 /// Copies the history, which ends at `last`, to `before-resync-<last>` and removes the oldest such copies.
 pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<PathBuf> {
-    let root = dirs.data().join(format!("{RESYNC_PREFIX}{:x}", last.0));
+    let root = dirs.data().join(format!("{}{:x}", names::BEFORE_RESYNC_PREFIX, last.0));
     let mut others =
         resync_copies(disk, dirs).map_err(|e| StorageError::io("cannot list", dirs.data(), &e))?;
     others.retain(|(_, path)| *path != root);
@@ -66,10 +64,10 @@ pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Resul
 fn resync_copies<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<(Option<u64>, PathBuf)>> {
     let mut copies = Vec::new();
     for entry in disk.list(dirs.data())? {
-        let zxid = entry.name.strip_prefix(RESYNC_PREFIX);
+        let zxid = entry.name.strip_prefix(names::BEFORE_RESYNC_PREFIX);
         if entry.is_dir && zxid.is_some_and(|zxid| u64::from_str_radix(zxid, 16).is_ok()) {
             let root = dirs.data().join(&entry.name);
-            let readme = root.join("README");
+            let readme = root.join(names::README);
             // If an operator has edited the number out of the README, the copy is still complete. It is
             // treated as the oldest.
             let number = disk.exists(&readme)?.then(|| read_number(disk, &readme).unwrap_or(0));
@@ -89,7 +87,7 @@ fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
 /// so is the directory that contains them.
 pub(super) fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
-    let readme = root.join("README");
+    let readme = root.join(names::README);
     if disk.exists(&readme)? {
         disk.remove(&readme)?;
         let _incomplete = disk.sync_dir(root)?;
@@ -107,7 +105,7 @@ pub(super) fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
 /// Copies the newest snapshot and the logs after it to `root`, unless `root` already holds a complete copy.
 fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result<PathBuf> {
     let failed = |e| StorageError::io("cannot save a copy of the old history in", &root, &e);
-    let readme = root.join("README");
+    let readme = root.join(names::README);
     let folder = Dirs::new(&root, &root).snap();
     if disk.exists(&readme).map_err(failed)? {
         // The previous attempt may have been killed after it renamed the README but before it synced the

@@ -18,8 +18,6 @@ use crate::types::{Zxid, mutant};
 use std::io;
 use std::path::Path;
 
-const PREFIX: &str = "before-snapshot-";
-
 /// More than one set is kept because an interrupted synchronization is followed by another installation.
 const KEPT_SETS: usize = 3;
 
@@ -28,7 +26,7 @@ const README: &str = "These are the files that this server had before it install
     directory of the same name in dataLogDir.\n";
 
 fn set_dirs(dirs: &Dirs, number: u64) -> Dirs {
-    let name = format!("{PREFIX}{number}");
+    let name = format!("{}{number}", names::BEFORE_SNAPSHOT_PREFIX);
     Dirs::new(&dirs.data().join(&name), &dirs.data_log().join(&name))
 }
 
@@ -37,7 +35,11 @@ fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for parent in [dirs.data(), dirs.data_log()] {
         let entries = disk.list(parent)?.into_iter().filter(|entry| entry.is_dir);
-        numbers.extend(entries.filter_map(|entry| entry.name.strip_prefix(PREFIX)?.parse::<u64>().ok()));
+        numbers.extend(
+            entries.filter_map(|entry| {
+                entry.name.strip_prefix(names::BEFORE_SNAPSHOT_PREFIX)?.parse::<u64>().ok()
+            }),
+        );
     }
     numbers.sort_unstable();
     numbers.dedup();
@@ -47,7 +49,9 @@ fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
 /// Creates the directories of the next set, unless an interrupted installation has done so.
 fn open_set<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Dirs> {
     let number = match numbers(disk, dirs)?.pop() {
-        Some(last) if disk.exists(&set_dirs(dirs, last).data().join("README"))? => last.saturating_add(1),
+        Some(last) if disk.exists(&set_dirs(dirs, last).data().join(names::README))? => {
+            last.saturating_add(1)
+        }
         Some(last) => last,
         None => 1,
     };
@@ -114,7 +118,7 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
             let _names = disk.sync_dir(&folder)?;
         }
         let Some(set) = set else { return Ok(()) };
-        if_possible(disk.replace(&set.data().join("README"), README.as_bytes())).map(drop)
+        if_possible(disk.replace(&set.data().join(names::README), README.as_bytes())).map(drop)
     };
     move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
 }

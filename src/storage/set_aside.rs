@@ -15,18 +15,13 @@
 //!   transactions in the files that were set aside.
 
 use super::error::{Result, StorageError};
-use super::names::Dirs;
+use super::names::{self, Dirs};
 use crate::disk::Disk;
 use crate::limits::MARK_FILE_BYTES;
 use std::path::{Path, PathBuf};
 
 /// The maximum number of sets. A member that has been damaged this often needs a new disk.
 pub(crate) const KEPT: u32 = 3;
-
-pub(super) const MARKER: &str = "relearn";
-const REASON: &str = "reason.txt";
-/// The files in the `oxkeeper` directory that describe the history and are meaningless without it.
-pub(super) const HISTORY_METADATA: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
 
 /// The contents of the marker file `relearn`.
 struct RelearnMarker {
@@ -61,7 +56,7 @@ impl RelearnMarker {
     }
 
     fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<RelearnMarker>> {
-        let path = dirs.oxkeeper().join(MARKER);
+        let path = dirs.oxkeeper().join(names::RELEARN);
         let io = |e: std::io::Error| StorageError::io("cannot read", &path, &e);
         if !disk.exists(&path).map_err(io)? {
             return Ok(None);
@@ -74,7 +69,7 @@ impl RelearnMarker {
     }
 
     fn write<D: Disk>(&self, disk: &D, dirs: &Dirs) -> Result<()> {
-        let path = dirs.oxkeeper().join(MARKER);
+        let path = dirs.oxkeeper().join(names::RELEARN);
         let written = disk.replace(&path, &self.encode());
         written.map(drop).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
@@ -89,10 +84,10 @@ impl RelearnMarker {
             disk.create_dir_all(folder).map_err(io)?;
             let _named = disk.sync_dir(parent).map_err(io)?;
         }
-        let path = snap.join(REASON);
+        let path = snap.join(names::REASON);
         let written = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
         let _written = written.map_err(|e| StorageError::io("cannot write", &path, &e))?;
-        move_files(disk, &dirs.oxkeeper(), &log, |name| HISTORY_METADATA.contains(&name))?;
+        move_files(disk, &dirs.oxkeeper(), &log, |name| names::HISTORY_METADATA.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;
         // The `moved` state must be durable before new files are created in `version-2`. Otherwise the next
@@ -104,7 +99,7 @@ impl RelearnMarker {
 
 /// Returns the two directories of a set: the one for snapshots and the one for logs.
 fn set_directories(dirs: &Dirs, set: u32) -> [PathBuf; 2] {
-    let name = format!("version-2.damaged-{set}");
+    let name = names::set_aside_name(&format!("damaged-{set}"));
     [dirs.data().join(&name), dirs.data_log().join(&name)]
 }
 
@@ -158,7 +153,7 @@ pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
 /// Removes the marker. Call this once a leader's snapshot has been installed and the member has a database
 /// again.
 pub(super) fn remove_marker<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
-    let path = dirs.oxkeeper().join(MARKER);
+    let path = dirs.oxkeeper().join(names::RELEARN);
     let io = |e: std::io::Error| StorageError::io("cannot remove", &path, &e);
     if disk.exists(&path).map_err(io)? {
         disk.remove(&path).map_err(io)?;

@@ -8,7 +8,7 @@
 //! disk is completely full. It is removed only when the log cannot grow otherwise, and is recreated when
 //! space is available again.
 
-use super::names::Dirs;
+use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{DISK_FULL_BELOW, DISK_GOOD_FROM, DISK_RESERVE};
 use std::path::PathBuf;
@@ -58,7 +58,7 @@ pub struct SpaceMonitor<D: Disk> {
 impl<D: Disk> SpaceMonitor<D> {
     /// Creates a monitor that assumes there is enough space until the first call to [`SpaceMonitor::check`].
     pub fn new(disk: D, dirs: Dirs, room: SpaceThresholds) -> SpaceMonitor<D> {
-        let reserve = disk.exists(&dirs.oxkeeper().join(RESERVE)).unwrap_or(false);
+        let reserve = disk.exists(&dirs.oxkeeper().join(names::RESERVE)).unwrap_or(false);
         SpaceMonitor { disk, dirs, thresholds: room, full: false, exhausted: false, reserve }
     }
 
@@ -120,7 +120,7 @@ impl<D: Disk> SpaceMonitor<D> {
     }
 
     fn path(&self) -> PathBuf {
-        self.dirs.oxkeeper().join(RESERVE)
+        self.dirs.oxkeeper().join(names::RESERVE)
     }
 
     fn create_reserve(&self) -> std::io::Result<()> {
@@ -139,8 +139,6 @@ impl<D: Disk> SpaceMonitor<D> {
         made
     }
 }
-
-const RESERVE: &str = "reserve";
 
 #[cfg(test)]
 mod tests {

@@ -222,7 +222,7 @@ impl<D: Disk> Storage<D> {
         // A quorum can commit a transaction before the local log has it, so cap the value at the end of the
         // local log.
         committed::write(&self.disk, &self.dirs, zxid.min(self.last()))
-            .map_err(|e| StorageError::io("cannot write", &self.dirs.oxkeeper().join(committed::NAME), &e))
+            .map_err(|e| StorageError::io("cannot write", &self.dirs.oxkeeper().join(names::COMMITTED), &e))
     }
 
     /// Stores the lineage of the log. It is synced only if `is_durable` is set.

@@ -111,7 +111,7 @@ fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
     let epoch = |name: &str| line(dirs.snap().join(name))?.parse().ok();
     Source {
         myid: line(dirs.data().join("myid")).filter(|id| id.parse::<u64>().is_ok()),
-        current_epoch: epoch("currentEpoch"),
-        accepted_epoch: epoch("acceptedEpoch"),
+        current_epoch: epoch(names::CURRENT_EPOCH),
+        accepted_epoch: epoch(names::ACCEPTED_EPOCH),
     }
 }

@@ -5,6 +5,7 @@
 //! inherits an owner that can write to it. The existence of that directory therefore does not show that a
 //! volume is mounted.
 
+use crate::storage::names;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -55,7 +56,7 @@ impl Volumes {
         // Oxkeeper 0.1.0 ignored an empty volume at `/bitnami` and stored its data in the official image's
         // directories. Keep using them, because switching to the volume would start such a container with an
         // empty tree.
-        let stays = official_data.join("version-2").is_dir() && !bitnami_data.exists();
+        let stays = official_data.join(names::VERSION_DIR).is_dir() && !bitnami_data.exists();
         let image =
             if self.has_bitnami_volume() && !stays { ImageFlavor::Bitnami } else { ImageFlavor::Official };
         let data = variables.text("ZOO_DATA_DIR")?.map(PathBuf::from).unwrap_or(match image {
@@ -64,7 +65,7 @@ impl Volumes {
         });
         // Likewise, keep using existing transaction logs in `/datalog`, so that their transactions are not
         // lost. A container that set `ZOO_DATA_DIR` but not `ZOO_DATA_LOG_DIR` wrote its logs there.
-        let logs_stay = has_logs(&official_log) && data.join("version-2").is_dir() && !has_logs(&data);
+        let logs_stay = has_logs(&official_log) && data.join(names::VERSION_DIR).is_dir() && !has_logs(&data);
         let default_log = (image == ImageFlavor::Official || logs_stay).then_some(official_log);
         let data_log = variables.text("ZOO_DATA_LOG_DIR")?.map(PathBuf::from).or(default_log);
         Ok(ContainerLayout { image, data, data_log })
@@ -95,6 +96,8 @@ impl Volumes {
 }
 
 fn has_logs(directory: &Path) -> bool {
-    let entries = fs::read_dir(directory.join("version-2")).into_iter().flatten().flatten();
-    entries.map(|entry| entry.file_name()).any(|name| name.as_encoded_bytes().starts_with(b"log."))
+    let entries = fs::read_dir(directory.join(names::VERSION_DIR)).into_iter().flatten().flatten();
+    entries
+        .map(|entry| entry.file_name())
+        .any(|name| name.as_encoded_bytes().starts_with(names::LOG_PREFIX.as_bytes()))
 }

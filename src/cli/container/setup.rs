@@ -19,6 +19,7 @@ use super::report::{ContainerError, ContainerWarning};
 use super::variables::ContainerEnv;
 use crate::config::properties::parse_properties;
 use crate::config::sources::FLAG_VARIABLES;
+use crate::storage::names;
 
 /// The name of the generated JAAS file, which is the same as in the Bitnami image.
 pub(crate) const JAAS_FILE: &str = "zoo_jaas.conf";
@@ -115,7 +116,7 @@ fn generate(
         warn_of_ignored_users(&path, &users, variables);
         text.push_str(&format!("{JAAS_PROPERTY}={}\n", path.display()));
     }
-    if variables.is_enabled("ZOO_ENABLE_AUTH")? && !layout.data.join("version-2").exists() {
+    if variables.is_enabled("ZOO_ENABLE_AUTH")? && !layout.data.join(names::VERSION_DIR).exists() {
         variables.warn(ContainerWarning::OpenRoot);
     }
     create_file(config, &(text + &settings))

@@ -6,7 +6,6 @@
 //!
 //! The identity changes for the calling thread, and for the threads that it starts afterwards.
 
-use std::ffi::CStr;
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -15,16 +14,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, fchown, fstat, openat, statat};
+use rustix::path::Arg;
 use rustix::process::{Gid, Uid, getegid, geteuid, getgid, getgroups, getuid};
 use rustix::thread::{
     CapabilitySet, capabilities, set_capabilities, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
 };
 
+use crate::storage::names;
 use crate::storage::{Dirs, StorageError};
 
 /// The entries of a data directory that commands change.
-const SERVER_ENTRIES: [&CStr; 5] =
-    [c"version-2", c"version-2.restoring", c"oxkeeper", c"myid", c"initialize"];
+const SERVER_ENTRIES: [&str; 5] =
+    [names::VERSION_DIR, names::RESTORING, names::OXKEEPER_DIR, "myid", names::INITIALIZE];
 
 /// Restores root's identity when it is dropped.
 #[must_use]
@@ -93,7 +94,7 @@ fn unprivileged_owner(directory: &Path) -> Option<Metadata> {
     let nearest = directory.ancestors().find_map(|path| path.metadata().ok());
     let links =
         directory.ancestors().filter_map(|path| path.symlink_metadata().ok()).filter(Metadata::is_symlink);
-    let database = directory.join("version-2").symlink_metadata();
+    let database = directory.join(names::VERSION_DIR).symlink_metadata();
     nearest.into_iter().chain(links).chain(database).find(|entry| entry.uid() != 0)
 }
 
@@ -134,7 +135,7 @@ fn give_entries_to_owner(directory: &Path) -> io::Result<()> {
     if owner.uid() == 0 {
         return Ok(());
     }
-    for entry in SERVER_ENTRIES.iter().filter_map(|name| give_entry(&directory, name, &owner).ok()) {
+    for entry in SERVER_ENTRIES.into_iter().filter_map(|name| give_entry(&directory, name, &owner).ok()) {
         let children = Dir::read_from(&entry).into_iter().flatten().map_while(Result::ok);
         for child in children.filter(|child| ![c".", c".."].contains(&child.file_name())) {
             let _ = give_entry(&entry, child.file_name(), &owner);
@@ -144,7 +145,7 @@ fn give_entries_to_owner(directory: &Path) -> io::Result<()> {
 }
 
 /// Opens an entry unless it is a symbolic link, and changes its owner unless it also has a name elsewhere.
-fn give_entry(parent: impl AsFd, name: &CStr, owner: &Metadata) -> io::Result<OwnedFd> {
+fn give_entry(parent: impl AsFd, name: impl Arg + Copy, owner: &Metadata) -> io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let entry = openat(&parent, name, flags, Mode::empty())?;
     let opened = fstat(&entry)?;

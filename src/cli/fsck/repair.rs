@@ -89,7 +89,7 @@ fn discard_damage<D: Disk>(
 ) -> RepairResult<()> {
     // The marks record how far the logs were synced. Recovery would report the discarded transactions as lost
     // if the marks were kept.
-    for mark in ["mark.0", "mark.1"].map(|m| dirs.oxkeeper().join(m)) {
+    for mark in names::MARKS.map(|m| dirs.oxkeeper().join(m)) {
         if disk.exists(&mark).map_err(|e| StorageError::io("cannot access", &mark, &e))? {
             remove(disk, &mark, out)?;
         }
@@ -165,7 +165,7 @@ fn copy_folder<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     as_invoking_user(|| disk.create_dir_all(to)).map_err(|e| StorageError::io("cannot create", to, &e))?;
     for file in names::file_names(disk, from)? {
         // The lock file and the file that reserves disk space hold no data.
-        if file != "lock" && file != "reserve" {
+        if file != names::LOCK && file != names::RESERVE {
             copy(disk, &from.join(&file), &to.join(&file))?;
         }
     }

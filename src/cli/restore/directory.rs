@@ -5,7 +5,7 @@ use crate::cli::fault::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::lineage_files::{read_lineage, replace_lineage, write_conflict};
-use crate::storage::names::Dirs;
+use crate::storage::names::{self, Dirs};
 use crate::storage::recover::history_metadata_files;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 
 /// The epoch files, in the order in which they are written. The current epoch must never exceed the accepted
 /// epoch, even if the command is interrupted between the two writes.
-const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
+const EPOCH_FILES: [&str; 2] = [names::ACCEPTED_EPOCH, names::CURRENT_EPOCH];
 
 /// Fails if a running server holds the lock on the directories. Unlike taking the lock, this creates no file.
 pub(crate) fn refuse_if_in_use(dirs: &Dirs) -> Result<(), CommandError> {
-    let is_locked = fs::File::open(dirs.oxkeeper().join("lock"))
+    let is_locked = fs::File::open(dirs.lock())
         .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK));
     if is_locked {
         return Err(CommandError::Refused(format!(

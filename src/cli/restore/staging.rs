@@ -6,14 +6,11 @@
 use super::directory::{move_records_aside, unused_suffix};
 use crate::cli::fault::CommandError;
 use crate::storage::StorageError;
-use crate::storage::names::{Dirs, RESTORING};
+use crate::storage::names::{self, Dirs, RESTORING};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-
-/// The name of a new directory while it is being filled. A server ignores it.
-const STAGING: &str = "version-2.staging";
 
 /// New `version-2` directories that are not in use yet.
 pub(crate) struct Staging<'a> {
@@ -23,7 +20,7 @@ pub(crate) struct Staging<'a> {
 impl<'a> Staging<'a> {
     /// Creates empty directories, in place of any that an interrupted command has left.
     pub(crate) fn create(dirs: &'a Dirs) -> Result<Staging<'a>, CommandError> {
-        for dir in dirs.folders().map(|folder| folder.with_file_name(STAGING)) {
+        for dir in dirs.folders().map(|folder| folder.with_file_name(names::STAGING)) {
             match fs::remove_dir_all(&dir) {
                 Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
                     return Err(CommandError::io("cannot remove", &dir, &e));
@@ -35,22 +32,22 @@ impl<'a> Staging<'a> {
     }
 
     pub(crate) fn snap(&self) -> PathBuf {
-        self.dirs.data().join(STAGING)
+        self.dirs.data().join(names::STAGING)
     }
 
     pub(crate) fn log(&self) -> PathBuf {
-        self.dirs.data_log().join(STAGING)
+        self.dirs.data_log().join(names::STAGING)
     }
 
     /// Puts the new directories in place, and returns the new name of the old ones.
     pub(crate) fn exchange(self) -> Result<String, CommandError> {
-        let leftovers = format!("version-2.{}", unused_suffix(self.dirs));
+        let leftovers = names::set_aside_name(&unused_suffix(self.dirs));
         for real in self.dirs.folders() {
             mark_ready(&real, &leftovers).map_err(|e| unfinished(&real, &e))?;
         }
         let suffix = unused_suffix(self.dirs);
         move_records_aside(self.dirs, &suffix)?;
-        let aside = format!("version-2.{suffix}");
+        let aside = names::set_aside_name(&suffix);
         for real in self.dirs.folders() {
             put_in_place(&real, &aside).map_err(|e| unfinished(&real, &e))?;
         }
@@ -72,7 +69,7 @@ fn unfinished(real: &Path, cause: &std::io::Error) -> CommandError {
 
 /// Renames the staging directory next to `real` to [`RESTORING`].
 fn mark_ready(real: &Path, leftovers: &str) -> std::io::Result<()> {
-    let staging = real.with_file_name(STAGING);
+    let staging = real.with_file_name(names::STAGING);
     let restoring = real.with_file_name(RESTORING);
     fs::File::open(&staging)?.sync_all()?;
     // An interrupted exchange may have left the server's previous data under this name.

@@ -11,6 +11,7 @@ use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 use super::unit::Unit;
 use crate::cli::directories::owner::groups_of;
+use crate::storage::names;
 
 #[derive(Debug)]
 pub(super) struct Account {
@@ -37,9 +38,9 @@ impl Account {
 
     /// Returns the user who has run a server on `data_dir`, or else the owner of that directory.
     pub(super) fn of_data(data_dir: &Path) -> Option<Account> {
-        let owner = ["oxkeeper/lock", "version-2", "."]
-            .iter()
-            .find_map(|name| data_dir.join(name).metadata().ok())?;
+        let dirs = names::Dirs::new(data_dir, data_dir);
+        let owner =
+            [dirs.lock(), dirs.snap(), data_dir.join(".")].iter().find_map(|path| path.metadata().ok())?;
         let mut account = Account::new(owner.uid(), owner.gid());
         // A `chown` without a group leaves root's group behind, which the service does not have.
         account.groups.extend((owner.gid() != 0).then(|| Gid::from_raw(owner.gid())));

@@ -12,6 +12,7 @@ use crate::config::Settings;
 use crate::kerberos::keytab_of;
 use crate::os::secrecy::shell_quoted;
 use crate::server::lifecycle::private_tmp::resolve;
+use crate::storage::names;
 use crate::tls::material;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +88,8 @@ pub(super) fn obstacle(path: &Path, need: Need) -> Option<Obstacle> {
             _ => Some(Obstacle::Missing),
         },
         Need::Directory => {
-            let inside = ["version-2", "oxkeeper", "oxkeeper/lock"].map(|name| path.join(name));
+            let dirs = names::Dirs::new(path, path);
+            let inside = [dirs.snap(), dirs.oxkeeper(), dirs.lock()];
             unwritable(path).or_else(|| inside.iter().find_map(|path| unwritable(path)))
         }
         Need::Output if path.exists() => unwritable(path),
@@ -106,7 +108,7 @@ fn unwritable(path: &Path) -> Option<Obstacle> {
     let uid = getuid().as_raw();
     let quoted = shell_quoted(path);
     // A directory such as /var/log or a mount point may be shared, so its owner must not change.
-    let is_own = path.is_file() || path.ends_with("version-2") || path.ends_with("oxkeeper");
+    let is_own = path.is_file() || path.ends_with(names::VERSION_DIR) || path.ends_with(names::OXKEEPER_DIR);
     let is_empty = path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
     let command = if existing != path {
         format!("install -d -m 0700 -o {uid} -g {} {quoted}", getgid().as_raw())

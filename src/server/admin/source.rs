@@ -22,6 +22,7 @@ use crate::limits::CONFIG_MAX_BYTES;
 use crate::metrics::{Gauges, Metrics};
 use crate::server::ensemble::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
+use crate::storage::names;
 use crate::tree::{SessionScan, UsageScan};
 use crate::types::problem::ProblemKind;
 use crate::types::{ServerRole, SessionId, Zxid};
@@ -186,7 +187,7 @@ fn newest_snapshot(dir: &Path) -> Option<(Zxid, i64)> {
     let entries = std::fs::read_dir(dir).ok()?.flatten();
     let snapshots = entries.filter_map(|entry| {
         let name = entry.file_name();
-        let zxid = name.to_str()?.strip_prefix("snapshot.")?.split('.').next()?;
+        let zxid = name.to_str()?.strip_prefix(names::SNAPSHOT_PREFIX)?.split('.').next()?;
         Some((u64::from_str_radix(zxid, 16).ok()?.cast_signed(), entry))
     });
     let (zxid, entry) = snapshots.max_by_key(|(zxid, _)| *zxid)?;

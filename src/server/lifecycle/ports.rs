@@ -44,7 +44,7 @@ fn unavailable_peer_ports(settings: &Settings) -> Vec<(String, String)> {
 /// be in use.
 pub(crate) fn is_running(settings: &Settings) -> bool {
     let storage = &settings.storage;
-    let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).oxkeeper().join("lock");
+    let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).lock();
     let (Ok(lock), Ok(locks)) = (fs::metadata(lock), fs::read_to_string("/proc/locks")) else { return false };
     // Search `/proc/locks` instead of trying the lock: holding it even briefly could make a server that is
     // just starting fail.

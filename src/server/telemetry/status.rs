@@ -9,6 +9,7 @@ use crate::admin::{ConfStatus, DirSizes, QuorumConf};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
 use crate::os::clock;
+use crate::storage::names;
 use crate::types::Instant;
 
 /// Information for `conf`, `dirs` and the gauges.
@@ -44,7 +45,7 @@ fn or_minus_one(port: Option<u16>) -> i32 {
 impl Facts {
     pub(crate) fn new(settings: &Settings) -> Facts {
         let version =
-            |dir: &Path| std::path::absolute(dir.join("version-2")).unwrap_or_else(|_| dir.to_owned());
+            |dir: &Path| std::path::absolute(dir.join(names::VERSION_DIR)).unwrap_or_else(|_| dir.to_owned());
         let client = &settings.client;
         Facts {
             snapshots: version(&settings.storage.data_dir),

@@ -37,8 +37,8 @@ pub(crate) fn check_restore_finished<D: Disk>(disk: &D, dirs: &Dirs) -> Result<(
 /// missing directory passes the check.
 fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     if dirs.are_separate() {
-        reject_files_with_prefix(disk, &dirs.log(), "snapshot.", "snapshots", "dataLogDir")?;
-        reject_files_with_prefix(disk, &dirs.snap(), "log.", "transaction logs", "dataDir")?;
+        reject_files_with_prefix(disk, &dirs.log(), names::SNAPSHOT_PREFIX, "snapshots", "dataLogDir")?;
+        reject_files_with_prefix(disk, &dirs.snap(), names::LOG_PREFIX, "transaction logs", "dataDir")?;
     }
     Ok(())
 }

@@ -8,12 +8,12 @@
 
 use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine_against};
 use crate::disk::Disk;
+use crate::storage::committed;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log::index::LogIndex;
 use crate::storage::mark::MarkFiles;
-use crate::storage::names::{Dirs, SnapshotFile};
+use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor};
-use crate::storage::{committed, set_aside};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
@@ -75,7 +75,7 @@ pub(crate) fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<
 /// The marks come last in the list, so that the server still refuses the older state if the removal is
 /// interrupted.
 pub(crate) fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
-    let own = [set_aside::MARKER].into_iter().chain(set_aside::HISTORY_METADATA.into_iter().rev());
+    let own = [names::RELEARN].into_iter().chain(names::HISTORY_METADATA.into_iter().rev());
     own.map(|name| dirs.oxkeeper().join(name)).collect()
 }
 
