@@ -138,6 +138,8 @@ impl<'a> DiskLoader<'a> {
     }
 
     pub(super) fn finish(self) -> (RecoveredDatabase, Vec<Proposal>) {
+        let bytes: usize = self.window.iter().map(|txn| txn.bytes.len()).sum();
+        assert_eq!(bytes, self.window_bytes, "the size of the window is accounted for");
         (self.rebuild.finish(), self.window.into())
     }
 }

@@ -68,7 +68,12 @@ impl<D: Disk> LogWorker<D> {
         while !self.waiting.is_empty() && self.failure.is_none() {
             match self.storage.append(self.waiting.make_contiguous()) {
                 Ok(done) => {
-                    self.waiting.drain(..done.count);
+                    let last = self.waiting.drain(..done.count).next_back().map(|txn| txn.zxid);
+                    assert_eq!(
+                        last,
+                        Some(*done.upto.get()),
+                        "exactly the durable transactions leave the queue"
+                    );
                     durable = Some(done.upto);
                     written.0 += done.count as u64;
                     written.1 += done.bytes;

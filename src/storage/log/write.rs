@@ -208,6 +208,8 @@ impl<D: Disk> LogWriter<D> {
     ) -> Result<(Synced, Zxid)> {
         let Some(live) = self.live.as_mut() else { return Err(StorageError::bug("no live segment")) };
         let at = live.mark.size;
+        assert!(!live.has_partial_write, "the remains of a failed write are removed before the next one");
+        assert!(at <= live.size, "the mark is within the segment");
         let need = self.scratch.len() as u64;
         grow(live, at, need, self.rules.pre_alloc_size, space)?;
         if let Err(e) = live.file.write_all_at(&self.scratch, at) {
@@ -270,6 +272,7 @@ impl<D: Disk> LogWriter<D> {
     /// as long as they are never ahead of it.
     fn update_marks(&mut self, bytes: u64) -> Result<()> {
         let Some(mark) = self.live.as_ref().map(|l| l.mark) else { return Ok(()) };
+        assert_eq!(mark.last, self.last, "the mark ends at the last synced record");
         // With `forceSync=no`, no record is known to be durable.
         if !self.rules.force_sync {
             return Ok(());

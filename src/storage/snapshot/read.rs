@@ -275,7 +275,8 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
     }
 
     fn advance(&mut self, n: usize) {
-        self.at = (self.at + n).min(self.buf.len());
+        assert!(n <= self.left(), "only buffered bytes are consumed");
+        self.at += n;
     }
 
     /// Extends the running checksum over all consumed bytes.
