@@ -19,6 +19,9 @@ pub mod mem;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The name of the file that [`Disk::lock`] locks.
+pub(crate) const LOCK_FILE: &str = "lock";
+
 /// Proof that a sync of a file or directory has completed.
 ///
 /// Only implementations of [`Disk`] and [`DiskFile`] may create one. `tests/architecture.rs` checks the
@@ -118,6 +121,12 @@ pub trait Disk: Clone + Send + 'static {
     /// Returns the free and total space of the file system that contains `path`, or `None` if it does not
     /// report a size. That is the case for ramfs and for many FUSE and network file systems.
     fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>>;
+
+    /// Runs `job` on a new thread that helps to load a snapshot. If there is no such thread, as on a simulated
+    /// disk, the job is dropped and the caller does all the work.
+    fn spawn_loader(job: Box<dyn FnOnce() + Send>) {
+        drop(job);
+    }
 
     /// Reads a whole file. Fails if it is larger than `limit` bytes.
     fn read_small(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {

@@ -1,9 +1,9 @@
 //! Executes the disk operations that the replicated state machine requests, using the storage layer.
 //!
-//! This module starts no threads and reads no clock. The server runs a [`LogWorker`] on its disk thread and a
-//! [`SnapshotJob`] on its snapshot thread, and the simulator runs the same code in virtual time. A
-//! [`MemberWorker`] wraps the log worker and adds the other operations of an ensemble member, such as writing
-//! epochs and truncating the log. [`SnapshotSender`], [`SnapshotReceiver`] and [`LogSender`] transfer
+//! This module starts no threads itself and reads no clock. The server runs a [`LogWorker`] on its disk
+//! thread and a [`SnapshotJob`] on its snapshot thread, and the simulator runs the same code in virtual time.
+//! A [`MemberWorker`] wraps the log worker and adds the other operations of an ensemble member, such as
+//! writing epochs and truncating the log. [`SnapshotSender`], [`SnapshotReceiver`] and [`LogSender`] transfer
 //! snapshots and log ranges between members.
 //!
 //! # Invariants
@@ -15,9 +15,9 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
-mod branch;
 mod checkpoint;
 mod exact;
+mod history_lock;
 mod lineage;
 mod load;
 mod member;
@@ -31,7 +31,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use branch::HistoryLock;
+pub use history_lock::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};
 pub(crate) use member::BackgroundWork;

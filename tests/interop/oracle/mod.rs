@@ -171,6 +171,9 @@ fn conclude(report: &Report) {
 /// masked, and no script depends on timing or chance.
 #[test]
 fn java_against_java_shows_no_difference() {
+    if setting("OXKEEPER_ORACLE_REQUESTS").is_none() {
+        return crate::support::skip::not_run("oracle: control with only ZooKeeper", "`make oracle` runs it");
+    }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     conclude(&compare_profiles(Kind::Java396, requests(1000)));
 }
@@ -215,7 +218,8 @@ fn every_defect_that_clients_can_see_is_found() {
         let found = (1..=40).find(|seed| {
             let script = make::script(profile, *seed, REQUESTS_PER_SCRIPT);
             requests += script.requests();
-            rig.run(&script).map_or(true, |found| found.iter().any(|d| d.intended.is_none()))
+            let differences = rig.run(&script).unwrap_or_else(|why| panic!("{name}, seed {seed}: {why}"));
+            differences.iter().any(|d| d.intended.is_none())
         });
         match found {
             Some(_) => println!("{name}: found within {requests} requests"),

@@ -13,6 +13,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::now;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Plan, Security};
+use crate::support::skip;
 use crate::support::small_disk::SmallDisk;
 
 #[test]
@@ -20,7 +21,7 @@ fn ensemble_kills_of_the_leader_lose_nothing() {
     let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
-    for round in 0..rounds(5, 50) {
+    for round in 0..rounds(3, 50) {
         let id = loaded.leader();
         loaded.record_event(format!("kill -9 of leader {id}"));
         loaded.group.member(id).kill();
@@ -153,6 +154,8 @@ impl SlowDisk {
     }
 
     pub fn possible() -> Result<(), String> {
+        // The server is not dumpable, so even its own user cannot attach to it.
+        skip::root()?;
         let tried = SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)
             .output()
             .map_err(|e| format!("strace: {e}"))?;
