@@ -244,7 +244,7 @@ fn plan_snapshots<D: Disk>(
     notices: &mut Vec<String>,
 ) -> Result<Vec<(SnapshotMember, PlannedMember<D>)>, CommandError> {
     let mut found: Vec<(SnapshotMember, PlannedMember<D>)> = Vec::new();
-    for snapshot in find_valid(disk, &dirs.snap(), SNAPSHOT_CANDIDATES)? {
+    for snapshot in find_valid(disk, &dirs.snap(), if all { usize::MAX } else { SNAPSHOT_CANDIDATES })? {
         if found.last().is_some_and(|(s, _)| s.zxid.0 == snapshot.zxid) {
             continue; // The same snapshot with a different compression.
         }
