@@ -7,6 +7,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# The last release with the version 0.1.0.
 COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 

@@ -47,7 +47,7 @@ make_test_files() {
     mkdir -p "$files"/{test/{new,old},etc/systemd/system}
     cp dist/*_"$ARCH".deb dist/*."$MACHINE".rpm dist/*-"$MACHINE".tar.gz "$files/test/new" || return 1
     if [ -n "$CROSS" ]; then
-        # Release 1 is the number that the first released packages had.
+        # Release 1 sorts before the release number of every commit.
         RELEASE=1 DIST=$files/test/old packaging/package.sh archives > /dev/null || return 1
         rm "$files"/test/old/*.tar.gz
     fi
