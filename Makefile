@@ -33,7 +33,7 @@ build:      ## build the release binary
 	@packaging/setup.sh build
 	$(CARGO) build --release --locked
 
-package:    ## build the deb, RPM and tarball with their SBOM, in ./dist (needs micromamba); the build is reproducible
+package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and checksums, in ./dist (needs micromamba); the build is reproducible
 	@packaging/setup.sh package
 	@packaging/package.sh
 

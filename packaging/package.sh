@@ -1,5 +1,5 @@
 #!/bin/bash
-# package.sh: builds the deb, the RPM and the tarball into dist/ (make package).
+# package.sh: builds the deb, the RPM, the tarball, their debug symbols and checksums into dist/ (make package).
 #
 #   packaging/package.sh                everything
 #   packaging/package.sh image          only the container image (make image)
@@ -38,6 +38,13 @@ release_of_commit() {
 }
 RELEASE=${RELEASE:-$(release_of_commit)}
 
+# The link holds the name and the checksum of the symbols, so that a debugger finds them and rejects another build's.
+split_symbols() { # split_symbols BINARY
+    local objcopy=${compilers:+$compilers/bin/$TRIPLE-}objcopy
+    "$objcopy" --only-keep-debug "$1" "$STAGE/oxkeeper.debug"
+    "$objcopy" --strip-all --remove-section=.comment --add-gnu-debuglink="$STAGE/oxkeeper.debug" "$1" "$STAGE/oxkeeper"
+}
+
 stage() { # stage BINARY
     local shell program=("$STAGE/oxkeeper")
     [ -z "$EMULATOR" ] || program=("$EMULATOR" "${program[@]}")
@@ -46,7 +53,7 @@ stage() { # stage BINARY
     mkdir -p "$STAGE/man" "$STAGE/completions"
     say "staging manual, man pages, completions, licences, SBOM"
     packaging/manual.sh "$STAGE/manual"
-    "${compilers:+$compilers/bin/$TRIPLE-}strip" --strip-all --remove-section=.comment -o "$STAGE/oxkeeper" "$1"
+    split_symbols "$1"
     "${program[@]}" generate man "$STAGE/man"
     for shell in bash zsh fish; do
         "${program[@]}" generate completions $shell "$STAGE/completions"
@@ -105,6 +112,19 @@ make_tarball() {
     deliver "$work/package.tar.gz" "oxkeeper-$VERSION-$RELEASE-linux-$MACHINE.tar.gz" $((MOST_BYTES * 3 / 2))
 }
 
+# The symbols are several times as large as the binary and are rarely downloaded, so they get fast compression.
+make_symbols() {
+    "$packagers/bin/xz" -1 --threads=1 < "$STAGE/oxkeeper.debug" > "$work/symbols.xz"
+    deliver "$work/symbols.xz" "oxkeeper-$VERSION-$RELEASE-linux-$MACHINE.debug.xz" $((MOST_BYTES * 8))
+}
+
+# Includes the files of earlier runs, because each architecture and the image are built separately.
+write_checksums() (
+    cd "$DIST"
+    find . -maxdepth 1 -type f \( -name 'oxkeeper[-_]*' -o -name 'sbom*.json' \) -printf '%P\n' | sort |
+        xargs -d '\n' sha256sum > SHA256SUMS
+)
+
 deliver() { # deliver FILE NAME [MOST_BYTES]
     local size
     size=$(stat -c %s "$1")
@@ -117,11 +137,13 @@ make_archives() {
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
     mkdir -p "$DIST"
-    rm -f "$DIST"/oxkeeper{_*_"$ARCH".deb,-*."$MACHINE".rpm,-*-linux-"$MACHINE".tar.gz}
+    rm -f "$DIST"/oxkeeper{_*_"$ARCH".deb,-*."$MACHINE".rpm,-*-linux-"$MACHINE".{tar.gz,debug.xz}}
     make_deb
     make_rpm
     make_tarball
+    make_symbols
     cp "$STAGE/sbom.cdx.json" "$DIST/sbom${CROSS:+.$ARCH}.cdx.json"
+    write_checksums
 }
 
 case ${1:-all} in
@@ -133,6 +155,7 @@ image)
     [ -z "$CROSS" ] || die "the image takes its libraries from this machine: build it on one with $ARCH"
     build_and_stage
     packaging/image.sh "$STAGE/oxkeeper" "$DIST/image"
+    write_checksums
     ;;
 stage) stage "$2" ;;
 archives)

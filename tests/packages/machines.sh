@@ -49,7 +49,7 @@ make_test_files() {
     if [ -n "$CROSS" ]; then
         # Release 1 sorts before the release number of every commit.
         RELEASE=1 DIST=$files/test/old packaging/package.sh archives > /dev/null || return 1
-        rm "$files"/test/old/*.tar.gz
+        rm "$files"/test/old/*.{tar.gz,debug.xz}
     fi
     cp tests/packages/{guest,parts}.sh "$dir"/{ccache,keytabs/zookeeper.keytab,tls/ca.pem,tls/server.pem} "$files/test"
     cp "$dir/krb5.conf" "$files/etc"
