@@ -45,7 +45,7 @@ done
 printf 'root:x:0:0::/:/\nzookeeper:x:%s:%s::/data:/\n' $USER_ID $USER_ID > "$root/etc/passwd"
 printf 'root:x:0:\nzookeeper:x:%s:\n' $USER_ID > "$root/etc/group"
 printf 'hosts: files dns\n' > "$root/etc/nsswitch.conf"
-cp LICENSE "$root/usr/share/doc/oxkeeper/"
+cp LICENSE packaging/NOTICE "$root/usr/share/doc/oxkeeper/"
 for file in THIRD-PARTY.txt.gz sbom.cdx.json; do
     [ ! -f "packaging/generated/$file" ] || cp "packaging/generated/$file" "$root/usr/share/doc/oxkeeper/"
 done

@@ -43,7 +43,7 @@ system_package() { # system_package UNITS ZSH_COMPLETIONS LICENCES: the director
     put_as usr/share/bash-completion/completions/oxkeeper "$generated/completions/oxkeeper.bash"
     put 644 "$2" "$generated/completions/_oxkeeper"
     put 644 usr/share/fish/vendor_completions.d "$generated/completions/oxkeeper.fish"
-    put 644 "$3" "$generated/THIRD-PARTY.txt.gz"
+    put 644 "$3" packaging/NOTICE "$generated/THIRD-PARTY.txt.gz"
 }
 
 case $format in
@@ -68,7 +68,7 @@ tar)
     manual docs
     put 644 share/man/man1 "$generated"/man/*.gz
     put 644 share/completions "$generated"/completions/*
-    put 644 . LICENSE "$generated/THIRD-PARTY.txt.gz"
+    put 644 . LICENSE packaging/NOTICE "$generated/THIRD-PARTY.txt.gz"
     ;;
 *) echo "unknown kind of package: $format" >&2; exit 2 ;;
 esac

@@ -95,6 +95,17 @@ fn the_tarball_has_the_layout_of_zookeepers() {
 }
 
 #[test]
+fn every_package_has_the_attribution_notice() {
+    for (format, path) in [
+        ("deb", "usr/share/doc/oxkeeper/NOTICE"),
+        ("rpm", "usr/share/licenses/oxkeeper/NOTICE"),
+        ("tar", "NOTICE"),
+    ] {
+        assert_eq!(layout(format).get(path), Some(&0o644), "{format}");
+    }
+}
+
+#[test]
 fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
     let manual = Dir::new("manual");
     let mut stage = Command::new(root().join("packaging/manual.sh"));
