@@ -3,11 +3,12 @@
 //! This covers commands and their flags, configuration keys, metrics, four-letter words, paths of the admin
 //! server, and exit codes.
 //!
-//! `tests/data/released/offered.txt` has one line for each item that the released commits 36c7ec9 and 6af762f
-//! offered. When making a release, run `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new
-//! items.
+//! `tests/data/released/offered.txt` has one line for each item that any release has offered, beginning with
+//! 0.1.0 (commits 36c7ec9, 6af762f and d2c76ce). When making a release, run
+//! `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new items.
 
 use super::CommandLine;
+use super::shell::startup::{ShellOptions, USAGE};
 use crate::admin::Command as AdminCommand;
 use crate::admin::Word;
 use crate::config::keys;
@@ -35,6 +36,7 @@ fn offered() -> BTreeSet<String> {
     let mut line = CommandLine::command();
     line.build();
     add_command(&line, "oxkeeper", &mut all);
+    all.extend(shell_flags().map(|flag| format!("oxkeeper shell {flag}")));
     for key in keys::all() {
         let names = [("key", key.name), ("property", key.property)];
         all.extend(names.iter().filter(|(_, n)| !n.is_empty()).map(|(what, name)| format!("{what} {name}")));
@@ -80,6 +82,15 @@ fn add_command(command: &Command, path: &str, all: &mut BTreeSet<String>) {
     }
 }
 
+/// Returns the flags in the shell's help that have an effect. The shell has its own parser, which ignores
+/// unknown flags.
+fn shell_flags() -> impl Iterator<Item = &'static str> {
+    let parse = |flag: &str| ShellOptions::parse(&[flag.to_owned(), "value".to_owned()]);
+    USAGE
+        .split([' ', ',', '\n'])
+        .filter(move |&word| word.starts_with('-') && parse(word) != parse("--unknown"))
+}
+
 /// Returns the released items that this build no longer offers.
 fn missing<'a>(released: &'a str, offered: &BTreeSet<String>) -> Vec<&'a str> {
     released.lines().filter(|line| !line.starts_with('#') && !offered.contains(*line)).collect()
@@ -110,6 +121,7 @@ fn a_removed_item_is_detected() {
     let released: String = all.iter().map(|line| format!("{line}\n")).collect();
     for gone in [
         "oxkeeper check --json",
+        "oxkeeper shell --keytab",
         "key dataDir",
         "property jute.maxbuffer",
         "word ruok",

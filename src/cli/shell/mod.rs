@@ -17,7 +17,7 @@ mod options;
 mod quota;
 mod reads;
 mod session;
-mod startup;
+pub(super) mod startup;
 mod table;
 mod walk;
 mod watching;
