@@ -1,5 +1,5 @@
 //! Compares the availability of Oxkeeper and ZooKeeper under faults of the network, the disks, the name
-//! server and the KDC. `make faults` runs the comparison, and CONTRIBUTING.md describes its settings.
+//! server and the KDC. `make faults` runs the comparison, and tests/README.md describes its settings.
 //!
 //! [`scenarios`] describes the faults, and [`cases`] combines them. For each case and server, [`matrix`] starts
 //! a [`run`] in namespaces of its own. The run reduces what its clients noticed to an [`outcome`], and
