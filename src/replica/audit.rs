@@ -147,7 +147,11 @@ fn report_write(
             report(&Decision { acl: Some(asked), acl_before, acl_after, ..recorded.at(path) });
         }
         Txn::Delete { path } | Txn::SetData { path, .. } => report(&recorded.at(path)),
-        _ => {}
+        Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. }
+        | Txn::Multi(_) => {}
     }
 }
 

@@ -117,7 +117,15 @@ fn sets_root_acl(txn: &Txn) -> bool {
     match txn {
         Txn::SetAcl { path, .. } => path == "/",
         Txn::Multi(parts) => parts.iter().any(|part| sets_root_acl(&part.txn)),
-        _ => false,
+        Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. } => false,
     }
 }
 

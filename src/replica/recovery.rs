@@ -159,7 +159,16 @@ impl Rebuild {
             Txn::CloseSession { .. } => {
                 self.sessions.remove(&record.header.client_id);
             }
-            _ => {}
+            Txn::CreateSession { .. }
+            | Txn::Create(_)
+            | Txn::CreateTtl(..)
+            | Txn::CreateContainer(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::Error { .. }
+            | Txn::Multi(_) => {}
         }
         tree.apply(&record.header, &record.txn, &mut Changes::default());
         self.transactions += 1;

@@ -28,7 +28,15 @@ impl Store {
         match record.txn {
             Txn::CreateSession { timeout } => _ = self.sessions.insert(id, timeout),
             Txn::CloseSession { .. } => _ = self.sessions.remove(&id),
-            _ => {}
+            Txn::Create(_)
+            | Txn::CreateTtl(..)
+            | Txn::CreateContainer(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::Error { .. }
+            | Txn::Multi(_) => {}
         }
     }
 }

@@ -124,11 +124,20 @@ impl Applier {
                     long.is_complete = batch.is_last;
                     meter.charge(batch.cost as u64);
                 }
-                _ => {
+                Txn::Multi(_) | Txn::CloseSession { .. } => {
                     // All changes are in the tree. Applying the record now only completes the transaction.
                     self.apply_silently(shared, &mut store, record);
                     return true;
                 }
+                Txn::CreateSession { .. }
+                | Txn::Create(_)
+                | Txn::CreateTtl(..)
+                | Txn::CreateContainer(_)
+                | Txn::Delete { .. }
+                | Txn::SetData { .. }
+                | Txn::SetAcl { .. }
+                | Txn::Check { .. }
+                | Txn::Error { .. } => unreachable!("only a multi and a close are applied in steps"),
             }
         }
         self.set_in_progress(InProgress::Txn(long));

@@ -85,6 +85,14 @@ pub(super) fn is_long(config: &ReplicaConfig, store: &Store, pending: &PendingTx
             ephemerals > config.batch_size("large-session-ends-at-once")
                 || paths.as_deref().is_some_and(|paths| !txn::close_paths_are_complete(paths))
         }
-        _ => false,
+        Txn::CreateSession { .. }
+        | Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. } => false,
     }
 }

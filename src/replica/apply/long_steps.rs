@@ -68,7 +68,15 @@ impl Applier {
                 paths_deleted(shared, batch.listed);
                 cx.meter.charge(batch.cost as u64);
             }
-            _ => unreachable!("only a multi and a close are applied in steps"),
+            Txn::CreateSession { .. }
+            | Txn::Create(_)
+            | Txn::CreateTtl(..)
+            | Txn::CreateContainer(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::Error { .. } => unreachable!("only a multi and a close are applied in steps"),
         }
         // Connection threads can lock the store again now. They see that a transaction is partly applied, and
         // pass their reads to the core.

@@ -80,7 +80,15 @@ fn outcome(pending: &PendingTxn, applied: &TxnResult) -> Code {
     match &pending.record.txn {
         Txn::Error { err } => Code::from_number(*err).unwrap_or(Code::SystemError),
         Txn::Multi(_) => Code::Ok,
-        _ => applied.code,
+        Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. } => applied.code,
     }
 }
 
@@ -90,7 +98,15 @@ fn is_moved(txn: &Txn) -> bool {
     match txn {
         Txn::Error { err } => *err == Code::SessionMoved.number(),
         Txn::Multi(parts) => parts.iter().any(|part| is_moved(&part.txn)),
-        _ => false,
+        Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. } => false,
     }
 }
 
@@ -102,7 +118,7 @@ pub(super) fn path_of(txn: &Txn) -> &str {
         | Txn::SetData { path, .. }
         | Txn::SetAcl { path, .. }
         | Txn::Check { path, .. } => path,
-        _ => "",
+        Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. } | Txn::Multi(_) => "",
     }
 }
 
@@ -137,7 +153,14 @@ fn encode_reply(
         }
         (_, Txn::SetData { .. } | Txn::SetAcl { .. }) => write_stat(&mut Writer::new(out), &stat(applied)),
         (_, Txn::Multi(_)) => encode_multi_results(txn, applied, codes, out),
-        _ => {}
+        (
+            _,
+            Txn::CreateSession { .. }
+            | Txn::CloseSession { .. }
+            | Txn::Delete { .. }
+            | Txn::Check { .. }
+            | Txn::Error { .. },
+        ) => {}
     }
     frame.finish(out)
 }
@@ -152,10 +175,7 @@ fn encode_multi_results(txn: &Txn, applied: &TxnResult, codes: ErrorCodes, out: 
     for (part, (kind_now, result)) in parts.iter().zip(&applied.parts) {
         match (*kind_now, &part.txn) {
             (kind::ERROR, _) => {
-                let err = match &part.txn {
-                    Txn::Error { err } => *err,
-                    _ => result.code.number(),
-                };
+                let err = if let Txn::Error { err } = part.txn { err } else { result.code.number() };
                 let err = Code::from_number(err).map_or(err, |code| codes.translate(code).number());
                 // An error result has the type -1, the same value that the end marker uses. The code appears
                 // in both the header and the body.
@@ -178,7 +198,15 @@ fn encode_multi_results(txn: &Txn, applied: &TxnResult, codes: ErrorCodes, out: 
                 write_stat(&mut Writer::new(out), &stat(result));
             }
             (_, Txn::Delete { .. }) => write_multi_header(out, kind::DELETE, 0),
-            _ => write_multi_header(out, kind::CHECK, 0),
+            (
+                _,
+                Txn::CreateSession { .. }
+                | Txn::CloseSession { .. }
+                | Txn::SetAcl { .. }
+                | Txn::Check { .. }
+                | Txn::Error { .. }
+                | Txn::Multi(_),
+            ) => write_multi_header(out, kind::CHECK, 0),
         }
     }
     write_multi_end(out);

@@ -311,7 +311,15 @@ fn propose(
     let most = match record.txn {
         Txn::Multi(_) => 2 * cx.shared.config.batch_size("multi-admitted-at-once"),
         Txn::CloseSession { .. } => 0,
-        _ => usize::MAX,
+        Txn::CreateSession { .. }
+        | Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. } => usize::MAX,
     };
     cx.proposer.append(&mut record);
     let admitted = cx.now.mono;

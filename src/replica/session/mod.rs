@@ -159,6 +159,14 @@ pub(crate) fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &P
                 learner.move_applied(id, zxid);
             }
         }
-        _ => {}
+        Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. }
+        | Txn::Multi(_) => {}
     }
 }
