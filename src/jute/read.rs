@@ -88,6 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a byte buffer, or `None` if it is null.
+    #[inline(always)]
     pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, JuteError> {
         match self.length()? {
             None => Ok(None),

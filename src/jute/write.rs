@@ -109,7 +109,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
             None => self.i32(-1),
             // In UTF-8, only characters outside the Basic Multilingual Plane start with a byte of 0xf0 or
             // above. Without them, Jute's encoding is plain UTF-8.
-            Some(s) if s.bytes().all(|b| b < 0xf0) => {
+            Some(s) if s.is_ascii() || s.bytes().all(|b| b < 0xf0) => {
                 self.length(s.len());
                 self.out.put(s.as_bytes());
             }

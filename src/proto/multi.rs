@@ -54,6 +54,7 @@ pub(crate) struct MultiCursor {
 
 impl MultiCursor {
     /// Decodes the next part, or returns `None` at the end marker. An error invalidates the whole request.
+    #[inline(always)]
     pub(crate) fn next<'a>(&mut self, record: &'a [u8]) -> Result<Option<MultiOp<'a>>, JuteError> {
         let mut r = Reader::new(&record[self.offset..]);
         let Some(part) = read_part(&mut r)? else { return Ok(None) };
@@ -102,6 +103,7 @@ pub(crate) fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, Jut
 }
 
 /// Decodes the next part, or returns `None` at the end marker.
+#[inline(always)]
 fn read_part<'a>(r: &mut Reader<'a>) -> Result<Option<MultiOp<'a>>, JuteError> {
     let header = MultiHeader::decode(r)?;
     if header.done {

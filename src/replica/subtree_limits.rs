@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::config::fair_share::{Limit, LimitSubject};
 use crate::tree::{QuotaExceeded, QuotaKind, Tree};
@@ -20,7 +21,14 @@ use parking_lot::RwLock;
 /// The current limits, keyed by the root of their subtree. They can be changed while the server runs, and all
 /// clones see the change.
 #[derive(Clone, Debug, Default)]
-pub struct SubtreeLimits(Arc<RwLock<BTreeMap<Arc<str>, Capacity>>>);
+pub struct SubtreeLimits(Arc<LimitTable>);
+
+#[derive(Debug, Default)]
+struct LimitTable {
+    subtrees: RwLock<BTreeMap<Arc<str>, Capacity>>,
+    /// Whether `subtrees` has an entry. Without limits, this saves each operation from locking it twice.
+    has_entries: AtomicBool,
+}
 
 /// The limits of one subtree. If several are configured for it, the strictest ones apply.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,7 +64,13 @@ impl SubtreeLimits {
                 capacity.bytes = capacity.bytes.into_iter().chain(figures.stored).min();
             }
         }
-        *self.0.write() = subtrees;
+        let mut current = self.0.subtrees.write();
+        self.0.has_entries.store(!subtrees.is_empty(), Ordering::Release);
+        *current = subtrees;
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.0.has_entries.load(Ordering::Acquire)
     }
 
     /// Returns the first limit that a write to `path` would exceed, if any.
@@ -67,7 +81,7 @@ impl SubtreeLimits {
         path: &str,
         growth: Growth,
     ) -> Option<QuotaExceeded> {
-        let subtrees = self.0.read();
+        let subtrees = self.0.subtrees.read();
         subtrees.iter().filter(|(root, _)| is_at_or_below(path, root)).find_map(|(root, capacity)| {
             let used = pending.usage_after(tree, root);
             let check = |kind, used: u64, added: i64, limit: Option<u64>| {
@@ -99,7 +113,7 @@ impl SubtreeLimits {
         path: &str,
         growth: Growth,
     ) {
-        for root in self.0.read().keys().filter(|root| is_at_or_below(path, root)) {
+        for root in self.0.subtrees.read().keys().filter(|root| is_at_or_below(path, root)) {
             pending.add(tree, zxid, root, growth);
         }
     }

@@ -229,6 +229,7 @@ impl Tree {
         }
     }
 
+    #[inline(always)]
     fn apply_one<'t>(&mut self, h: &TxnHeader, k: i32, txn: &'t Txn, changes: &mut Changes<'t>) -> TxnResult {
         match txn {
             Txn::Create(c) => {

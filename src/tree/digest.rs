@@ -12,6 +12,7 @@
 
 use crate::types::StatPersisted;
 use crc32fast::Hasher;
+use std::sync::LazyLock;
 
 /// Length of an encoded stat in the digest's input, in bytes.
 const STAT_BYTES: usize = 60;
@@ -31,11 +32,10 @@ pub(crate) fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     let path = if path == "/" { "" } else { path };
     let path = path.as_bytes();
     let data = data.unwrap_or_default();
-    let stat = encode_stat(stat);
     let len = path.len() + data.len() + STAT_BYTES;
     if len > BUFFER_BYTES {
         let mut crc = Hasher::new();
-        [path, data, &stat].into_iter().for_each(|part| crc.update(part));
+        [path, data, &encode_stat(stat)].into_iter().for_each(|part| crc.update(part));
         return crc.finalize();
     }
     // Pad the input with leading zeros, so that all of it goes through the SIMD implementation. Standard
@@ -44,15 +44,15 @@ pub(crate) fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     // leading zeros irrelevant.
     let padded = len.next_multiple_of(SIMD_BLOCK_BYTES).max(SIMD_MIN_BYTES);
     let mut room = [0u8; BUFFER_BYTES];
-    let (message, _) = room.split_at_mut(padded);
-    let (_, message) = message.split_at_mut(padded - len);
-    let (to_path, rest) = message.split_at_mut(path.len());
-    let (to_data, to_stat) = rest.split_at_mut(data.len());
+    // The input ends with the buffer, so that the stat is encoded in place at a constant offset.
+    let start = BUFFER_BYTES - len;
+    let (front, to_stat) = room.split_at_mut(BUFFER_BYTES - STAT_BYTES);
+    to_stat.copy_from_slice(&encode_stat(stat));
+    let (to_path, to_data) = front[start..].split_at_mut(path.len());
     to_path.copy_from_slice(path);
     to_data.copy_from_slice(data);
-    to_stat.copy_from_slice(&stat);
-    message.iter_mut().take(4).for_each(|byte| *byte = !*byte);
-    sum_from_zero(room.get(..padded).unwrap_or(&room))
+    room[start..start + 4].iter_mut().for_each(|byte| *byte = !*byte);
+    sum_from_zero(&room[BUFFER_BYTES - padded..])
 }
 
 /// Returns the new digest of a node whose stat has changed while its path and data have not.
@@ -69,14 +69,18 @@ pub(crate) fn with_changed_stat(digest: u32, before: &StatPersisted, after: &Sta
 }
 
 /// Computes a CRC-32 starting from a zero register instead of the usual all-ones register.
+#[inline(always)]
 fn sum_from_zero(message: &[u8]) -> u32 {
-    let mut crc = Hasher::new_with_initial(ZERO_REGISTER);
+    // Creating a hasher checks the processor's features, whereas cloning one does not.
+    static INITIAL: LazyLock<Hasher> = LazyLock::new(|| Hasher::new_with_initial(ZERO_REGISTER));
+    let mut crc = Hasher::clone(&INITIAL);
     crc.update(message);
     crc.finalize()
 }
 
 /// Encodes a stat in the field order of the digest. Here pzxid is the third field, whereas in a snapshot it
 /// is the last.
+#[inline(always)]
 fn encode_stat(s: &StatPersisted) -> [u8; STAT_BYTES] {
     let mut b = [0u8; STAT_BYTES];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());

@@ -74,6 +74,7 @@ impl Tree {
         self.acls.list(self.store.node(id).acl).clone()
     }
 
+    #[inline(always)]
     fn client_stat(&self, id: u32) -> Stat {
         client_stat(self.store.node(id), self.store.children(id).len(), &self.cfg)
     }

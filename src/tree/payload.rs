@@ -282,7 +282,7 @@ impl Payloads {
     }
 
     /// Returns the payload at `location`, whose length must be `len`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn get(&self, location: PayloadLocation, len: usize) -> &[u8] {
         match location.class {
             EMPTY => &[],
@@ -295,6 +295,7 @@ impl Payloads {
         }
     }
 
+    #[inline(always)]
     pub(super) fn get_mut(&mut self, location: PayloadLocation, len: usize) -> &mut [u8] {
         match location.class {
             EMPTY => &mut [],

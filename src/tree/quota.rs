@@ -268,6 +268,13 @@ impl Tree {
 
     /// Adds `count` nodes and `bytes` bytes to the usage of the quota that covers `path`, if there is one.
     pub(super) fn quota_changed(&mut self, path: &str, count: i64, bytes: i64) {
+        if !self.quotas.0.is_empty() {
+            self.add_usage(path, count, bytes);
+        }
+    }
+
+    #[inline(never)]
+    fn add_usage(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(quota_path) = self.quotas.nearest(path) else { return };
         let Some(id) = self.find_raw(&format!("{QUOTA_PATH}{quota_path}/{STATS_NAME}")) else { return };
         let mut track = StatsTrack::parse(self.store.data(id).unwrap_or_default());

@@ -17,9 +17,14 @@ impl SizeIndex {
         let from = from / SIZE_STEP;
         let to = to / SIZE_STEP;
         if from != to {
-            self.0.remove(&(from, id));
-            self.0.extend((to > 0).then_some((to, id)));
+            self.move_entry(id, from, to);
         }
+    }
+
+    #[cold]
+    fn move_entry(&mut self, id: u32, from: u64, to: u64) {
+        self.0.remove(&(from, id));
+        self.0.extend((to > 0).then_some((to, id)));
     }
 
     /// Returns the node IDs, largest node first. Nodes within the same size step are in no particular order.

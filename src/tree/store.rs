@@ -354,9 +354,13 @@ impl NodeStore {
     /// pace with the load that causes the waste.
     #[inline]
     fn compact(&mut self) {
-        if !self.payloads.is_fragmented() {
-            return;
+        if self.payloads.is_fragmented() {
+            self.compact_next();
         }
+    }
+
+    #[cold]
+    fn compact_next(&mut self) {
         for _ in 0..COMPACTED_PER_CHANGE {
             self.compacted = (self.compacted + 1) % self.nodes.end();
             // A released node has an empty payload, which never moves.

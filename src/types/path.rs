@@ -94,7 +94,8 @@ fn allowed(c: char) -> bool {
 /// Splits a path into its parent and its last component: `/a/b` gives (`/a`, `b`), and `/a` gives (`/`, `a`).
 /// Returns `None` for the root, the empty path, and paths without a slash.
 pub fn split(path: &str) -> Option<(&str, &str)> {
-    let at = path.rfind('/')?;
+    // Names are short, so scanning the bytes is faster than setting up a string search.
+    let at = path.bytes().rposition(|byte| byte == b'/')?;
     if path.len() == 1 {
         return None;
     }
@@ -106,7 +107,7 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
 /// for the root.
 pub fn top(path: &str) -> Option<&str> {
     let rest = path.strip_prefix('/')?;
-    let first = rest.split('/').next()?;
+    let first = &rest[..rest.bytes().position(|byte| byte == b'/').unwrap_or(rest.len())];
     if first.is_empty() { None } else { Some(first) }
 }
 

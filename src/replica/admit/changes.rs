@@ -198,6 +198,7 @@ impl OutstandingChanges {
 
     /// Returns the znode's state after all admitted transactions. The result is borrowed if the path has an
     /// outstanding change, and owned if it was read from the tree.
+    #[inline(always)]
     pub(crate) fn get(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Result<Cow<'_, NodeState>, Code> {
         if let Some(change) = self.change(spot) {
             return change.state.as_ref().map(Cow::Borrowed).ok_or(Code::NoNode);
@@ -296,6 +297,7 @@ impl OutstandingChanges {
     ///
     /// `owned` is the znode's state if [`OutstandingChanges::get`] read it from the tree. If it is `None`,
     /// the path already has a change, which is updated in place.
+    #[inline(always)]
     pub(crate) fn put_data(
         &mut self,
         path: &str,

@@ -31,7 +31,7 @@ pub(super) enum MemoryChange {
 
 impl Admission<'_> {
     /// Returns the growth of the request so far, including this operation.
-    #[inline]
+    #[inline(always)]
     pub(super) fn growth_with(&self, path: &str, change: MemoryChange) -> RequestGrowth {
         let added = match change {
             MemoryChange::CreateEphemeral(bytes) | MemoryChange::Create(bytes) => bytes as i64,

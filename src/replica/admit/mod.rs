@@ -255,6 +255,14 @@ impl Admission<'_> {
     /// Checks a write that adds `bytes` of data and `count` znodes, first against the subtree limits and then
     /// against ZooKeeper's quotas. Super users are exempt from the subtree limits.
     fn check_quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), AdmissionError> {
+        if self.config.subtree_limits.is_empty() && !self.config.enforce_quota {
+            return Ok(());
+        }
+        self.check_configured_quota(path, bytes, count)
+    }
+
+    #[inline(never)]
+    fn check_configured_quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), AdmissionError> {
         let growth = Growth { znodes: count, bytes };
         let pending = &self.outstanding.growth;
         if let Some(excess) = self.config.subtree_limits.excess(&self.store.tree, pending, path, growth)
@@ -277,7 +285,11 @@ impl Admission<'_> {
     }
 
     /// Adds a write that has passed all checks to the pending usage of the limited subtrees that contain it.
+    #[inline(always)]
     fn record_growth(&mut self, path: &str, bytes: i64, znodes: i64) {
+        if self.config.subtree_limits.is_empty() {
+            return;
+        }
         let growth = Growth { znodes, bytes };
         self.config.subtree_limits.record(
             &self.store.tree,

@@ -19,6 +19,7 @@ impl TxnPool {
     }
 
     /// Returns a copy of `path`, reusing a pooled string if there is one.
+    #[inline(always)]
     pub(crate) fn path(&mut self, path: &str) -> String {
         let Some(mut old) = self.paths.pop() else { return path.to_owned() };
         old.clear();
@@ -41,6 +42,7 @@ impl TxnPool {
         }
     }
 
+    #[inline(always)]
     fn recycle_path(&mut self, txn: Txn) {
         if let Txn::SetData { path, .. }
         | Txn::Create(CreateTxn { path, .. })

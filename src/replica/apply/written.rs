@@ -37,26 +37,39 @@ pub(super) fn report_written(shared: &Shared, txn: &Txn) {
 
 /// Reports ephemerals that were deleted with their session.
 pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
-    paths.iter().for_each(|path| shared.note(&Event::Written { path, bytes: 0, times: 1 }));
+    report_groups(shared, paths.iter().map(|path| (path.as_str(), 0)));
 }
 
-/// Reports the znodes that parts of a multi have written. Consecutive parts are reported as one event if they
-/// have the same top-level ancestor, path length and data length.
+/// Reports the znodes that parts of a multi have written.
 pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
-    let report =
-        |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });
-    let mut alike: Option<(&str, usize, usize)> = None;
-    for (path, bytes) in parts.iter().filter_map(|part| written_znode(&part.txn)) {
-        match &mut alike {
-            Some((first, len, times))
-                if *len == bytes && first.len() == path.len() && path::top(first) == path::top(path) =>
-            {
-                *times += 1;
-            }
-            _ => alike.replace((path, bytes, 1)).into_iter().for_each(report),
-        }
+    report_groups(shared, parts.iter().filter_map(|part| written_znode(&part.txn)));
+}
+
+fn report_groups<'p>(shared: &Shared, writes: impl Iterator<Item = (&'p str, usize)>) {
+    for (path, bytes, times) in groups(writes) {
+        shared.note(&Event::Written { path, bytes, times });
     }
-    alike.into_iter().for_each(report);
+}
+
+/// Groups consecutive writes that have the same top-level ancestor, path length and data length. Returns the
+/// first path, the data length and the size of each group.
+fn groups<'p>(
+    writes: impl Iterator<Item = (&'p str, usize)>,
+) -> impl Iterator<Item = (&'p str, usize, usize)> {
+    let mut writes = writes.peekable();
+    std::iter::from_fn(move || {
+        let (first, bytes) = writes.next()?;
+        // The ancestor with the slashes on both sides, or the whole path of a top-level znode.
+        let prefix = path::top(first).and_then(|top| first.get(..top.len() + 2)).unwrap_or(first);
+        let is_alike = |(path, len): &(&str, usize)| {
+            *len == bytes && path.len() == first.len() && path.starts_with(prefix)
+        };
+        let mut times = 1;
+        while writes.next_if(is_alike).is_some() {
+            times += 1;
+        }
+        Some((first, bytes, times))
+    })
 }
 
 /// Returns the path and data length of the znode that a single operation has created, changed or deleted.
@@ -73,4 +86,18 @@ fn written_znode(txn: &Txn) -> Option<(&str, usize)> {
         | Txn::Error { .. } => return None,
     };
     Some((path.as_str(), data.map_or(0, |data| data.len())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_writes_of_the_same_namespace_and_size_are_grouped() {
+        let alike = [("/a/xx", 1), ("/a/yy", 1)];
+        assert_eq!(groups(alike.into_iter()).collect::<Vec<_>>(), [("/a/xx", 1, 2)]);
+        let distinct =
+            [("/a/xx", 1), ("/ab/x", 1), ("/ab/x", 2), ("/ab/xx", 2), ("/a", 2), ("/b", 2), ("/", 2)];
+        assert_eq!(groups(distinct.into_iter()).count(), distinct.len());
+    }
 }
