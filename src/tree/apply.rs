@@ -14,6 +14,7 @@
 //!   snapshot may start.
 
 use super::edit::NewNode;
+use super::view::PathBuffer;
 use super::{AclList, Tree};
 use crate::error::Code;
 use crate::limits::{BYTES_PER_UNIT, PARTS_KEPT};
@@ -190,23 +191,20 @@ impl Tree {
         assert_eq!(progress.zxid, h.zxid, "a close is applied in the middle of another one");
         let first = progress.listed;
         let mut cost = 0;
+        let mut paths = PathBuffer::default();
         while cost < most {
-            let path = if let Some(path) = listed.get(progress.listed) {
+            if let Some(path) = listed.get(progress.listed) {
                 progress.listed += 1;
-                Cow::Borrowed(path.as_str())
-            } else if let Some(path) = self.ephemerals(h.client_id).next() {
-                Cow::Owned(path)
+                // A listed path may no longer exist.
+                let _ = self.delete(path, h.zxid, changes);
+                cost += delete_cost(path);
+            } else if let Some(path) = self.delete_first_ephemeral(h.client_id, &mut paths, h.zxid, changes) {
+                cost += delete_cost(path);
             } else {
                 break;
-            };
-            cost += delete_cost(&path);
-            let is_listed = matches!(path, Cow::Borrowed(_));
-            let deleted = self.delete(path, h.zxid, changes);
-            // A listed path may no longer exist. Any other path came from the tree itself, and if deleting it
-            // failed, it would be selected again forever.
-            assert!(is_listed || deleted.is_ok(), "an ephemeral cannot be found by its own path");
+            }
         }
-        let is_last = progress.listed == listed.len() && self.ephemerals_of(h.client_id) == 0;
+        let is_last = progress.listed == listed.len() && self.owners.first_of(h.client_id).is_none();
         let listed = &listed[first..progress.listed];
         self.close = Some(progress);
         CloseBatch { listed, cost, is_last }
@@ -241,7 +239,7 @@ impl Tree {
             Txn::CreateTtl(c, ttl) => self.apply_create(h, c, Owner::encode_ttl(*ttl), changes),
             Txn::CreateContainer(c) => self.apply_create(h, c, CONTAINER_OWNER, changes),
             Txn::Delete { path } => {
-                let done = self.delete(Cow::Borrowed(path.as_str()), h.zxid, changes);
+                let done = self.delete(path, h.zxid, changes);
                 TxnResult::code(done.err().unwrap_or(Code::Ok))
             }
             Txn::SetData { path, data, version } => {

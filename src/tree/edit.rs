@@ -16,7 +16,7 @@
 use super::acl::AclList;
 use super::apply::Changes;
 use super::node::Node;
-use super::view::client_stat;
+use super::view::{NodeView, PathBuffer, client_stat};
 use super::{Tree, digest, java_length, quota};
 use crate::error::Code;
 use crate::proto::EventKind;
@@ -208,26 +208,59 @@ impl Tree {
     /// snapshot may contain the parent from before the delete and yet omit the node.
     pub(super) fn delete<'t>(
         &mut self,
-        path: Cow<'t, str>,
+        path: &'t str,
         zxid: Zxid,
         changes: &mut Changes<'t>,
     ) -> Result<(), Code> {
-        let (parent_path, name) = path::split(&path).ok_or(Code::NoNode)?;
+        let (parent_path, name) = path::split(path).ok_or(Code::NoNode)?;
         let parent = self.store.find_parent(parent_path).ok_or(Code::NoNode)?;
+        self.advance_pzxid(parent, zxid);
+        let id = self.store.child(parent, name.as_bytes()).ok_or(Code::NoNode)?;
+        self.delete_node(id, path, || Cow::Borrowed(path), zxid, changes);
+        Ok(())
+    }
+
+    /// Deletes the session's ephemeral with the lowest ID and returns its path, or `None` if none is left.
+    pub(super) fn delete_first_ephemeral<'p>(
+        &mut self,
+        session: i64,
+        paths: &'p mut PathBuffer,
+        zxid: Zxid,
+        changes: &mut Changes<'_>,
+    ) -> Option<&'p str> {
+        let id = self.owners.first_of(session)?;
+        let path = paths.path_of(NodeView::new(self, id));
+        self.advance_pzxid(self.store.node(id).parent, zxid);
+        self.delete_node(id, path, || Cow::Owned(path.to_owned()), zxid, changes);
+        Some(path)
+    }
+
+    fn advance_pzxid(&mut self, parent: u32, zxid: Zxid) {
         if zxid.0 > self.store.node(parent).pzxid {
             self.edit(parent, |n| n.pzxid = zxid.0);
         }
-        let id = self.store.child(parent, name.as_bytes()).ok_or(Code::NoNode)?;
+    }
+
+    /// Removes a node and records the change. `recorded_path` is called only if changes are being recorded.
+    fn delete_node<'t>(
+        &mut self,
+        id: u32,
+        path: &str,
+        recorded_path: impl FnOnce() -> Cow<'t, str>,
+        zxid: Zxid,
+        changes: &mut Changes<'t>,
+    ) {
+        let parent = self.store.node(id).parent;
         // Get the ACLs first, because removing the node may remove its ACL from the table.
         let acls = changes.is_recording().then(|| (self.acl_of(id), self.acl_of(parent)));
-        self.remove_descendants(id, &path);
-        self.remove_one(id, &path);
+        self.remove_descendants(id, path);
+        self.remove_one(id, path);
         if let Some((acl, parent_acl)) = acls {
+            let path = recorded_path();
             let parent_path = parent_of(&path);
             changes.push(EventKind::Deleted, path, acl, zxid);
             changes.push(EventKind::ChildrenChanged, parent_path, parent_acl, zxid);
         }
-        Ok(())
     }
 
     /// Removes all descendants of a node that is being deleted.
@@ -337,12 +370,10 @@ impl Tree {
         }
         for path in listed {
             // A listed node may have been deleted already, which is not an error.
-            let _ = self.delete(Cow::Borrowed(path.as_str()), zxid, changes);
+            let _ = self.delete(path, zxid, changes);
         }
-        let rest: Vec<String> = self.ephemerals(session).collect();
-        for path in rest {
-            let _ = self.delete(Cow::Owned(path), zxid, changes);
-        }
+        let mut paths = PathBuffer::default();
+        while self.delete_first_ephemeral(session, &mut paths, zxid, changes).is_some() {}
     }
 
     /// Deletes a session's ephemeral nodes without a transaction, using the last zxid. This is done at

@@ -349,7 +349,7 @@ mod tests {
                 tree.snapshot_chunk(&mut cursor, 1, &mut Vec::new());
             }
             for path in paths.iter().rev() {
-                tree.delete(path.into(), Zxid(6), &mut Default::default()).unwrap();
+                tree.delete(path, Zxid(6), &mut Default::default()).unwrap();
             }
             while tree.snapshot_chunk(&mut cursor, 1000, &mut Vec::new()) {}
             assert_eq!(cursor.nodes(), 1001);

@@ -61,7 +61,7 @@ pub(crate) use node::NodeId;
 pub(crate) use quota::{QuotaExceeded, QuotaKind};
 pub(crate) use snapshot::SnapshotCursor;
 pub(crate) use usage::{SessionScan, UsageScan};
-pub(crate) use view::NodeView;
+pub(crate) use view::{NodeView, PathBuffer};
 
 use crate::limits::DIGEST_LOG;
 use crate::types::{Owner, Zxid, mutant};

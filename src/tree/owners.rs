@@ -6,6 +6,7 @@
 //!   indexed.
 //! * Iteration is ordered by session ID and node ID, so the same history always gives the same order.
 
+use super::node::ROOT;
 use crate::types::Owner;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,6 +58,12 @@ impl Owners {
 
     pub(super) fn of_session(&self, session: i64) -> impl Iterator<Item = u32> + '_ {
         self.ephemerals.get(&session).into_iter().flatten().copied()
+    }
+
+    /// Returns the session's ephemeral with the lowest ID. The root cannot be deleted, so it is skipped even if
+    /// a damaged snapshot has given it an owner.
+    pub(super) fn first_of(&self, session: i64) -> Option<u32> {
+        self.ephemerals.get(&session)?.iter().copied().find(|id| *id != ROOT)
     }
 
     /// Returns the (session ID, node ID) pairs of all ephemerals in ascending order, starting at the given

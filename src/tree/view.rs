@@ -134,6 +134,30 @@ impl<'a> NodeView<'a> {
     }
 }
 
+/// Builds the paths of many nodes in one buffer. Consecutive siblings share the walk up to the root.
+///
+/// No node may be created while the buffer is in use, because it could reuse the ID of the cached parent.
+#[derive(Default)]
+pub(crate) struct PathBuffer {
+    path: String,
+    parent: Option<u32>,
+    name_start: usize,
+}
+
+impl PathBuffer {
+    pub(crate) fn path_of(&mut self, node: NodeView<'_>) -> &str {
+        if self.parent == Some(node.node.parent) {
+            self.path.truncate(self.name_start);
+            self.path.push_str(node.name());
+        } else {
+            self.path = node.path();
+            self.parent = Some(node.node.parent);
+            self.name_start = self.path.len() - node.node.name_len();
+        }
+        &self.path
+    }
+}
+
 /// Builds the stat that clients see for a node with `children` children.
 pub(super) fn client_stat(node: &Node, children: usize, cfg: &TreeConfig) -> Stat {
     let ephemeral_owner = match cfg.owner(node.owner) {
@@ -159,5 +183,21 @@ pub(super) fn client_stat(node: &Node, children: usize, cfg: &TreeConfig) -> Sta
         data_length: node.data_len().unwrap_or(0) as i32,
         num_children,
         pzxid: node.pzxid,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_buffer_follows_changes_of_name_and_parent() {
+        let tree = Tree::new(TreeConfig::default());
+        let mut paths = PathBuffer::default();
+        for path in
+            ["/zookeeper/config", "/zookeeper/quota", "/zookeeper", "/", "/zookeeper", "/zookeeper/quota"]
+        {
+            assert_eq!(paths.path_of(tree.get(path).unwrap()), path);
+        }
     }
 }

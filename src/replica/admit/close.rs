@@ -11,7 +11,7 @@
 
 use super::{Admission, parent_of};
 use crate::limits::CLOSE_PATHS_BYTES;
-use crate::tree::{NodeId, delete_cost};
+use crate::tree::{NodeId, PathBuffer, delete_cost};
 use crate::txn::{self, Record, Txn, kind};
 use crate::types::{StatPersisted, mutant};
 use std::borrow::Cow;
@@ -19,6 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The units of work per ephemeral: one to look it up, and one to record its deletion.
 const UNITS_PER_EPHEMERAL: usize = 2;
+
+/// The longest list of paths that is sorted, which makes the log easier to read. ZooKeeper guarantees no
+/// order. A longer list keeps the order of the nodes in memory, in which they are also deleted fastest.
+const SORTED_PATHS: usize = 4096;
 
 /// The state of a close between two steps of its admission.
 #[derive(Default)]
@@ -29,16 +33,23 @@ pub(crate) struct OpenClose {
     unrecorded: usize,
     /// The paths that the transaction will list, up to about [`CLOSE_PATHS_BYTES`]. A server that applies the
     /// transaction finds any others by their owning session.
-    listed: BTreeSet<String>,
+    listed: Vec<String>,
     listed_bytes: usize,
 }
 
 impl OpenClose {
-    fn list(&mut self, path: String) {
+    fn list(&mut self, path: &str) {
         if self.listed_bytes < CLOSE_PATHS_BYTES {
             self.listed_bytes += path.len();
-            self.listed.insert(path);
+            self.listed.push(path.to_owned());
         }
+    }
+
+    fn take_listed(&mut self) -> Vec<String> {
+        if self.listed.len() <= SORTED_PATHS {
+            self.listed.sort_unstable();
+        }
+        txn::limit_close_paths(std::mem::take(&mut self.listed))
     }
 }
 
@@ -72,10 +83,7 @@ impl Admission<'_> {
         }
         self.outstanding.unpin();
         self.outstanding.record_close(self.zxid, self.session.0, close.unrecorded);
-        let paths = self
-            .config
-            .close_session_paths
-            .then(|| txn::limit_close_paths(std::mem::take(&mut close.listed)));
+        let paths = self.config.close_session_paths.then(|| close.take_listed());
         let record = if paths.as_deref().is_none_or(|paths| self.size_budget.fits_paths(paths)) {
             self.make_record(kind::CLOSE_SESSION, Txn::CloseSession { paths })
         } else {
@@ -103,7 +111,7 @@ impl Admission<'_> {
             paths.insert(path.to_owned());
         }
         self.record_deletes(&paths);
-        paths.into_iter().for_each(|path| close.list(path));
+        paths.iter().for_each(|path| close.list(path));
         is_complete
     }
 
@@ -120,6 +128,7 @@ impl Admission<'_> {
             return true;
         }
         let tree = &self.store.tree;
+        let mut paths = PathBuffer::default();
         let mut parents = BTreeMap::<NodeId, i64>::new();
         let mut is_complete = true;
         for node in tree.ephemeral_nodes_from(self.session.0, close.next) {
@@ -128,9 +137,9 @@ impl Admission<'_> {
                 is_complete = false;
                 break;
             }
-            let path = node.path();
-            *visited += delete_cost(&path);
-            if self.outstanding.delete_unrecorded(&path, node.digest()) {
+            let path = paths.path_of(node);
+            *visited += delete_cost(path);
+            if self.outstanding.delete_unrecorded(path, node.digest()) {
                 *parents.entry(node.parent()).or_default() += 1;
                 close.unrecorded += 1;
                 close.list(path);
