@@ -20,6 +20,14 @@ fn median_takes_the_middle_and_spread_the_range() {
 }
 
 #[test]
+fn a_speedup_under_load_and_runs_that_disagree_are_noise() {
+    assert!(stats::is_noise(&[0.436], 2.0));
+    assert!(stats::is_noise(&[1.1, 2.7], 2.0));
+    assert!(!stats::is_noise(&[0.98, 1.9], 2.0));
+    assert!(!stats::is_noise(&[2.1, 6.9], 2.0));
+}
+
+#[test]
 fn quantiles_overestimate_by_at_most_two_percent() {
     let mut h = stats::Histogram::default();
     for us in 1..=100_000u64 {

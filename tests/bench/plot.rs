@@ -47,10 +47,7 @@ pub fn svg(report: &Report) -> String {
     for (n, line) in rows.iter().enumerate() {
         let y = TOP + STEP * n as f64;
         let ratio = line.ratio().unwrap_or(HIGH);
-        let colour = match line.excess() {
-            Some(e) if e > 1.0 => "#d1742f",
-            _ => "#3a7d5d",
-        };
+        let colour = if line.is_met() { "#3a7d5d" } else { "#d1742f" };
         let _ = writeln!(
             s,
             "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>\

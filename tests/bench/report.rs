@@ -13,7 +13,7 @@ use crate::alone;
 use crate::procfs::Machine;
 use crate::rows::{Measurement, ROWS, Row, Target};
 use crate::servers::{JVM, Kind, Programs};
-use crate::stats::{Histogram, median, spread};
+use crate::stats::{Histogram, is_noise, median, spread};
 
 /// A row with the median result of each server.
 pub struct Line {
@@ -28,6 +28,8 @@ pub struct Line {
     etcd_rate: Option<f64>,
     /// Relative spread between the Java runs.
     pub spread: Option<f64>,
+    /// Whether the runs are too noisy to show that the target is met.
+    is_noise: bool,
     rates: [Option<f64>; 3],
     rate_spread: Option<f64>,
     latency: [Histogram; 3],
@@ -62,7 +64,7 @@ pub fn target(row: &Row) -> String {
     match row.target {
         Target::Ratio(t) if t < 1.0 => format!("<= {t:.3} x Java"),
         Target::Ratio(_) => "<= Java".into(),
-        Target::Absolute(t) => format!("<= {t} {}", row.unit),
+        Target::Absolute(t) | Target::Slowdown(t) => format!("<= {t} {}", row.unit),
     }
 }
 
@@ -131,6 +133,7 @@ impl Line {
             etcd: median(&all(Kind::Etcd)),
             etcd_rate: median(&rates(Kind::Etcd)),
             spread: spread(&per_run(|s| &s.values)),
+            is_noise: matches!(row.target, Target::Slowdown(t) if is_noise(&all(Kind::Oxkeeper), t)),
             rates: KINDS.map(|k| median(&rates(k))),
             rate_spread: spread(&per_run(|s| &s.rates)),
             latency: KINDS.map(merged),
@@ -148,24 +151,29 @@ impl Line {
     pub fn target_ratio(&self) -> Option<f64> {
         match self.row.target {
             Target::Ratio(t) => Some(t),
-            Target::Absolute(t) => Some(t / self.java?),
+            Target::Absolute(t) | Target::Slowdown(t) => Some(t / self.java?),
         }
     }
 
-    /// Returns the result as a multiple of its target. The target is met if this is at most 1.
-    pub fn excess(&self) -> Option<f64> {
+    /// Returns the result as a multiple of its target. The target is missed if this exceeds 1.
+    fn excess(&self) -> Option<f64> {
         match self.row.target {
             Target::Ratio(t) => Some(self.ratio()? / t),
             // A target of zero cannot be a divisor. Adding 1 makes 0 meet the target and any higher value
             // miss it.
             Target::Absolute(0.0) => Some(1.0 + self.oxkeeper?),
-            Target::Absolute(t) => Some(self.oxkeeper? / t),
+            Target::Absolute(t) | Target::Slowdown(t) => Some(self.oxkeeper? / t),
         }
+    }
+
+    pub fn is_met(&self) -> bool {
+        !self.is_noise && self.excess().is_some_and(|x| x <= 1.0)
     }
 
     fn verdict(&self) -> String {
         match self.excess() {
-            Some(x) if x <= 1.0 => "met".into(),
+            Some(_) if self.is_met() => "met".into(),
+            Some(x) if x <= 1.0 => "inconclusive".into(),
             Some(x) => format!("missed by {x:.2} x"),
             None => "-".into(),
         }
@@ -207,7 +215,7 @@ impl Report {
 
     fn summary(&self) -> String {
         let judged: Vec<f64> = self.lines.iter().filter_map(Line::excess).collect();
-        let met = judged.iter().filter(|x| **x <= 1.0).count();
+        let met = self.lines.iter().filter(|line| line.is_met()).count();
         let rates: Vec<String> = self.lines.iter().map(Line::rate_verdict).collect();
         let slow = rates.iter().filter(|v| v.starts_with("missed")).count();
         format!(
@@ -356,6 +364,8 @@ const NOTES: &str = "
   code before it answers them. It has no tree, sessions or checks, so it shows what sockets and syncs cost on this machine. It has a single
   thread, so it is a lower bound for CPU time and latency but not an upper bound for throughput.
 * **The A/A spread** estimates the noise. It is (max - min) / median over the runs of Java alone.
+* **Inconclusive** rows do not count as met. They compare a latency with and without some extra load, and either the load appeared to lower the
+  latency by more than a tenth, or only some of the runs met the target.
 * **Depth 1** means one request in flight on each of 32 connections, all served by one client thread.
 * **Pipelined** rows keep 800 requests in flight over 4 connections, in blocks of 100. The
   getChildren row keeps 200 in flight in blocks of 25, and the multi row keeps 160 in blocks of 20.

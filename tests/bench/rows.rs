@@ -11,6 +11,8 @@ pub enum Target {
     Ratio(f64),
     /// Oxkeeper's own value must not exceed this.
     Absolute(f64),
+    /// Oxkeeper's latency with some extra load, divided by its latency without, must not exceed this.
+    Slowdown(f64),
 }
 
 /// The server setup that a row runs on.
@@ -93,7 +95,7 @@ pub const ROWS: &[Row] = &[
     cpu("set-pipe", "set 100 B, pipelined", 1.0 / 6.0),
     cpu("create-pipe", "create 100 B, pipelined", 1.0 / 6.0),
     cpu("writer", "one synchronous writer, set 100 B", 1.0 / 2.0),
-    cpu("multi", "multi of 10 sets, pipelined", 1.0 / 6.0),
+    cpu("multi", "multi of 10 sets, pipelined", 0.11),
     cpu("fanout", "watch fan-out, 1,000 watchers, per event", 0.3),
     cpu("fanout-burst", "watch fan-out, 10 sets at once, per event", 0.3),
     cpu("churn", "connect and close", 0.4),
@@ -109,7 +111,7 @@ pub const ROWS: &[Row] = &[
         "snap-calm",
         "p99 during snapshots / p99 between them",
         "times",
-        Target::Absolute(2.0),
+        Target::Slowdown(2.0),
         Group::Tree,
     ),
     other("scrape", "scrape of 1,000 series, large tree", "CPU ms", Target::Absolute(5.0), Group::Backup),
@@ -117,7 +119,7 @@ pub const ROWS: &[Row] = &[
         "backup",
         "set at 500/s, p99 during a backup / without",
         "times",
-        Target::Absolute(2.0),
+        Target::Slowdown(2.0),
         Group::Backup,
     ),
     other("grown", "RSS per znode, created by requests", "bytes", Target::Absolute(280.0), Group::Grown),
@@ -129,21 +131,21 @@ pub const ROWS: &[Row] = &[
         "flood",
         "get at 2,000/s, p99 during a flood / without",
         "times",
-        Target::Absolute(2.0),
+        Target::Slowdown(2.0),
         Group::Flood,
     ),
     other(
         "greedy",
         "get, p99 with a rate-limited 50 kB writer / without",
         "times",
-        Target::Absolute(1.3),
+        Target::Slowdown(1.3),
         Group::Greedy,
     ),
     other(
         "greedy-small",
         "get, p99 with a rate-limited 1 kB writer / without",
         "times",
-        Target::Absolute(1.3),
+        Target::Slowdown(1.3),
         Group::Greedy,
     ),
     trio_cpu("3-set", "three servers: set 100 B, pipelined", 1.0 / 5.0),

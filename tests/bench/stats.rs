@@ -107,3 +107,14 @@ impl Histogram {
         ((base + 1) << power) - 1
     }
 }
+
+/// The lowest slowdown that is taken for a measurement. Extra load cannot make a server faster, so a lower
+/// ratio means that something else disturbed the baseline.
+const LEAST_SLOWDOWN: f64 = 0.9;
+
+/// Returns whether the ratios of a latency with and without extra load, one per run, say nothing about
+/// `target`: some run meets it, but a baseline was disturbed or another run misses it.
+pub fn is_noise(slowdowns: &[f64], target: f64) -> bool {
+    slowdowns.iter().any(|ratio| *ratio <= target)
+        && slowdowns.iter().any(|ratio| !(LEAST_SLOWDOWN..=target).contains(ratio))
+}
