@@ -384,6 +384,10 @@ const NOTES: &str = "
   triggering set is included.
 * **Three servers** form an ensemble on this one machine, over loopback and with all data on one disk. CPU is the sum of the three processes.
   Sessions are spread over all members, except that the single writer and the fixed-rate row use a follower.
+* **Three secured servers** use the files that `oxkeeper setup` writes: Kerberos and TLS for clients and between members, the audit log,
+  metrics and policies. Paths and ports differ, the members share the name `localhost`, the admin server is off, and a plaintext port is open
+  for `srvr`. Six sessions keep 400 requests in flight, in blocks of 100. Java gets the same file and uses Netty. It ignores the keys that only
+  Oxkeeper has, so it checks no policies and does not sync its audit log, even with `audit.required`.
 * **Loss of the leader** is measured by a client that retries immediately, trying the other members one after
   another. The write gap is the longest time between two acknowledged writes.
   A silent leader is one that has been

@@ -39,6 +39,8 @@ pub enum Group {
     Greedy,
     /// An ensemble of three servers.
     Trio,
+    /// Three servers with the configuration that `oxkeeper setup` writes.
+    Setup,
 }
 
 /// The definition of one benchmark.
@@ -84,6 +86,10 @@ const fn trio(id: &'static str, title: &'static str, unit: &'static str, judge: 
 
 const fn trio_cpu(id: &'static str, title: &'static str, target: f64) -> Row {
     Row { throughput: true, ..trio(id, title, CPU, Target::Ratio(target)) }
+}
+
+const fn setup(id: &'static str, title: &'static str, target: f64) -> Row {
+    Row { group: Group::Setup, ..cpu(id, title, target) }
 }
 
 /// All rows in the order in which they run and are printed.
@@ -163,6 +169,10 @@ pub const ROWS: &[Row] = &[
         Target::Absolute(0.0),
     ),
     trio("3-rejoin", "three servers: rejoin with the large tree", "s", Target::Ratio(1.0 / 4.0)),
+    setup("setup-set", "three secured servers: set 100 B", 1.0 / 5.0),
+    setup("setup-get", "three secured servers: get 1 KiB", 1.0 / 5.0),
+    setup("required-set", "three secured servers, audit.required: set 100 B", 1.0),
+    setup("required-get", "three secured servers, audit.required: get 1 KiB", 1.0),
 ];
 
 /// The row called `id`.

@@ -296,6 +296,7 @@ fn run(options: &Options) -> io::Result<()> {
         Group::Flood,
         Group::Greedy,
         Group::Trio,
+        Group::Setup,
     ] {
         let wanted = ROWS.iter().any(|r| r.group == group && options.wants(r.id));
         match group {
@@ -337,7 +338,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
         _ => None,
     };
     let secure_env = match group {
-        Group::Secure | Group::Flood | Group::Greedy => Some(secure::SecureEnv::new()?),
+        Group::Secure | Group::Flood | Group::Greedy | Group::Setup => Some(secure::SecureEnv::new()?),
         _ => None,
     };
     for kind in options.order(group) {
@@ -365,6 +366,13 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
             (Group::Greedy, _) => match &secure_env {
                 Some(secure_env) => greedy::run(programs, secure_env, options.quick, &|id| options.wants(id))
                     .map(|found| add_wanted(options, kind, found, results)),
+                None => Ok(()),
+            },
+            (Group::Setup, _) => match &secure_env {
+                Some(secure_env) => {
+                    secure::setup::run(programs, kind, secure_env, &pace, &|id| options.wants(id))
+                        .map(|found| add_wanted(options, kind, found, results))
+                }
                 None => Ok(()),
             },
             (Group::Trio, _) => trio::run(programs, kind, &pace, &|id| options.wants(id))

@@ -70,12 +70,15 @@ const START_LIMIT: Duration = Duration::from_secs(120);
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
 /// Console logging at INFO level, as both Java distributions ship it. `LOGBACK` is the same configuration for
-/// Logback.
+/// Logback. Its audit records omit the source line, which would be expensive to find for every write.
 const LOG4J: &str = "log4j.rootLogger=INFO, C\nlog4j.appender.C=org.apache.log4j.ConsoleAppender\n\
     log4j.appender.C.layout=org.apache.log4j.PatternLayout\n\
     log4j.appender.C.layout.ConversionPattern=%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n\n";
 const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logback.core.ConsoleAppender\">\
     <encoder><pattern>%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n</pattern></encoder></appender>\
+    <appender name=\"A\" class=\"ch.qos.logback.core.ConsoleAppender\">\
+    <encoder><pattern>%d{ISO8601} %p %c{2}: %m%n</pattern></encoder></appender>\
+    <logger name=\"org.apache.zookeeper.audit\" additivity=\"false\"><appender-ref ref=\"A\"/></logger>\
     <root level=\"INFO\"><appender-ref ref=\"C\"/></root></configuration>\n";
 
 impl Programs {

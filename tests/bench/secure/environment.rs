@@ -21,8 +21,9 @@ pub const HOST: &str = "localhost";
 
 /// The credentials of the servers and the clients.
 pub struct SecureEnv {
-    realm: Realm,
+    pub realm: Realm,
     dir: Dir,
+    pub server_keytab: PathBuf,
     /// Keytab of the client `alice`.
     pub client_keytab: PathBuf,
     /// The self-signed certificate, in PEM format.
@@ -43,8 +44,8 @@ impl SecureEnv {
         make_certificate(&key, &certificate)?;
         let store = [fs::read(&key)?, fs::read(&certificate)?].concat();
         fs::write(dir.path().join("store.pem"), store)?;
-        let secure_env = Self { realm, dir, client_keytab, certificate };
-        fs::write(secure_env.jaas(), secure_env.jaas_text(&server_keytab))?;
+        let secure_env = Self { realm, dir, server_keytab, client_keytab, certificate };
+        fs::write(secure_env.jaas(), secure_env.jaas_text(&secure_env.server_keytab))?;
         Ok(secure_env)
     }
 

@@ -3,7 +3,7 @@
 //! Every authentication is a complete exchange with a fresh authenticator. These clients never replay a
 //! token.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use oxkeeper::kerberos::initiator::{
 
 use super::environment::{HOST, SecureEnv};
 use crate::session::Session;
-use crate::wire;
+use crate::wire::{self, Replies};
 
 /// Op code of a SASL request.
 pub const SASL: i32 = 102;
@@ -47,19 +47,23 @@ impl Clients {
     /// Opens an authenticated session with a read buffer of `buffer` bytes.
     pub fn open(&self, addr: SocketAddr, buffer: usize) -> io::Result<Session> {
         let mut session = Session::open_sized(addr, buffer)?;
-        self.authenticate(&mut session).map(|_| session)
+        self.authenticate(&mut session.stream, &mut session.replies).map(|_| session)
     }
 
     /// Authenticates once and returns the first token. Any further use of that token is a replay.
     pub fn record_token(&self, addr: SocketAddr) -> io::Result<Vec<u8>> {
         let mut session = Session::open_sized(addr, 8 << 10)?;
-        let token = self.authenticate(&mut session)?;
+        let token = self.authenticate(&mut session.stream, &mut session.replies)?;
         session.close()?;
         Ok(token)
     }
 
     /// Runs the whole SASL exchange and returns its first token.
-    fn authenticate(&self, session: &mut Session) -> io::Result<Vec<u8>> {
+    pub fn authenticate(
+        &self,
+        stream: &mut (impl Read + Write),
+        replies: &mut Replies,
+    ) -> io::Result<Vec<u8>> {
         let mut conversation = self.initiator.begin(HOST).map_err(refused)?;
         let mut first = None;
         let mut from_server = None;
@@ -72,7 +76,7 @@ impl Clients {
                 InitiatorStep::Done => break,
             };
             xid += 1;
-            from_server = exchange(session, xid, &token)?;
+            from_server = exchange(stream, replies, xid, &token)?;
             first.get_or_insert(token);
             if last {
                 break;
@@ -83,19 +87,24 @@ impl Clients {
 }
 
 /// Sends a token and returns the token in the reply, if there is one.
-fn exchange(session: &mut Session, xid: i32, token: &[u8]) -> io::Result<Option<Vec<u8>>> {
-    session.stream.write_all(&wire::request(xid, SASL, |out| {
+fn exchange(
+    stream: &mut (impl Read + Write),
+    replies: &mut Replies,
+    xid: i32,
+    token: &[u8],
+) -> io::Result<Option<Vec<u8>>> {
+    stream.write_all(&wire::request(xid, SASL, |out| {
         out.buf(token);
     }))?;
     loop {
-        if let Some(frame) = session.replies.frame() {
+        if let Some(frame) = replies.frame() {
             let err = frame.get(12..16).and_then(|b| b.try_into().ok()).map_or(-1, i32::from_be_bytes);
             if err != 0 {
                 return Err(io::Error::other(format!("the login was refused with error {err}")));
             }
             return Ok(frame.get(20..).filter(|token| !token.is_empty()).map(<[u8]>::to_vec));
         }
-        session.replies.fill(&mut session.stream)?;
+        replies.fill(stream)?;
     }
 }
 

@@ -14,16 +14,16 @@ mod crowd;
 mod environment;
 mod flood;
 mod login;
+pub mod setup;
 mod tls;
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::load::{Times, Window};
-use crate::procfs::Cpu;
+use crate::load::{self, Times};
 use crate::rows::{Group, Measurement, ROWS};
 use crate::scenes::{self, Scale};
 use crate::servers::{self, Kind, Programs};
@@ -58,18 +58,20 @@ pub fn run(
         let seen = match row.id {
             "krb-login" => {
                 let clients = login::Clients::new(secure_env);
-                repeat(pid, pace.times, || clients.log_in(server.addr))
+                repeat(&[pid], pace.times, || clients.log_in(server.addr))
             }
             "tls-full" => {
-                let client = tls::Client::new(secure_env, false)?;
-                repeat(pid, pace.times, || client.handshake(secure, true))
+                let client = tls::Client::new(&secure_env.certificate, false)?;
+                repeat(&[pid], pace.times, || client.handshake(secure, true))
             }
             "tls-resumed" => {
-                let client = tls::Client::new(secure_env, true)?;
+                let client = tls::Client::new(&secure_env.certificate, true)?;
                 client.prime(secure)?;
-                repeat(pid, pace.times, || client.handshake(secure, kind != Kind::Java))
+                repeat(&[pid], pace.times, || client.handshake(secure, kind != Kind::Java))
             }
-            "tls-get" => tls::gets(&tls::Client::new(secure_env, false)?, secure, pid, pace.times),
+            "tls-get" => {
+                tls::gets(&tls::Client::new(&secure_env.certificate, false)?, secure, pid, pace.times)
+            }
             other => Err(io::Error::other(format!("no row {other} in this group"))),
         };
         results.push((row.id, seen?));
@@ -77,10 +79,11 @@ pub fn run(
     Ok(results)
 }
 
-/// Calls `once` in a loop on several threads, and measures the server's CPU time per call.
-fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Measurement> {
+/// Calls `once` in a loop on several threads, and measures the servers' CPU time per call.
+fn repeat(pids: &[u32], times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Measurement> {
     let count = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
+    let measuring = AtomicBool::new(false);
     thread::scope(|scope| {
         let workers: Vec<_> = (0..THREADS)
             .map(|_| {
@@ -89,14 +92,18 @@ fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> i
                     while !stop.load(Relaxed) {
                         let begun = Instant::now();
                         once().inspect_err(|_| stop.store(true, Relaxed))?;
-                        latency.record(begun.elapsed());
+                        if measuring.load(Relaxed) {
+                            latency.record(begun.elapsed());
+                        }
                         count.fetch_add(1, Relaxed);
                     }
                     Ok(latency)
                 })
             })
             .collect();
-        let windows = windows(pid, times, &count, &stop);
+        let mut windows = Vec::new();
+        let total = || count.load(Relaxed);
+        let sampled = load::sample(pids, times, &stop, &measuring, &total, &mut windows);
         stop.store(true, Relaxed);
         let mut latency = Histogram::default();
         for worker in workers {
@@ -105,37 +112,11 @@ fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> i
                 Err(_) => return Err(io::Error::other("a client thread panicked")),
             }
         }
-        let windows = windows?;
+        sampled?;
         Ok(Measurement {
             values: windows.iter().map(|w| w.cpu_per_million).collect(),
             rates: windows.iter().map(|w| w.rate).collect(),
             latency: Some(latency),
         })
     })
-}
-
-/// Samples the server's CPU time and the operation counter once per window.
-fn windows(pid: u32, times: Times, count: &AtomicU64, stop: &AtomicBool) -> io::Result<Vec<Window>> {
-    let pause = |length: Duration| {
-        let end = Instant::now() + length;
-        while Instant::now() < end && !stop.load(Relaxed) {
-            thread::sleep(Duration::from_millis(10).min(end - Instant::now().min(end)));
-        }
-    };
-    pause(times.warm);
-    let mut cpu = Cpu::of(pid)?;
-    let mut done = count.load(Relaxed);
-    let mut at = Instant::now();
-    let mut windows = Vec::new();
-    for _ in 0..times.windows {
-        pause(times.window);
-        let cpu2 = Cpu::of(pid)?;
-        let done2 = count.load(Relaxed);
-        let at2 = Instant::now();
-        let n = done2.saturating_sub(done).max(1) as f64;
-        windows
-            .push(Window { cpu_per_million: cpu2.since(&cpu) / n * 1e6, rate: n / (at2 - at).as_secs_f64() });
-        (cpu, done, at) = (cpu2, done2, at2);
-    }
-    Ok(windows)
 }

@@ -3,24 +3,27 @@
 //! The client trusts only the servers' certificate. It also checks whether each handshake was full or
 //! resumed, so that a row does not measure the wrong kind.
 
+use std::collections::VecDeque;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
 
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 
-use super::environment::{HOST, SecureEnv};
+use super::environment::HOST;
+use super::login::Clients;
 use super::{THREADS, repeat};
 use crate::load::Times;
 use crate::rows::Measurement;
 use crate::session::{REPLY_TIMEOUT, SESSION_MS};
 use crate::wire::{self, Replies, op};
 
-/// Number of reads in flight per connection.
+/// Number of requests in flight per connection.
 const BLOCK: usize = 100;
 
 /// A TLS client with a fixed configuration.
@@ -34,8 +37,8 @@ type Stream = StreamOwned<ClientConnection, TcpStream>;
 impl Client {
     /// Creates a TLS 1.3 client. If `resumes` is set, it stores session tickets and resumes sessions with
     /// them.
-    pub fn new(secure_env: &SecureEnv, resumes: bool) -> io::Result<Self> {
-        let pem = fs::read(&secure_env.certificate)?;
+    pub fn new(trusted: &Path, resumes: bool) -> io::Result<Self> {
+        let pem = fs::read(trusted)?;
         let mut roots = RootCertStore::empty();
         let certificate = CertificateDer::from_pem_slice(&pem).map_err(io::Error::other)?;
         roots.add(certificate).map_err(io::Error::other)?;
@@ -101,16 +104,26 @@ impl Client {
 
 /// Measures pipelined reads of 1 KiB, with one connection per thread.
 pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Result<Measurement> {
-    let idle: std::sync::Mutex<Vec<Reader>> = std::sync::Mutex::default();
-    let take = || idle.lock().ok().and_then(|mut list| list.pop());
-    let mut seen = repeat(pid, times, || {
-        let mut reader = match take() {
-            Some(reader) => reader,
-            None => Reader::open(client, addr)?,
-        };
-        reader.block()?;
+    let sessions = (0..THREADS).map(|_| TlsSession::open(client, addr)).collect::<io::Result<_>>()?;
+    pipelined(sessions, &[pid], times, &wire::read(op::GET, "/bench/get", false), 1024)
+}
+
+/// Measures blocks of `request`, whose replies must have at least `least` bytes. The sessions take turns.
+pub fn pipelined(
+    sessions: VecDeque<TlsSession>,
+    pids: &[u32],
+    times: Times,
+    request: &[u8],
+    least: usize,
+) -> io::Result<Measurement> {
+    let idle = Mutex::new(sessions);
+    let frames = request.repeat(BLOCK);
+    let mut seen = repeat(pids, times, || {
+        let session = idle.lock().ok().and_then(|mut list| list.pop_front());
+        let mut session = session.ok_or_else(|| io::Error::other("there are fewer sessions than threads"))?;
+        session.call(&frames, BLOCK, least)?;
         if let Ok(mut list) = idle.lock() {
-            list.push(reader);
+            list.push_back(session);
         }
         Ok(())
     })?;
@@ -120,36 +133,40 @@ pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Re
     Ok(seen)
 }
 
-struct Reader {
+pub struct TlsSession {
     stream: Stream,
     replies: Replies,
-    frames: Vec<u8>,
 }
 
-impl Reader {
-    fn open(client: &Client, addr: SocketAddr) -> io::Result<Self> {
+impl TlsSession {
+    pub fn open(client: &Client, addr: SocketAddr) -> io::Result<Self> {
         let mut stream = client.open(addr)?;
         let mut replies = Replies::default();
         stream.write_all(&wire::connect(SESSION_MS))?;
         while replies.frame().is_none() {
             replies.fill(&mut stream)?;
         }
-        let frames = wire::read(op::GET, "/bench/get", false).repeat(BLOCK);
-        Ok(Self { stream, replies, frames })
+        Ok(Self { stream, replies })
     }
 
-    fn block(&mut self) -> io::Result<()> {
-        self.stream.write_all(&self.frames)?;
-        let mut seen = 0;
-        while seen < BLOCK {
-            while let Some(reply) = self.replies.next() {
-                if reply.err != 0 || reply.len < 1024 {
-                    return Err(io::Error::other(format!("a get was answered with error {}", reply.err)));
+    pub fn authenticate(mut self, clients: &Clients) -> io::Result<Self> {
+        clients.authenticate(&mut self.stream, &mut self.replies)?;
+        Ok(self)
+    }
+
+    /// Sends `count` requests, and checks that each succeeds with a reply of at least `least` bytes.
+    pub fn call(&mut self, frames: &[u8], mut count: usize, least: usize) -> io::Result<()> {
+        self.stream.write_all(frames)?;
+        while count > 0 {
+            match self.replies.next() {
+                None => self.replies.fill(&mut self.stream)?,
+                Some(reply) if reply.err == 0 && reply.len >= least => count -= 1,
+                Some(reply) => {
+                    return Err(io::Error::other(format!(
+                        "a reply has error {} and {} bytes",
+                        reply.err, reply.len
+                    )));
                 }
-                seen += 1;
-            }
-            if seen < BLOCK {
-                self.replies.fill(&mut self.stream)?;
             }
         }
         Ok(())

@@ -36,6 +36,8 @@ pub struct Trio {
     kind: Kind,
     dir: PathBuf,
     members: Vec<Member>,
+    /// Additional options for the JVM.
+    jvm: Vec<String>,
 }
 
 impl Trio {
@@ -54,11 +56,38 @@ impl Trio {
         config: &str,
         servers: usize,
     ) -> io::Result<Trio> {
+        Trio::create(programs, kind, seed, config, servers)?.launch_all()
+    }
+
+    /// Like [`Trio::start`], but first calls `configure` with the directory of each member, in which it can
+    /// rewrite `zoo.cfg`.
+    pub fn start_configured(
+        programs: &Programs,
+        kind: Kind,
+        jvm: Vec<String>,
+        mut configure: impl FnMut(&Path) -> io::Result<()>,
+    ) -> io::Result<Trio> {
+        let mut trio = Trio::create(programs, kind, None, "", 3)?;
+        trio.jvm = jvm;
+        for member in &mut trio.members {
+            member.metrics = None;
+            configure(&member.dir)?;
+        }
+        trio.launch_all()
+    }
+
+    fn create(
+        programs: &Programs,
+        kind: Kind,
+        seed: Option<&Path>,
+        config: &str,
+        servers: usize,
+    ) -> io::Result<Trio> {
         let dir = programs.base.join(format!("trio-{}-{}", kind.name(), std::process::id()));
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
         }
-        let mut trio = Trio { programs: programs.clone(), kind, dir, members: Vec::new() };
+        let mut trio = Trio { programs: programs.clone(), kind, dir, members: Vec::new(), jvm: Vec::new() };
         let mut lines = config.to_owned();
         for n in (1..=servers).filter(|_| servers > 1) {
             let quorum = ports::free();
@@ -68,13 +97,17 @@ impl Trio {
         for n in 1..=servers {
             trio.prepare(n, &lines, seed)?;
         }
-        for n in 0..servers {
-            trio.launch(n)?;
-        }
-        for n in 0..servers {
-            trio.wait(n)?;
-        }
         Ok(trio)
+    }
+
+    fn launch_all(mut self) -> io::Result<Trio> {
+        for n in 0..self.members.len() {
+            self.launch(n)?;
+        }
+        for n in 0..self.members.len() {
+            self.wait(n)?;
+        }
+        Ok(self)
     }
 
     fn prepare(&mut self, n: usize, servers: &str, seed: Option<&Path>) -> io::Result<()> {
@@ -107,12 +140,13 @@ impl Trio {
     /// Starts a member without waiting for it.
     pub fn launch(&mut self, n: usize) -> io::Result<()> {
         let programs = self.programs.clone();
+        let jvm = self.jvm.clone();
         let kind = self.kind;
         let member = self.member(n)?;
         let log = File::options().create(true).append(true).open(member.dir.join("server.log"))?;
         let config = member.dir.join("zoo.cfg");
         let mut command =
-            servers::command(&programs, kind, &member.dir, &config, member.address.port(), &[])?;
+            servers::command(&programs, kind, &member.dir, &config, member.address.port(), &jvm)?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         member.child = Some(command.spawn()?);
         Ok(())

@@ -1,0 +1,138 @@
+//! The rows for three members as `oxkeeper setup` configures them, with Kerberos, TLS and the audit log.
+//!
+//! The files come from the binary under test, so the rows follow its defaults. `localhost` is the only name
+//! that resolves on every machine, so all members use the files of that one host, with their own ports.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::environment::{HOST, SecureEnv};
+use super::login::Clients;
+use super::tls::{self, Client, TlsSession};
+use crate::load::Times;
+use crate::scenes::Scale;
+use crate::servers::{Kind, Programs};
+use crate::support::dirs::Dir;
+use crate::support::ports;
+use crate::tree::Measurements;
+use crate::trio::members::Trio;
+use crate::wire::{self, op};
+
+/// Two sessions for each member.
+const SESSIONS: usize = 6;
+/// Size of an encoded `Stat`, in bytes.
+const STAT: usize = 68;
+/// The beginnings of the lines that are taken from the `zoo.cfg` of [`Trio`] instead of the generated one.
+const LOCAL_KEYS: [&str; 4] = ["dataDir=", "clientPort", "server.", "admin.enableServer="];
+
+/// Runs the rows that `wanted` selects on ensembles of `kind`.
+pub fn run(
+    programs: &Programs,
+    kind: Kind,
+    secure_env: &SecureEnv,
+    pace: &Scale,
+    wanted: &dyn Fn(&str) -> bool,
+) -> io::Result<Measurements> {
+    let files = HostFiles::generate(programs.binary(kind), secure_env)?;
+    let client = Client::new(&files.conf.join("ca.pem"), false)?;
+    let clients = Clients::new(secure_env);
+    let open = |address: &SocketAddr| TlsSession::open(&client, *address)?.authenticate(&clients);
+    // The JIT compilers of three servers share the processors with the load, so they need long.
+    let warm = if kind == Kind::Java { 5 * pace.warm } else { pace.times.warm };
+    let times = Times { warm, ..pace.times };
+    let mut results = Vec::new();
+    for (set, get, audit_required) in
+        [("setup-set", "setup-get", false), ("required-set", "required-get", true)]
+    {
+        if !wanted(set) && !wanted(get) {
+            continue;
+        }
+        let mut addresses = Vec::new();
+        let trio = Trio::start_configured(programs, kind, files.java_flags(), |member| {
+            addresses.push(files.configure(member, audit_required)?);
+            Ok(())
+        })?;
+        let creates = [wire::create("/set", b""), wire::create("/get", &[b'g'; 1024])];
+        open(&addresses[0])?.call(&creates.concat(), creates.len(), 0)?;
+        let rows =
+            [(set, wire::set("/set", &[b's'; 100]), STAT), (get, wire::read(op::GET, "/get", false), 1024)];
+        for (id, request, least) in rows {
+            if wanted(id) {
+                let sessions =
+                    addresses.iter().cycle().take(SESSIONS).map(open).collect::<io::Result<_>>()?;
+                results.push((id, tls::pipelined(sessions, &trio.pids(), times, &request, least)?));
+            }
+        }
+    }
+    Ok(results)
+}
+
+/// The files that `install.sh` would put into `/etc/oxkeeper`.
+struct HostFiles<'a> {
+    secure_env: &'a SecureEnv,
+    dir: Dir,
+    conf: PathBuf,
+}
+
+impl<'a> HostFiles<'a> {
+    fn generate(binary: &Path, secure_env: &'a SecureEnv) -> io::Result<Self> {
+        let dir = Dir::new("bench-setup");
+        let out = dir.path().join("out");
+        let mut command = Command::new(binary);
+        command.args(["setup", HOST, "--realm", secure_env.realm.name(), "--out"]).arg(&out);
+        let output = command.output()?;
+        if !output.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
+        }
+        let conf = out.join("hosts").join(HOST);
+        let store = [fs::read(conf.join("server.key"))?, fs::read(conf.join("server.crt"))?].concat();
+        // The store keeps the strict permissions of the key.
+        fs::rename(conf.join("server.key"), conf.join("server.pem"))?;
+        fs::write(conf.join("server.pem"), store)?;
+        fs::copy(&secure_env.server_keytab, conf.join("zookeeper.keytab"))?;
+        for file in [conf.join("zoo.cfg"), conf.join("jaas.conf")] {
+            let text = fs::read_to_string(&file)?.replace("/etc/oxkeeper", &conf.to_string_lossy());
+            fs::write(file, text)?;
+        }
+        Ok(Self { secure_env, dir, conf })
+    }
+
+    fn java_flags(&self) -> Vec<String> {
+        let mut flags = self.secure_env.realm.java_flags();
+        flags.push(format!("-Djava.security.auth.login.config={}/jaas.conf", self.conf.display()));
+        flags.push(
+            "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
+        );
+        // The certificates contain no address, so Java must look up the name of a member that connects.
+        flags.push("-Dzookeeper.fips-mode=false".to_owned());
+        flags.push("-Dzookeeper.ssl.quorum.allowReverseDnsLookup=true".to_owned());
+        flags
+    }
+
+    /// Rewrites the `zoo.cfg` in the directory of a member, and returns the address of its TLS port.
+    fn configure(&self, member: &Path, audit_required: bool) -> io::Result<SocketAddr> {
+        let file = member.join("zoo.cfg");
+        let port = ports::free();
+        let own = [
+            ("secureClientPort=", port.to_string()),
+            ("metricsProvider.httpPort=", ports::free().to_string()),
+            // The member's directory may be too long for the path of a socket.
+            ("rescue.socket=", format!("{}/{port}.sock", self.dir.path().display())),
+            ("audit.file=", format!("{}/audit.log", member.display())),
+            ("audit.required=", audit_required.to_string()),
+            ("java.security.krb5.conf=", self.secure_env.realm.krb5_conf().display().to_string()),
+        ];
+        let is_local = |line: &str| LOCAL_KEYS.iter().any(|key| line.starts_with(key));
+        let is_own = |line: &str| own.iter().any(|(key, _)| line.starts_with(key));
+        let generated = fs::read_to_string(self.conf.join("zoo.cfg"))?;
+        let local = fs::read_to_string(&file)?.replace("127.0.0.1:", &format!("{HOST}:"));
+        let mut lines: Vec<String> = own.iter().map(|(key, value)| format!("{key}{value}")).collect();
+        lines.extend(generated.lines().filter(|line| !is_local(line) && !is_own(line)).map(str::to_owned));
+        lines.extend(local.lines().filter(|line| is_local(line)).map(str::to_owned));
+        fs::write(file, lines.join("\n"))?;
+        Ok(SocketAddr::from(([127, 0, 0, 1], port)))
+    }
+}
