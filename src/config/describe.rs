@@ -66,6 +66,12 @@ fn names(key: &Key) -> (String, Option<String>) {
     (key.name.to_owned(), other)
 }
 
+fn description(key: &Key) -> String {
+    let origin = if key.is_oxkeeper_only { "Oxkeeper only. " } else { "" };
+    let reload = if key.is_reloadable { "Reloadable. " } else { "" };
+    format!("{origin}{reload}{}", key.doc)
+}
+
 fn describe_status(status: KeySupport) -> String {
     match status {
         KeySupport::Works => "works".to_owned(),
@@ -110,7 +116,7 @@ pub(crate) fn text(part: &str) -> String {
                 facts.push(format!("default {}", describe_default(key)));
             }
             let _ = writeln!(out, "  {name}{property}\n      {}", facts.join("; "));
-            for line in wrap(key.doc, 92) {
+            for line in wrap(&description(key), 92) {
                 let _ = writeln!(out, "      {line}");
             }
             if key.status != KeySupport::Works {
@@ -130,7 +136,8 @@ const INTRODUCTION: &str = "# Configuration keys
 <!-- Generated from the tables in src/config/keys. Do not edit. -->
 
 This page lists every configuration key of Apache ZooKeeper 3.9.5 and how Oxkeeper treats it, along with the keys
-that Oxkeeper adds. To look up keys on the command line, run `oxkeeper keys`.
+that Oxkeeper adds. To look up keys on the command line, run `oxkeeper keys`. A change to a key that is marked
+\"Reloadable\" takes effect on `systemctl reload oxkeeper` or SIGHUP. All other keys need a restart.
 
 Set a key in zoo.cfg under the name shown below. Unless it is marked \"zoo.cfg only\", you can also set it as the
 system property `-Dzookeeper.<key>=...`: on the command line, in `JVMFLAGS` or `SERVER_JVMFLAGS`, or in a `java.env`
@@ -211,7 +218,7 @@ pub(crate) fn markdown() -> String {
                 markdown_name(key),
                 describe_kind(key.kind),
                 describe_default(key),
-                key.doc,
+                description(key),
             );
             // Escape the bars inside cells. To keep the column separators unescaped, replace them temporarily
             // with a control character.
@@ -308,6 +315,26 @@ mod tests {
         let with_meaning = all().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))).count();
         assert_eq!(keys.lines().filter(|line| line.starts_with("| `")).count(), with_meaning);
         assert!(differences.contains("| `admin.enableServer` | `False` | False | Oxkeeper ignores case"));
+    }
+
+    #[test]
+    fn the_marks_of_a_key_are_shown() {
+        let page = markdown();
+        for (name, marks) in [
+            ("tickTime", [false, false]),
+            ("maxClientCnxns", [false, true]),
+            ("ssl.quorum.crlPath", [true, false]),
+            ("memory.maxDataMb", [true, true]),
+        ] {
+            let row = page.lines().find(|row| row.starts_with(&format!("| `{name}`"))).expect(name);
+            for shown in [row, text(name).as_str()] {
+                assert_eq!(
+                    ["Oxkeeper only.", "Reloadable."].map(|mark| shown.contains(mark)),
+                    marks,
+                    "{shown}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -16,50 +16,6 @@ use super::finding::clip;
 use super::keys::{self, ConfigValueKind, Key, KeySupport};
 use super::values::{ConfigValue, ValueCheck, check};
 
-/// Names and prefixes of the Oxkeeper-only keys. No existing ZooKeeper deployment depends on them, so an
-/// invalid value is an error.
-const OXKEEPER_ONLY_PREFIXES: &[&str] = &[
-    "access.",
-    "acl.compare.shortName",
-    "admin.auth.",
-    "audit.file",
-    "audit.layout",
-    "audit.minRetentionHours",
-    "audit.required",
-    "audit.whenFlooded",
-    "audit.whenFull",
-    "closeExpiredCredentials",
-    "compatibleErrorCodes",
-    "electionHoldMs",
-    "emptyMemberWait",
-    "kerberos.allowedRealms",
-    "kerberos.keytab",
-    "kerberos.principal",
-    "leader.epochEnd",
-    "limit.",
-    "linearizableSync",
-    "memory.maxDataMb",
-    "metricsProvider.jvmAliases",
-    "policy.",
-    "peerSilenceMs",
-    "process.coreDumps",
-    "quorum.auth.allowedPrincipals",
-    "rescue.socket",
-    "secondSite.",
-    "secrets.",
-    "selfRepair",
-    "sessionSecret.",
-    "sessionsWithoutLogin.",
-    "shutdownDrainMs",
-    "slow.operations.",
-    "ssl.allowedNames",
-    "ssl.crlPath",
-    "ssl.quorum.allowedNames",
-    "ssl.quorum.crlPath",
-];
-/// One more Oxkeeper-only key, which is matched by its full name.
-const OXKEEPER_ONLY_KEY: &str = "systemd.readyWhen";
-
 /// Boolean keys that enable a security feature.
 const SECURITY_SWITCHES: [&str; 14] = [
     keys::ADMIN_NEED_CLIENT_AUTH.id(),
@@ -162,12 +118,7 @@ fn check_leniently(key: &Key, text: &str) -> ValueCheck {
 fn is_read_leniently(key: &Key) -> bool {
     let id = key.id();
     let by_provider = id.starts_with("metricsProvider.");
-    (by_provider || !key.property.is_empty()) && !is_oxkeeper_only(id) && !CHECKED_BY_JAVA.contains(&id)
-}
-
-/// Returns whether the key exists only in Oxkeeper.
-fn is_oxkeeper_only(id: &str) -> bool {
-    id == OXKEEPER_ONLY_KEY || OXKEEPER_ONLY_PREFIXES.iter().any(|own| id.starts_with(own))
+    (by_provider || !key.property.is_empty()) && !key.is_oxkeeper_only && !CHECKED_BY_JAVA.contains(&id)
 }
 
 /// Returns the substitute for an invalid value, or `None` if ZooKeeper rejects the value too.
@@ -382,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_oxkeeper_only_keys_is_exact() {
+    fn exactly_the_keys_that_zookeeper_lacks_are_oxkeeper_only() {
         let reference = include_str!("../../tests/data/config-keys.txt");
         let javas: BTreeSet<&str> = reference
             .lines()
@@ -390,7 +341,7 @@ mod tests {
             .map(|(name, property)| if name.is_empty() { property } else { name })
             .collect();
         for key in all().filter(|key| !key.is_environment()) {
-            assert_eq!(is_oxkeeper_only(key.id()), !javas.contains(key.id()), "{}", key.id());
+            assert_eq!(key.is_oxkeeper_only, !javas.contains(key.id()), "{}", key.id());
         }
     }
 }

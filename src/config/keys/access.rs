@@ -19,10 +19,10 @@ table! {
         SKIP_ACL: bool =
             "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes`, ACLs are not checked and every client can do everything.";
         POLICIES: Family =
-            "policy.<name>.<what>" "zookeeper.policy.<name>.<what>" TEXT, "" "" WORKS, "Oxkeeper only. Restricts who may use a subtree, in addition to its ACLs. For example, \
+            "policy.<name>.<what>" "zookeeper.policy.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Restricts who may use a subtree, in addition to its ACLs. For example, \
                  policy.hbase.path=/hbase with policy.hbase.all=sasl:hbase. See access.md.";
         ACCESS: Family =
-            "access.<what>" "zookeeper.access.<what>" TEXT, "" "" WORKS, "Oxkeeper only. Defines groups, denies clients, and restricts clients that have not \
+            "access.<what>" "zookeeper.access.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Defines groups, denies clients, and restricts clients that have not \
                  authenticated. See access.md.";
         ENFORCE_QUOTA: bool =
             "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Reject writes that would exceed a hard quota. With false, quotas are not checked.";
@@ -50,15 +50,15 @@ table! {
             "authProvider.<n>" "zookeeper.authProvider.<n>" PROVIDERS, "" "" WORKS, "Registers an authentication provider by its Java class name. Only ZooKeeper's built-in \
                  providers are available.";
         ACL_COMPARE_SHORT_NAME: bool =
-            "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, "Compare SASL ids in ACLs by their first component only, for principals in the default \
+            "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, oxkeeper_only, "Compare SASL ids in ACLs by their first component only, for principals in the default \
                  realm. This key comes from FusionInsight MRS.";
     }
     Area::SaslClient => {
         SUPER_USER: String =
-            "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, "The super user, as a SASL id or a full Kerberos principal. The name of a DIGEST-MD5 user \
+            "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, reloadable, "The super user, as a SASL id or a full Kerberos principal. The name of a DIGEST-MD5 user \
                  matches only that user.";
         EXTRA_SUPER_USERS: Family =
-            "superUser.<suffix>" "zookeeper.superUser.<suffix>" TEXT, "" "" WORKS, "Additional super users, in the same format as superUser.";
+            "superUser.<suffix>" "zookeeper.superUser.<suffix>" TEXT, "" "" WORKS, reloadable, "Additional super users, in the same format as superUser.";
         SASL_AUTH_SUPER_PASSWORD: Secret =
             "SASLAuthenticationProvider.superPassword" "zookeeper.SASLAuthenticationProvider.superPassword" SECRET, "" "" WORKS, "DIGEST-MD5 password of the user `super`.";
         SESSION_REQUIRE_CLIENT_SASL_AUTH: bool =
@@ -83,34 +83,34 @@ table! {
             "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules that map a Kerberos principal to a short name, in the syntax used by MIT Kerberos \
                  and Hadoop. A principal that matches no rule keeps its full name.";
         KERBEROS_KEYTAB: PathBuf =
-            "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "The server's Kerberos keytab, as an alternative to a JAAS file. It is reloaded when it \
+            "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, oxkeeper_only, "The server's Kerberos keytab, as an alternative to a JAAS file. It is reloaded when it \
                  changes, so you can replace it without a restart.";
         KERBEROS_PRINCIPAL: String =
-            "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, "The server's principal in kerberos.keytab. Give either a full principal, or only the \
+            "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, oxkeeper_only, "The server's principal in kerberos.keytab. Give either a full principal, or only the \
                  service name to accept any key of that service.";
         SESSIONS_WITHOUT_LOGIN_MAX_PER_SOURCE: i64 =
-            "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
+            "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  one IP address. Further requests for new sessions are refused, unless a connection that has \
                  used half of its timeout can be closed instead. Resumed sessions do not count. The same \
                  number of unauthenticated sessions may outlive their connections.";
         SESSIONS_WITHOUT_LOGIN_MAX: i64 =
-            "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
+            "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  all addresses combined.";
         SESSIONS_WITHOUT_LOGIN_TIMEOUT_MS: i64 =
-            "sessionsWithoutLogin.timeoutMs" "zookeeper.sessionsWithoutLogin.timeoutMs" from(100), "10000" "ms" WORKS, "When SASL authentication is required, a connection that has not authenticated within this \
+            "sessionsWithoutLogin.timeoutMs" "zookeeper.sessionsWithoutLogin.timeoutMs" from(100), "10000" "ms" WORKS, oxkeeper_only, "When SASL authentication is required, a connection that has not authenticated within this \
                  time is closed.";
         SESSIONS_WITHOUT_LOGIN_MAX_BYTES: i64 =
-            "sessionsWithoutLogin.maxBytes" "zookeeper.sessionsWithoutLogin.maxBytes" int(1024, 1 << 20), "163840" "bytes" WORKS, "When SASL authentication is required, the maximum number of bytes that a connection may \
+            "sessionsWithoutLogin.maxBytes" "zookeeper.sessionsWithoutLogin.maxBytes" int(1024, 1 << 20), "163840" "bytes" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of bytes that a connection may \
                  send before it has authenticated. At most 1 MiB. The default is enough for two large \
                  Active Directory tickets.";
         CLOSE_EXPIRED_CREDENTIALS: bool =
-            "closeExpiredCredentials" "zookeeper.closeExpiredCredentials" BOOL, "false" "" WORKS, "Oxkeeper only. Close a client's connection within about a minute after its Kerberos ticket or \
+            "closeExpiredCredentials" "zookeeper.closeExpiredCredentials" BOOL, "false" "" WORKS, oxkeeper_only, reloadable, "Close a client's connection within about a minute after its Kerberos ticket or \
                  certificate has expired. The client authenticates again and keeps its session.";
         SESSION_SECRET_FILE: PathBuf =
-            "sessionSecret.file" "zookeeper.sessionSecret.file" PATH, "" "" WORKS, "Oxkeeper only. File with the secrets from which session passwords are derived, one on each \
+            "sessionSecret.file" "zookeeper.sessionSecret.file" PATH, "" "" WORKS, oxkeeper_only, reloadable, "File with the secrets from which session passwords are derived, one on each \
                  line. It must be the same on all members. See security.md before you change it.";
         KERBEROS_ALLOWED_REALMS: Vec<String> =
-            "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, "Realms whose principals may authenticate. The list must include the server's own realm. If \
+            "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, oxkeeper_only, "Realms whose principals may authenticate. The list must include the server's own realm. If \
                  unset, principals from every trusted realm may authenticate. In that case, a \
                  mapping rule that ignores the realm gives ids without a realm only to users of the default \
                  realm, the server's realm, and realms that another rule names.";

@@ -60,11 +60,24 @@ pub struct Key {
     pub area: Area,
     /// How far Oxkeeper supports the key.
     pub status: KeySupport,
+    /// Whether ZooKeeper lacks the key. No existing ZooKeeper deployment depends on such a key, so an invalid
+    /// value is an error.
+    pub(crate) is_oxkeeper_only: bool,
+    /// Whether a reload applies a new value, which `server::lifecycle::reload` has to implement.
+    pub(crate) is_reloadable: bool,
     /// The description shown to operators.
     pub doc: &'static str,
 }
 
 impl Key {
+    const fn oxkeeper_only(self) -> Key {
+        Key { is_oxkeeper_only: true, ..self }
+    }
+
+    const fn reloadable(self) -> Key {
+        Key { is_reloadable: true, ..self }
+    }
+
     /// Returns the identifier of the key: its zoo.cfg name if it has one, and otherwise its system property.
     pub(crate) const fn id(&self) -> &'static str {
         if self.name.is_empty() { self.property } else { self.name }
@@ -209,18 +222,26 @@ pub(crate) const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
 /// Defines one part of the table as `KEYS`. Entries have the form
 /// `name property kind, default unit status, doc;` and are grouped in `area => { ... }` blocks. An entry that
 /// is preceded by `HANDLE: Type =` also defines the constant `HANDLE`, a `TypedKey<Type>`.
+/// The marks `oxkeeper_only,` and `reloadable,` go before `doc`.
 macro_rules! table {
+    (@handle [] $entry:expr) => {};
+    (@handle [$handle:ident: $type:ty] $entry:expr) => {
+        pub const $handle: TypedKey<$type> = TypedKey::new(&$entry);
+    };
     ($($area:expr => {$(
         $($handle:ident: $type:ty =)?
-        $name:literal $property:literal $kind:expr, $default:literal $unit:literal $status:expr, $doc:literal;
+        $name:literal $property:literal $kind:expr, $default:literal $unit:literal $status:expr,
+        $($mark:ident,)* $doc:literal;
     )*})*) => {
         pub(super) const KEYS: &[Key] =
-            &[$($(entry!($area, $name, $property, $kind, $default, $unit, $status, $doc),)*)*];
+            &[$($(entry!($area, $name, $property, $kind, $default, $unit, $status, $doc)$(.$mark())*,)*)*];
 
-        $($($(
-            pub const $handle: TypedKey<$type> =
-                TypedKey::new(&entry!($area, $name, $property, $kind, $default, $unit, $status, $doc));
-        )?)*)*
+        $($(
+            table!(
+                @handle [$($handle: $type)?]
+                entry!($area, $name, $property, $kind, $default, $unit, $status, $doc)$(.$mark())*
+            );
+        )*)*
     };
 }
 use table;
@@ -236,6 +257,8 @@ macro_rules! entry {
             unit: $unit,
             area: $area,
             status: $status,
+            is_oxkeeper_only: false,
+            is_reloadable: false,
             doc: $doc,
         }
     };

@@ -17,10 +17,10 @@ table! {
         CLIENT_PORT_LISTEN_BACKLOG: i64 =
             "clientPortListenBacklog" "" from(-1), "-1" "connections" WORKS, "Listen backlog of the client port. -1 means 1024.";
         MAX_CLIENT_CNXNS: i64 =
-            "maxClientCnxns" "" ANY_INT, "60" "connections" WORKS, "Maximum number of connections from one IP address. 0 or less means unlimited. If the \
+            "maxClientCnxns" "" ANY_INT, "60" "connections" WORKS, reloadable, "Maximum number of connections from one IP address. 0 or less means unlimited. If the \
                  server is started without a configuration file, the default is 0.";
         MAX_CNXNS: i64 =
-            "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, "Maximum total number of connections per listener. 0 or less means unlimited.";
+            "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, reloadable, "Maximum total number of connections per listener. 0 or less means unlimited.";
         CLIENT_TCP_KEEP_ALIVE: bool =
             "clientTcpKeepAlive" "zookeeper.clientTcpKeepAlive" BOOL, "false" "" WORKS, "Enable TCP keepalive on client connections.";
         "serverCnxnFactory" "zookeeper.serverCnxnFactory" class(&["org.apache.zookeeper.server.NIOServerCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"]), "org.apache.zookeeper.server.NIOServerCnxnFactory" "" no_effect("a single network layer handles both plaintext and TLS connections"), "Selects ZooKeeper's network layer. In Oxkeeper both names select the built-in one.";
@@ -36,7 +36,7 @@ table! {
         "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getData replies.";
         "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getChildren replies.";
         FOUR_LETTER_WHITELIST: Vec<String> =
-            "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter commands to enable, or * for all of them. srvr and hlth are always enabled, and so is \
+            "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, reloadable, "Four-letter commands to enable, or * for all of them. srvr and hlth are always enabled, and so is \
                  isro if readonlymode.enabled is true.";
         JUTE_MAXBUFFER_EXTRASIZE: i64 =
             "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "Amount by which a transaction may exceed jute.maxbuffer. Larger writes are rejected, \

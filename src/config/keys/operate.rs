@@ -40,28 +40,28 @@ table! {
         ADMIN_RESTORE_ENABLED: bool =
             "admin.restore.enabled" "zookeeper.admin.restore.enabled" BOOL, "true" "" WORKS, "Enable the restore command.";
         ADMIN_AUTH_KERBEROS: bool =
-            "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). If \
+            "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, oxkeeper_only, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). If \
                  any admin.auth key is set, or if admin.serverAddress is not a loopback address, \
                  unauthenticated clients can read only health and metrics.";
         ADMIN_AUTH_KERBEROS_KEYTAB: PathBuf =
-            "admin.auth.kerberos.keytab" "zookeeper.admin.auth.kerberos.keytab" PATH, "" "" WORKS, "Keytab with the key of the HTTP service. If unset, the server's own keytab is used.";
+            "admin.auth.kerberos.keytab" "zookeeper.admin.auth.kerberos.keytab" PATH, "" "" WORKS, oxkeeper_only, "Keytab with the key of the HTTP service. If unset, the server's own keytab is used.";
         ADMIN_AUTH_KERBEROS_PRINCIPAL: String =
-            "admin.auth.kerberos.principal" "zookeeper.admin.auth.kerberos.principal" TEXT, "HTTP" "" WORKS, "The HTTP service's principal in that keytab. Give either a full principal, or only the \
+            "admin.auth.kerberos.principal" "zookeeper.admin.auth.kerberos.principal" TEXT, "HTTP" "" WORKS, oxkeeper_only, "The HTTP service's principal in that keytab. Give either a full principal, or only the \
                  service name to accept any key of that service.";
         ADMIN_AUTH_X509: bool =
-            "admin.auth.x509" "zookeeper.admin.auth.x509" BOOL, "false" "" WORKS, "Request a certificate from HTTPS clients, and use its subject as an identity of the x509 \
+            "admin.auth.x509" "zookeeper.admin.auth.x509" BOOL, "false" "" WORKS, oxkeeper_only, "Request a certificate from HTTPS clients, and use its subject as an identity of the x509 \
                  scheme. With admin.needClientAuth, the certificate is mandatory.";
         ADMIN_AUTH_DIGEST: bool =
-            "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Accept a user name and password (HTTP Basic, or ZooKeeper's digest scheme) over TLS or \
+            "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, oxkeeper_only, "Accept a user name and password (HTTP Basic, or ZooKeeper's digest scheme) over TLS or \
                  from the local machine.";
         ADMIN_AUTH_READ: Family =
-            "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "Grants read-only access to an identity, written as scheme:id, or to group:name. The id * matches every \
+            "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Grants read-only access to an identity, written as scheme:id, or to group:name. The id * matches every \
                  identity of the scheme, except for the digest scheme.";
         ADMIN_AUTH_OPERATE: Family =
-            "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
+            "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
                  connections, close sessions and transfer leadership.";
         ADMIN_AUTH_RESTORE: Family =
-            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an \
+            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Grants an \
                  identity the rights of admin.auth.operate and also lets it take and restore snapshots. \
                  Super users always have these rights. If none of the admin.auth.read, admin.auth.operate \
                  and admin.auth.restore keys is set, the ACL of / applies: a user who has all permissions \
@@ -81,13 +81,13 @@ table! {
         METRICS_PROVIDER_EXPORT_JVM_INFO: bool =
             "metricsProvider.exportJvmInfo" "" BOOL, "true" "" WORKS, "Also export process metrics.";
         METRICS_PROVIDER_JVM_ALIASES: bool =
-            "metricsProvider.jvmAliases" "" BOOL, "false" "" WORKS, "Also export the jvm_ series that existing ZooKeeper alert rules expect, with values \
+            "metricsProvider.jvmAliases" "" BOOL, "false" "" WORKS, oxkeeper_only, "Also export the jvm_ series that existing ZooKeeper alert rules expect, with values \
                  derived from process metrics.";
         SLOW_OPERATIONS_THRESHOLD_MS: i64 =
-            "slow.operations.thresholdMs" "zookeeper.slow.operations.thresholdMs" from(0), "1000" "ms" WORKS, "Requests that take longer than this are logged with their client and operation, counted, \
+            "slow.operations.thresholdMs" "zookeeper.slow.operations.thresholdMs" from(0), "1000" "ms" WORKS, oxkeeper_only, "Requests that take longer than this are logged with their client and operation, counted, \
                  and listed by the admin server. 0 disables this.";
         KERBEROS_KEYTAB_MAX_AGE_DAYS: i64 =
-            "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, "Age at which keys expire under the policy of your Kerberos realm. Metrics use this value \
+            "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, oxkeeper_only, "Age at which keys expire under the policy of your Kerberos realm. Metrics use this value \
                  to report the time until the keys in the keytab expire. 0 means unknown.";
         "metricsProvider.numWorkerThreads" "" ANY_INT, "1" "threads" SUMMARIES, "Number of threads that update ZooKeeper's Prometheus summaries.";
         "metricsProvider.maxQueueSize" "" from(1), "1000000" "tasks" SUMMARIES, "Queue size for updates of ZooKeeper's Prometheus summaries.";
@@ -126,50 +126,50 @@ table! {
         AUDIT_ENABLE: bool =
             "audit.enable" "zookeeper.audit.enable" BOOL, "false" "" WORKS, "Write an audit log of writes, authentications, sessions and every denied request.";
         AUDIT_LAYOUT: String =
-            "audit.layout" "zookeeper.audit.layout" word(&["java", "mrs", "json"]), "java" "" WORKS, "Format of audit records. `java` has ZooKeeper's tab-separated fields, `mrs` has the fields \
+            "audit.layout" "zookeeper.audit.layout" word(&["java", "mrs", "json"]), "java" "" WORKS, oxkeeper_only, "Format of audit records. `java` has ZooKeeper's tab-separated fields, `mrs` has the fields \
                  of FusionInsight MRS separated by question marks, and `json` is the most detailed.";
         AUDIT_FILE: PathBuf =
-            "audit.file" "zookeeper.audit.file" PATH, "" "" WORKS, "Path of the audit log file, whose records are hash-chained. If unset, records go to the \
+            "audit.file" "zookeeper.audit.file" PATH, "" "" WORKS, oxkeeper_only, "Path of the audit log file, whose records are hash-chained. If unset, records go to the \
                  server's log, as in ZooKeeper.";
         AUDIT_FILE_MAX_SIZE_MB: i64 =
-            "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, "Size at which the audit file is rotated. At most 4096.";
+            "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, oxkeeper_only, "Size at which the audit file is rotated. At most 4096.";
         AUDIT_FILE_MAX_COUNT: i64 =
-            "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, "Number of audit files to keep, including the current one. At most 10000. Older files are \
+            "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, oxkeeper_only, "Number of audit files to keep, including the current one. At most 10000. Older files are \
                  deleted. If one client floods the log, the records of other clients are copied to \
                  additional files before the oldest file is deleted. The maximum number of additional \
                  files is half of this value, plus one.";
         AUDIT_MIN_RETENTION_HOURS: i64 =
-            "audit.minRetentionHours" "zookeeper.audit.minRetentionHours" int(0, 100_000), "1" "hours" WORKS, "Time that the audit files should cover. If rotation deletes younger records, the server \
+            "audit.minRetentionHours" "zookeeper.audit.minRetentionHours" int(0, 100_000), "1" "hours" WORKS, oxkeeper_only, "Time that the audit files should cover. If rotation deletes younger records, the server \
                  reports the problem `audit_dropped_early`. 0 disables this. At most 100000.";
         AUDIT_WHEN_FLOODED: String =
-            "audit.whenFlooded" "zookeeper.audit.whenFlooded" word(&["warn", "throttle"]), "warn" "" WORKS, "What happens to a client that would fill the audit files within audit.minRetentionHours. \
+            "audit.whenFlooded" "zookeeper.audit.whenFlooded" word(&["warn", "throttle"]), "warn" "" WORKS, oxkeeper_only, "What happens to a client that would fill the audit files within audit.minRetentionHours. \
                  `warn` lets it proceed. `throttle` delays its requests, and refuses a multi that is too \
                  large for its share of the files.";
         AUDIT_WHEN_FULL: String =
-            "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "What happens when too many audit records are waiting to be written. `block` makes requests \
+            "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, oxkeeper_only, "What happens when too many audit records are waiting to be written. `block` makes requests \
                  wait, and `drop` discards records and counts them. With audit.required, requests always \
                  wait.";
         AUDIT_REQUIRED: bool =
-            "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "Do not execute a write or an administrative action, or send a reply, until its audit \
+            "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, oxkeeper_only, "Do not execute a write or an administrative action, or send a reply, until its audit \
                  record is on disk. The server serves no requests while the audit file cannot be written, \
                  and must be restarted after a failed sync. Requires audit.enable and audit.file.";
         SECRETS_STRICT_PERMISSIONS: bool =
-            "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "\
+            "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, oxkeeper_only, "\
                  Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a key \
                  store) is world-readable. A group-readable file also prevents startup, but only if the user \
                  that runs the server owns it.";
         PROCESS_CORE_DUMPS: bool =
-            "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, "Allow core dumps and debuggers, which can expose secrets. Also print panic messages, which \
+            "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, oxkeeper_only, "Allow core dumps and debuggers, which can expose secrets. Also print panic messages, which \
                  may contain data.";
         MEMORY_MAX_DATA_MB: i64 =
-            "memory.maxDataMb" "zookeeper.memory.maxDataMb" int(-1, i32::MAX as i64), "-1" "MiB" WORKS, "Oxkeeper only. The memory that znodes may take before writes that add data are refused. -1 \
+            "memory.maxDataMb" "zookeeper.memory.maxDataMb" int(-1, i32::MAX as i64), "-1" "MiB" WORKS, oxkeeper_only, reloadable, "The memory that znodes may take before writes that add data are refused. -1 \
                  derives it from the memory limit of the process, and 0 means no limit, also for watches.";
         RESCUE_SOCKET: PathBuf =
-            "rescue.socket" "zookeeper.rescue.socket" PATH, "" "" WORKS, "Path of a local socket through which root can give a session super user rights for a few \
+            "rescue.socket" "zookeeper.rescue.socket" PATH, "" "" WORKS, oxkeeper_only, "Path of a local socket through which root can give a session super user rights for a few \
                  minutes (oxkeeper rescue), transfer leadership (oxkeeper transfer) or promote a second \
                  site (oxkeeper promote). If unset, no socket is created.";
         SYSTEMD_READY_WHEN: String =
-            "systemd.readyWhen" "zookeeper.systemd.readyWhen" word(&["started", "quorum"]), "started" "" WORKS, "When an ensemble member notifies systemd that it is ready. With `started`, it does so as \
+            "systemd.readyWhen" "zookeeper.systemd.readyWhen" word(&["started", "quorum"]), "started" "" WORKS, oxkeeper_only, "When an ensemble member notifies systemd that it is ready. With `started`, it does so as \
                  soon as it takes part in the ensemble. With `quorum`, it waits until it serves clients.";
         "audit.impl.class" "zookeeper.audit.impl.class" class(&["org.apache.zookeeper.audit.Slf4jAuditLogger"]), "org.apache.zookeeper.audit.Slf4jAuditLogger" "" no_effect("the audit logger is built in"), "Java class that writes the audit log.";
     }

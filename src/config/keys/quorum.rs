@@ -50,24 +50,24 @@ table! {
             "leader.maxTimeToWaitForEpoch" "zookeeper.leader.maxTimeToWaitForEpoch" ANY_INT, "-1" "ms" WORKS, "After waiting this long for a quorum, a new leader gives up as soon as a server that voted \
                  for it starts another election. With -1, only initLimit applies.";
         ELECTION_HOLD_MS: i64 =
-            "electionHoldMs" "zookeeper.electionHoldMs" from(0), "5000" "ms" WORKS, "Oxkeeper only. How long a member keeps client connections open while it has no leader, up \
+            "electionHoldMs" "zookeeper.electionHoldMs" from(0), "5000" "ms" WORKS, oxkeeper_only, "How long a member keeps client connections open while it has no leader, up \
                  to two thirds of each connection's session timeout. With 0 they are closed immediately, as \
                  in ZooKeeper.";
         PEER_SILENCE_MS: i64 =
-            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, "A new election starts if \
+            "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, oxkeeper_only, "A new election starts if \
                  a quorum of voters that can reach each other has heard nothing from an Oxkeeper leader for \
                  this long. The effective minimum is 400. This also limits how long \
                  an elected leader's disk may stall. With 0, only syncLimit and initLimit apply. Members \
                  that run ZooKeeper are always subject to those two limits only.";
         EMPTY_MEMBER_WAIT: i64 =
-            "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, "How long a member without data waits for unresponsive voters before it votes to form a \
+            "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, oxkeeper_only, "How long a member without data waits for unresponsive voters before it votes to form a \
                  new, empty ensemble. -1 means initLimit ticks. The member does not wait if all voters \
                  respond, or if selfRepair is false.";
         SHUTDOWN_DRAIN_MS: i64 =
-            "shutdownDrainMs" "zookeeper.shutdownDrainMs" int(0, crate::limits::DRAIN_MAX_MS as i64), "5000" "ms" WORKS, "Oxkeeper only. At shutdown, a member closes its client connections gradually over at most \
+            "shutdownDrainMs" "zookeeper.shutdownDrainMs" int(0, crate::limits::DRAIN_MAX_MS as i64), "5000" "ms" WORKS, oxkeeper_only, "At shutdown, a member closes its client connections gradually over at most \
                  this period. 0 closes them all at once.";
         LEADER_EPOCH_END: i64 =
-            "leader.epochEnd" "zookeeper.leader.epochEnd" long(100), "4294967295" "transactions" WORKS, "Oxkeeper only. The value of the zxid counter at which the leader steps down so that a new \
+            "leader.epochEnd" "zookeeper.leader.epochEnd" long(100), "4294967295" "transactions" WORKS, oxkeeper_only, "The value of the zxid counter at which the leader steps down so that a new \
                  epoch begins. Lower it only to rehearse a counter rollover in a test ensemble.";
         LEADER_MAX_CONCURRENT_SNAP_SYNCS: i64 =
             "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Observers must wait to synchronize while this many snapshot transfers are in progress.";
@@ -80,7 +80,7 @@ table! {
         LEADER_SERVES: bool =
             "leaderServes" "zookeeper.leaderServes" YES_NO, "yes" "" WORKS, "With `no`, the leader does not accept client connections.";
         LINEARIZABLE_SYNC: bool =
-            "linearizableSync" "zookeeper.linearizableSync" BOOL, "true" "" WORKS, "Oxkeeper only. The leader answers a sync only after a quorum has confirmed that it is \
+            "linearizableSync" "zookeeper.linearizableSync" BOOL, "true" "" WORKS, oxkeeper_only, "The leader answers a sync only after a quorum has confirmed that it is \
                  still the leader, so a read after a sync is linearizable. This costs one round of pings \
                  and no disk write. With false, a deposed leader can answer a sync, as in ZooKeeper.";
         LEADER_CONNECT_DELAY_DURING_RETRY_MS: i64 =
@@ -113,10 +113,10 @@ table! {
             "observerMasterPort" "" int(i32::MIN as i64, 65_535), "0" "port" WORKS, "Port on which followers serve observers on behalf of the leader. It must be the same on \
                  all servers. 0 disables this.";
         SECOND_SITE_SERVERS: Vec<String> =
-            "secondSite.servers" "zookeeper.secondSite.servers" LIST, "" "" WORKS, "Oxkeeper only. Ids of the observers that `oxkeeper promote` turns into the voters. The \
+            "secondSite.servers" "zookeeper.secondSite.servers" LIST, "" "" WORKS, oxkeeper_only, "Ids of the observers that `oxkeeper promote` turns into the voters. The \
                  list must be the same on all servers. See second-site.md.";
         SECOND_SITE_BANDWIDTH: i64 =
-            "secondSite.bandwidth" "zookeeper.secondSite.bandwidth" from(0), "0" "Mbit/s" WORKS, "Oxkeeper only. Maximum combined rate at which the leader sends data to the members of the \
+            "secondSite.bandwidth" "zookeeper.secondSite.bandwidth" from(0), "0" "Mbit/s" WORKS, oxkeeper_only, "Maximum combined rate at which the leader sends data to the members of the \
                  standby site (the site that is not currently voting). 0 means unlimited.";
         SYNC_ENABLED: bool =
             "syncEnabled" "zookeeper.observer.syncEnabled" BOOL, "true" "" no_effect("an observer always writes its data to disk, so that it does not have to fetch everything \
@@ -160,7 +160,7 @@ table! {
             "quorum.auth.kerberos.servicePrincipal" "" TEXT, "zkquorum/localhost" "" WORKS, "Kerberos service principal of the other servers. `_HOST` is replaced with each server's \
                  host name.";
         QUORUM_AUTH_ALLOWED_PRINCIPALS: Vec<String> =
-            "quorum.auth.allowedPrincipals" "" LIST, "" "" WORKS, "Full principals that may join the ensemble as servers. If unset, a principal may join if \
+            "quorum.auth.allowedPrincipals" "" LIST, "" "" WORKS, oxkeeper_only, "Full principals that may join the ensemble as servers. If unset, a principal may join if \
                  its host appears in a server line and its name and realm match this server's learner \
                  principal (or its service principal, if there is no learner principal).";
         "quorum.cnxn.threads.size" "" ANY_INT, "20" "threads" no_effect("handshakes run as asynchronous tasks and need no threads of their own"), "Number of threads for handshakes between servers.";

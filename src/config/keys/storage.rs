@@ -35,7 +35,7 @@ table! {
             "db.autocreate" "zookeeper.db.autocreate" BOOL, "true" "" WORKS, "Treat an empty data directory as a valid, empty database. With false, an empty data \
                  directory is valid only if a file named initialize exists.";
         SELF_REPAIR: bool =
-            "selfRepair" "zookeeper.selfRepair" BOOL, "true" "" WORKS, "If an ensemble member's files are damaged or lost, the member fetches all data again from \
+            "selfRepair" "zookeeper.selfRepair" BOOL, "true" "" WORKS, oxkeeper_only, "If an ensemble member's files are damaged or lost, the member fetches all data again from \
                  the leader and does not vote until it has finished. This repair requires that the other \
                  members form a quorum without it. If they do not, or if this key is false, there is no \
                  repair. As in ZooKeeper, a member with damaged files then refuses to start, and a member \

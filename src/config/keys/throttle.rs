@@ -8,7 +8,7 @@ const FRACTION: ConfigValueKind = ConfigValueKind::Float(0.0, 1.0);
 table! {
     Area::Throttling => {
         GLOBAL_OUTSTANDING_LIMIT: i64 =
-            "globalOutstandingLimit" "zookeeper.globalOutstandingLimit" from(1), "1000" "requests" WORKS, "When more requests than this are in progress, the server stops reading from connections \
+            "globalOutstandingLimit" "zookeeper.globalOutstandingLimit" from(1), "1000" "requests" WORKS, reloadable, "When more requests than this are in progress, the server stops reading from connections \
                  that already have pending requests. In an ensemble of n > 2 voters, the limit is divided \
                  by n - 1.";
         FLUSH_DELAY: i64 =
@@ -63,11 +63,11 @@ table! {
         CONNECTION_THROTTLE_RENEW_SESSION_WEIGHT: i64 =
             "connection_throttle_renew_session_weight" "zookeeper.connection_throttle_renew_session_weight" from(1), "2" "tokens" WORKS, "Token cost of renewing a session. It is never less than the cost of a local session.";
         LIMITS: Family =
-            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, "Limits the resources that a client or a subtree may use. For example, \
+            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Limits the resources that a client or a subtree may use. For example, \
                  limit.batch.who=sasl:batch with limit.batch.writes=100 allows that principal 100 writes \
                  per second. See fair-share.md.";
         COMPATIBLE_ERROR_CODES: bool =
-            "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, "Oxkeeper only. Replace error codes that Java clients before 3.7 or kazoo before 2.11 do \
+            "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, oxkeeper_only, "Replace error codes that Java clients before 3.7 or kazoo before 2.11 do \
                  not recognize. See fair-share.md.";
         "commitProcessor.numWorkerThreads" "zookeeper.commitProcessor.numWorkerThreads" ANY_INT, "= the number of cores" "threads" NO_COMMIT_WORKERS, "Number of worker threads in ZooKeeper's commit processor.";
         "commitProcessor.maxReadBatchSize" "zookeeper.commitProcessor.maxReadBatchSize" ANY_INT, "-1" "reads" no_effect("reads never wait for the commits of other sessions"), "Maximum number of reads per batch in ZooKeeper's commit processor.";

@@ -240,6 +240,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
+                oxkeeper_only,
                 "Additional DNS names and IP addresses to accept in the certificate of a connecting peer \
                  when clientHostnameVerification is enabled. You do not need to list a client's own address, \
                  or the hosts in the server lines for connections between servers. Between servers, the \
@@ -274,6 +275,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
+                oxkeeper_only,
                 "Files that hold certificate revocation lists, in PEM or DER format. Setting this key \
                  enables the revocation check."
             ),
@@ -314,17 +316,11 @@ macro_rules! side {
 }
 
 macro_rules! row {
-    ($area:expr, $p:literal, $name:literal, $kind:expr, $default:literal, $unit:literal, $status:expr, $doc:literal) => {
-        TypedKey::new(&Key {
-            name: concat!($p, $name),
-            property: concat!("zookeeper.", $p, $name),
-            kind: $kind,
-            default: $default,
-            unit: $unit,
-            area: $area,
-            status: $status,
-            doc: $doc,
-        })
+    ($area:expr, $p:literal, $name:literal, $kind:expr, $default:literal, $unit:literal, $status:expr, $($mark:ident,)* $doc:literal) => {
+        TypedKey::new(
+            &entry!($area, concat!($p, $name), concat!("zookeeper.", $p, $name), $kind, $default, $unit, $status, $doc)
+                $(.$mark())*
+        )
     };
 }
 

@@ -28,25 +28,6 @@ use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
-/// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub(crate) const RELOADABLE_KEYS: [&str; 15] = [
-    keys::ACCESS.id(),
-    keys::ADMIN_AUTH_OPERATE.id(),
-    keys::ADMIN_AUTH_READ.id(),
-    keys::ADMIN_AUTH_RESTORE.id(),
-    keys::CLOSE_EXPIRED_CREDENTIALS.id(),
-    keys::EXTRA_SUPER_USERS.id(),
-    keys::FOUR_LETTER_WHITELIST.id(),
-    keys::GLOBAL_OUTSTANDING_LIMIT.id(),
-    keys::LIMITS.id(),
-    keys::MAX_CLIENT_CNXNS.id(),
-    keys::MAX_CNXNS.id(),
-    keys::MEMORY_MAX_DATA_MB.id(),
-    keys::POLICIES.id(),
-    keys::SESSION_SECRET_FILE.id(),
-    keys::SUPER_USER.id(),
-];
-
 /// The result of rereading the configuration.
 #[derive(Debug)]
 pub(crate) struct ReloadedConfig {
@@ -139,7 +120,7 @@ impl Reloader {
         }
     }
 
-    /// Applies the settings in [`RELOADABLE_KEYS`].
+    /// Applies the settings whose keys are declared `reloadable`.
     fn apply_settings(&self, settings: &Settings) {
         self.state.listeners().apply_settings(settings);
         self.monitor.apply_settings(settings);
@@ -161,7 +142,7 @@ impl Reloader {
 }
 
 fn is_reloadable(key: &str) -> bool {
-    by_name(key).is_some_and(|row| RELOADABLE_KEYS.contains(&row.id()))
+    by_name(key).is_some_and(|row| row.is_reloadable)
 }
 
 /// The keys that a reload has found changed.
@@ -187,9 +168,10 @@ mod tests {
 
     #[test]
     fn every_reloadable_key_is_a_supported_key() {
-        for name in RELOADABLE_KEYS {
-            let key = keys::by_name(name).expect(name);
-            assert_eq!((key.id(), key.status), (name, keys::KeySupport::Works));
+        for key in keys::all().filter(|key| key.is_reloadable) {
+            assert_eq!(key.status, keys::KeySupport::Works, "{}", key.id());
         }
+        assert!(is_reloadable("maxCnxns") && is_reloadable("superUser.a"));
+        assert!(!is_reloadable("tickTime") && !is_reloadable("unknown"));
     }
 }
