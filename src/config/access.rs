@@ -8,7 +8,6 @@ use super::finding::{Findings, clip};
 use super::identity::without_hash;
 use super::keys;
 use super::parsed_values::ParsedValues;
-use super::rules::location_of_name;
 use super::selector::{Selector, SelectorError};
 use crate::types::path::{self, PathError};
 use crate::types::perms;
@@ -292,6 +291,6 @@ pub(super) fn read(given: &ParsedValues) -> AccessSettings {
 
 pub(super) fn check(given: &ParsedValues, findings: &mut Findings) {
     for (key, error) in AccessSettings::parse(lines(given)).1 {
-        findings.error(&location_of_name(given, &key), &key, error.to_string(), error.remedy());
+        findings.error(&given.location_of_name(&key), &key, error.to_string(), error.remedy());
     }
 }

@@ -13,7 +13,6 @@ use super::finding::{Findings, clip};
 use super::identity::{ConfiguredId, without_hash};
 use super::keys;
 use super::parsed_values::ParsedValues;
-use super::rules::location_of_name;
 use super::selector::Selector;
 use crate::limits::FAIR_SHARE_LIMITS;
 
@@ -91,7 +90,7 @@ pub(super) fn read(given: &ParsedValues) -> Vec<Limit> {
 /// Adds an error to `findings` for each invalid limit.
 pub(super) fn check(given: &ParsedValues, findings: &mut Findings) {
     for fault in parse(given).1 {
-        findings.error(&location_of_name(given, &fault.key), &fault.key, fault.message, fault.remedy);
+        findings.error(&given.location_of_name(&fault.key), &fault.key, fault.message, fault.remedy);
     }
 }
 

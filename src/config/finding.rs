@@ -76,6 +76,11 @@ impl ConfigLocation {
         ConfigLocation { source: source.to_owned(), line: Some(line) }
     }
 
+    /// Refers to the configuration in general, for example because a key is not set anywhere.
+    pub(crate) fn unspecified() -> Self {
+        ConfigLocation::whole("configuration")
+    }
+
     /// Refers to a whole source, without a line number.
     pub(crate) fn whole(source: &str) -> Self {
         ConfigLocation { source: source.to_owned(), line: None }

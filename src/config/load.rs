@@ -432,7 +432,7 @@ impl ConfigLoader<'_> {
     fn load_jaas(&mut self, collected: &CollectedSettings, settings: &mut Settings) {
         let key = keys::JAAS_CONFIG;
         let Some(path) = &settings.auth.login_config else { return };
-        let named = self.given.location(key).cloned().unwrap_or_default();
+        let named = self.given.location_of(key);
         let findings = &mut self.out.findings;
         let bytes = match self.files.read(path, CONFIG_MAX_BYTES) {
             Ok(Some(bytes)) => bytes,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::finding::ConfigLocation;
+use super::finding::{ConfigLocation, Findings};
 use super::keys::{Family, TypedKey};
 use super::secret::Secret;
 use super::values::{ConfigValue, default_of};
@@ -30,14 +30,14 @@ impl ParsedValues {
         self.values.contains_key(key.id())
     }
 
-    /// Returns where the key was set.
-    pub(crate) fn location<T>(&self, key: TypedKey<T>) -> Option<&ConfigLocation> {
+    /// Returns where the key was set, or [`ConfigLocation::unspecified`] if it was not.
+    pub(crate) fn location_of<T>(&self, key: TypedKey<T>) -> ConfigLocation {
         self.location_of_name(key.id())
     }
 
     /// Returns where the operator set `name`, which may be one key of a family, such as `server.1`.
-    pub(super) fn location_of_name(&self, name: &str) -> Option<&ConfigLocation> {
-        self.values.get(name).map(|(_, location)| location)
+    pub(super) fn location_of_name(&self, name: &str) -> ConfigLocation {
+        self.values.get(name).map_or_else(ConfigLocation::unspecified, |(_, location)| location.clone())
     }
 
     /// Iterates over the text values whose keys start with the prefix of `family`. Each item is the rest of
@@ -150,5 +150,29 @@ impl ParsedValues {
     pub(crate) fn list(&self, key: TypedKey<Vec<String>>) -> Vec<String> {
         let text = self.stored_text(key).unwrap_or_default();
         text.split(',').map(str::trim).filter(|t| !t.is_empty()).map(str::to_owned).collect()
+    }
+}
+
+impl Findings {
+    /// Adds an error about `key`, at the line that sets it.
+    pub(super) fn error_for<T>(
+        &mut self,
+        given: &ParsedValues,
+        key: TypedKey<T>,
+        what: impl Into<String>,
+        remedy: impl Into<String>,
+    ) {
+        self.error(&given.location_of(key), key.id(), what, remedy);
+    }
+
+    /// Adds a warning about `key`, at the line that sets it.
+    pub(super) fn warn_for<T>(
+        &mut self,
+        given: &ParsedValues,
+        key: TypedKey<T>,
+        what: impl Into<String>,
+        remedy: impl Into<String>,
+    ) {
+        self.warn(&given.location_of(key), key.id(), what, remedy);
     }
 }

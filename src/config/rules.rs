@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::finding::{ConfigLocation, Findings, clip};
 use super::jaas::{Jaas, LoginModuleKind};
-use super::keys::{self, ConfigValueKind, TypedKey};
+use super::keys::{self, ConfigValueKind};
 use super::parsed_values::ParsedValues;
 use super::quorum::MemberKind;
 use super::settings::{AuthSettings, FOUR_LETTER_WORDS, Settings};
@@ -33,38 +33,14 @@ pub(crate) fn check_all(given: &ParsedValues, settings: &mut Settings, findings:
     super::tls_rules::check(given, settings, findings);
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
         let what = "neither clientPort nor secureClientPort is set, so no client can connect";
-        findings.warn(
-            &location_of(given, keys::CLIENT_PORT),
-            keys::CLIENT_PORT.id(),
-            what,
-            "add clientPort=2181",
-        );
+        findings.warn_for(given, keys::CLIENT_PORT, what, "add clientPort=2181");
     }
-}
-
-/// Returns where a key was set, or the generic location `configuration` if it was not set.
-pub(super) fn location_of<T>(given: &ParsedValues, key: TypedKey<T>) -> ConfigLocation {
-    location_or_generic(given.location(key))
-}
-
-/// Like [`location_of`], but for one key of a family. `name` is the full key, such as `server.1`.
-pub(super) fn location_of_name(given: &ParsedValues, name: &str) -> ConfigLocation {
-    location_or_generic(given.location_of_name(name))
-}
-
-fn location_or_generic(location: Option<&ConfigLocation>) -> ConfigLocation {
-    location.cloned().unwrap_or_else(|| ConfigLocation::whole("configuration"))
 }
 
 fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     if !given.has(keys::DATA_DIR) {
         let remedy = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
-        findings.error(
-            &location_of(given, keys::DATA_DIR),
-            keys::DATA_DIR.id(),
-            "this required key is not set",
-            remedy,
-        );
+        findings.error_for(given, keys::DATA_DIR, "this required key is not set", remedy);
     }
     for key in [keys::DATA_DIR, keys::DATA_LOG_DIR] {
         let Some(path) = given.path(key) else { continue };
@@ -76,9 +52,9 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
                 "{} is a relative path, so it depends on the server's working directory",
                 path.display()
             );
-            findings.warn(
-                &location_of(given, key),
-                key.id(),
+            findings.warn_for(
+                given,
+                key,
                 what,
                 "use an absolute path, or prefix it with ./ if this is intended",
             );
@@ -95,26 +71,16 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
             "minSessionTimeout {} is larger than maxSessionTimeout {}",
             s.min_session_timeout, s.max_session_timeout
         );
-        findings.error(&location_of(given, key), key.id(), what, "lower the minimum or raise the maximum");
+        findings.error_for(given, key, what, "lower the minimum or raise the maximum");
     }
     if settings.auth.skip_acl {
         let what = "ACL checks are disabled, so every client can read and modify every znode";
-        findings.warn(
-            &location_of(given, keys::SKIP_ACL),
-            keys::SKIP_ACL.id(),
-            what,
-            "remove this setting once the ACLs are repaired",
-        );
+        findings.warn_for(given, keys::SKIP_ACL, what, "remove this setting once the ACLs are repaired");
     }
     if !settings.storage.force_sync {
         let what =
             "the transaction log is not synced to disk, so a power failure can lose acknowledged writes";
-        findings.warn(
-            &location_of(given, keys::FORCE_SYNC),
-            keys::FORCE_SYNC.id(),
-            what,
-            "remove this setting",
-        );
+        findings.warn_for(given, keys::FORCE_SYNC, what, "remove this setting");
     }
 }
 
@@ -125,12 +91,7 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
     ] {
         if given.has(address) && !given.has(port) {
             let what = format!("this key is set, but {port} is not");
-            findings.error(
-                &location_of(given, address),
-                address.id(),
-                what,
-                format!("set {port} as well, or remove this key"),
-            );
+            findings.error_for(given, address, what, format!("set {port} as well, or remove this key"));
         }
     }
     let client = &mut settings.client;
@@ -140,23 +101,13 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
         let key = keys::CLIENT_PORT_UNIFICATION;
         let what = "no key store is configured, so the client port accepts only plaintext connections, as in \
              ZooKeeper";
-        findings.warn(
-            &location_of(given, key),
-            key.id(),
-            what,
-            "set ssl.keyStore.location, or remove this setting",
-        );
+        findings.warn_for(given, key, what, "set ssl.keyStore.location, or remove this setting");
     }
     // Port 0 selects any free port, so it may be used for both listeners.
     let same_port = client.client_port.is_some_and(|p| p != 0 && Some(p) == client.secure_client_port);
     if same_port && client.client_port_address == client.secure_client_port_address {
         let what = "the secure client port is the same as clientPort";
-        findings.error(
-            &location_of(given, keys::SECURE_CLIENT_PORT),
-            keys::SECURE_CLIENT_PORT.id(),
-            what,
-            "use two different ports",
-        );
+        findings.error_for(given, keys::SECURE_CLIENT_PORT, what, "use two different ports");
     }
 }
 
@@ -166,12 +117,7 @@ fn check_four_letter_words(given: &ParsedValues, findings: &mut Findings) {
     let known = |word: &&String| *word == "*" || FOUR_LETTER_WORDS.contains(&word.as_str());
     for word in given.list(key).iter().filter(|word| !known(word)) {
         let what = format!("{} is not a known four-letter command", clip(word));
-        findings.warn(
-            &location_of(given, key),
-            key.id(),
-            what,
-            "list commands separated by commas, such as srvr,mntr",
-        );
+        findings.warn_for(given, key, what, "list commands separated by commas, such as srvr,mntr");
     }
 }
 
@@ -180,9 +126,7 @@ fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Finding
     let audit = &settings.audit;
     let can_retain = audit.enable && audit.file.is_some() && audit.file_max_count > 1;
     if audit.throttle_floods && !(can_retain && audit.min_retention_hours > 0) {
-        findings.error(
-            &location_of(given, keys::AUDIT_WHEN_FLOODED),
-            keys::AUDIT_WHEN_FLOODED.id(),
+        findings.error_for(given, keys::AUDIT_WHEN_FLOODED,
             "throttling cannot preserve any audit records with these settings",
             "set audit.enable=true, audit.file, audit.file.maxCount above 1 and audit.minRetentionHours above 0",
         );
@@ -195,9 +139,9 @@ fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Finding
     };
     if audit.required {
         let what = format!("this key is true, but {missing} is not set");
-        findings.error(
-            &location_of(given, key),
-            key.id(),
+        findings.error_for(
+            given,
+            key,
             what,
             "set audit.enable=true and audit.file=<path>, or remove this key",
         );
@@ -216,21 +160,16 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         } else {
             let what = format!("no authentication provider is registered for {}", auth.ssl_auth_provider);
             let remedy = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
-            findings.error(
-                &location_of(given, keys::SSL_AUTH_PROVIDER),
-                keys::SSL_AUTH_PROVIDER.id(),
-                what,
-                remedy,
-            );
+            findings.error_for(given, keys::SSL_AUTH_PROVIDER, what, remedy);
         }
     }
     check_enforced(given, auth, findings);
     check_required_login(given, auth, findings);
     if auth.super_digest.as_ref().is_some_and(|d| !d.reveal().contains(':')) {
         let key = keys::DIGEST_AUTH_SUPER_DIGEST;
-        findings.warn(
-            &location_of(given, key),
-            key.id(),
+        findings.warn_for(
+            given,
+            key,
             "the value is not of the form user:base64, so no client can match it",
             "use the form user:base64",
         );
@@ -258,7 +197,7 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     ] {
         if on && !there {
             let what = format!("this key is true, but {needs} is false");
-            findings.error(&location_of(given, key), key.id(), what, format!("set {needs}=true as well"));
+            findings.error_for(given, key, what, format!("set {needs}=true as well"));
         }
     }
 }
@@ -275,9 +214,9 @@ fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mu
     if auth.login_config.is_none() && auth.kerberos_keytab.is_none() {
         let remedy = "set java.security.auth.login.config to a JAAS file with a Server section, or set \
              kerberos.keytab";
-        findings.error(
-            &location_of(given, required),
-            required.id(),
+        findings.error_for(
+            given,
+            required,
             "clients must authenticate with SASL, but the server has no SASL credentials",
             remedy,
         );
@@ -286,7 +225,7 @@ fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mu
         let key = keys::ALLOW_SASL_FAILED_CLIENTS;
         let what =
             format!("this setting has no effect, because {required} requires every client to authenticate");
-        findings.warn(&location_of(given, key), key.id(), what, "remove one of the two");
+        findings.warn_for(given, key, what, "remove one of the two");
     }
 }
 
@@ -299,12 +238,7 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
     if auth.enforce_auth_schemes.is_empty() {
         let key = keys::ENFORCE_AUTH_ENABLED;
         let remedy = "add enforce.auth.schemes with at least one scheme, such as sasl";
-        findings.error(
-            &location_of(given, key),
-            key.id(),
-            "this key is true, but enforce.auth.schemes is not set",
-            remedy,
-        );
+        findings.error_for(given, key, "this key is true, but enforce.auth.schemes is not set", remedy);
     }
     let has = |class: &str| auth.auth_providers.values().any(|c| c.ends_with(class));
     for scheme in &auth.enforce_auth_schemes {
@@ -320,12 +254,7 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
         if !there {
             let key = keys::ENFORCE_AUTH_SCHEMES;
             let what = format!("no authentication provider is registered for the scheme {}", clip(scheme));
-            findings.error(
-                &location_of(given, key),
-                key.id(),
-                what,
-                "register one with authProvider.<n>, or remove the scheme",
-            );
+            findings.error_for(given, key, what, "register one with authProvider.<n>, or remove the scheme");
         }
     }
 }
@@ -343,12 +272,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     match voters {
         0 if !quorum.standalone_enabled => {
             let what = "standaloneEnabled is false, but no voting server is configured";
-            findings.error(
-                &location_of(given, keys::STANDALONE_ENABLED),
-                keys::STANDALONE_ENABLED.id(),
-                what,
-                "add a server line",
-            );
+            findings.error_for(given, keys::STANDALONE_ENABLED, what, "add a server line");
         }
         0 | 1 if observers > 0 && (voters == 0 || quorum.standalone_enabled) => {
             findings.error(
@@ -386,7 +310,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         [(keys::INIT_LIMIT, quorum.init_limit, 10), (keys::SYNC_LIMIT, quorum.sync_limit, 5)]
     {
         if limit == 0 {
-            let location = if given.has(key) { location_of(given, key) } else { location.clone() };
+            let location = if given.has(key) { given.location_of(key) } else { location.clone() };
             findings.error(
                 &location,
                 key.id(),
@@ -414,7 +338,7 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         Some(id) if settings.tree.extended_types_enabled && id > 254 => {
             let key = keys::EXTENDED_TYPES_ENABLED;
             let what = format!("server id {id} is too large for TTL nodes");
-            findings.error(&location_of(given, key), key.id(), what, "use an id of at most 254");
+            findings.error_for(given, key, what, "use an id of at most 254");
         }
         Some(_) => {}
     }
@@ -424,8 +348,8 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
 fn members_location(given: &ParsedValues) -> ConfigLocation {
     let prefix = keys::SERVER_LINES.prefix();
     match given.family(keys::SERVER_LINES).next() {
-        Some((id, _)) => location_of_name(given, &format!("{prefix}{id}")),
-        None => location_or_generic(None),
+        Some((id, _)) => given.location_of_name(&format!("{prefix}{id}")),
+        None => ConfigLocation::unspecified(),
     }
 }
 
@@ -437,9 +361,9 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
     let role = own.as_ref().map_or(MemberKind::Participant, |m| m.role);
     if given.has(keys::PEER_TYPE) && settings.quorum.peer_type != role {
         let what = format!("this server's role in the server list is {role}, which overrides this key");
-        findings.warn(
-            &location_of(given, keys::PEER_TYPE),
-            keys::PEER_TYPE.id(),
+        findings.warn_for(
+            given,
+            keys::PEER_TYPE,
             what,
             "remove this key, or change the role in the server line",
         );
@@ -455,13 +379,11 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
         let host = settings.client.client_port_address.as_deref();
         let key = keys::CLIENT_PORT_ADDRESS;
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
-            _ if port != listed.port => {
-                findings.error(&location_of(given, keys::CLIENT_PORT), keys::CLIENT_PORT.id(), what, remedy)
-            }
+            _ if port != listed.port => findings.error_for(given, keys::CLIENT_PORT, what, remedy),
             Some(host) if may_be_same_host(host, &listed.host) => {
-                findings.warn(
-                    &location_of(given, key),
-                    key.id(),
+                findings.warn_for(
+                    given,
+                    key,
                     format!(
                         "the client address {} from server.{id} is used instead of this value",
                         listed.host
@@ -469,7 +391,7 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
                     remedy,
                 );
             }
-            Some(_) => findings.error(&location_of(given, key), key.id(), what, remedy),
+            Some(_) => findings.error_for(given, key, what, remedy),
             None => {}
         }
     }

@@ -10,7 +10,6 @@ use super::finding::{Findings, clip};
 use super::keys;
 use super::parsed_values::ParsedValues;
 use super::quorum::{Ensemble, MemberKind};
-use super::rules::location_of;
 use super::settings::QuorumSettings;
 
 impl Ensemble {
@@ -27,14 +26,13 @@ impl Ensemble {
 }
 
 pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mut Findings) {
-    let location = location_of(given, keys::SECOND_SITE_SERVERS);
     let words = given.list(keys::SECOND_SITE_SERVERS);
     if words.is_empty() {
         if given.has(keys::SECOND_SITE_BANDWIDTH) {
             let remedy = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
-            findings.warn(
-                &location_of(given, keys::SECOND_SITE_BANDWIDTH),
-                keys::SECOND_SITE_BANDWIDTH.id(),
+            findings.warn_for(
+                given,
+                keys::SECOND_SITE_BANDWIDTH,
                 "this key has no effect, because no second site is configured",
                 remedy,
             );
@@ -54,7 +52,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
                 "list server ids separated by commas, such as 4,5,6",
             ),
         };
-        findings.error(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
+        findings.error_for(given, keys::SECOND_SITE_SERVERS, what, remedy);
     }
     let errors = [
         (
@@ -70,7 +68,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
         ),
     ];
     for (_, what, remedy) in errors.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.error(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
+        findings.error_for(given, keys::SECOND_SITE_SERVERS, what, remedy);
     }
     // With port unification, a peer can still connect without TLS, so TLS alone does not authenticate it.
     let proven = quorum.sasl.server_require || (quorum.ssl_quorum && !quorum.port_unification);
@@ -87,6 +85,6 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
         ),
     ];
     for (_, what, remedy) in warnings.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.warn(&location, keys::SECOND_SITE_SERVERS.id(), what, remedy);
+        findings.warn_for(given, keys::SECOND_SITE_SERVERS, what, remedy);
     }
 }

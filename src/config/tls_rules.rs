@@ -11,7 +11,6 @@ use super::finding::{Findings, Severity, clip};
 use super::keys::{self, PREFIX, TlsKeys, TypedKey};
 use super::parsed_values::ParsedValues;
 use super::report::{KeyReport, KeyVerdict};
-use super::rules::location_of;
 use super::settings::{ClientAuth, Settings, StoreKind, TlsSide};
 use super::tls_names::{PROTOCOLS, SUITES, unknown, versions};
 
@@ -70,19 +69,14 @@ pub(crate) fn check(given: &ParsedValues, settings: &Settings, findings: &mut Fi
     if admin.enable_server && admin.need_client_auth && !admin.force_https {
         let key = keys::ADMIN_NEED_CLIENT_AUTH;
         let what = "the admin server also accepts plain HTTP, which needs no client certificate";
-        findings.warn(&location_of(given, key), key.id(), what, "set admin.forceHttps=true");
+        findings.warn_for(given, key, what, "set admin.forceHttps=true");
     }
     if clients && settings.auth.ssl_auth_provider != "x509" {
         let what = format!(
             "{} is not supported, because client certificates always use the x509 scheme",
             clip(&settings.auth.ssl_auth_provider)
         );
-        findings.error(
-            &location_of(given, keys::SSL_AUTH_PROVIDER),
-            keys::SSL_AUTH_PROVIDER.id(),
-            what,
-            "remove this setting",
-        );
+        findings.error_for(given, keys::SSL_AUTH_PROVIDER, what, "remove this setting");
     }
 }
 
@@ -133,9 +127,9 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
             .is_some_and(|l| l.extension().is_some_and(|e| e.eq_ignore_ascii_case("bcfks")));
         if store.kind == Some(StoreKind::Bcfks) || (store.kind.is_none() && by_name) {
             let remedy = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
-            findings.error(
-                &location_of(given, key),
-                key.id(),
+            findings.error_for(
+                given,
+                key,
                 "the store is in the BCFKS format, which is not supported",
                 remedy,
             );
@@ -146,12 +140,7 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
         && side.crl_path.is_empty()
     {
         let what = "this key is true, but no file with a certificate revocation list is configured";
-        findings.error(
-            &location_of(given, key),
-            key.id(),
-            what,
-            format!("add {prefix}crlPath=/path/to/list.pem"),
-        );
+        findings.error_for(given, key, what, format!("add {prefix}crlPath=/path/to/list.pem"));
     }
     if !used {
         return;
@@ -159,12 +148,7 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
     let key = tls.key_store;
     if side.key_store.location.is_none() {
         let remedy = "set this key to the file that holds the server's key and certificate";
-        findings.error(
-            &location_of(given, key),
-            key.id(),
-            "TLS is enabled, but no key store is configured",
-            remedy,
-        );
+        findings.error_for(given, key, "TLS is enabled, but no key store is configured", remedy);
     }
     let key = tls.trust_store;
     if side.trust_store.location.is_none() && side.client_auth != ClientAuth::None {
@@ -177,9 +161,9 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
             "set this key to the file that holds the trusted CA certificates, or set {prefix}{off} to \
              stop requesting client certificates"
         );
-        findings.error(
-            &location_of(given, key),
-            key.id(),
+        findings.error_for(
+            given,
+            key,
             "client certificates are requested, but no trust store is configured",
             remedy,
         );
@@ -190,12 +174,12 @@ fn check_protocols(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, finding
     let enabled = tls.enabled_protocols;
     for name in unknown(&side.enabled_protocols, &PROTOCOLS) {
         let what = format!("the protocol {} is not supported", clip(name));
-        findings.warn(&location_of(given, enabled), enabled.id(), what, "use TLSv1.3, TLSv1.2 or both");
+        findings.warn_for(given, enabled, what, "use TLSv1.3, TLSv1.2 or both");
     }
     let versions = versions(side.protocol.as_deref(), &side.enabled_protocols);
     let (location, name) = match tls.protocol {
-        Some(protocol) if side.enabled_protocols.is_empty() => (location_of(given, protocol), protocol.id()),
-        _ => (location_of(given, enabled), enabled.id()),
+        Some(protocol) if side.enabled_protocols.is_empty() => (given.location_of(protocol), protocol.id()),
+        _ => (given.location_of(enabled), enabled.id()),
     };
     if versions.is_empty() {
         findings.error(
@@ -224,18 +208,13 @@ fn check_suites(given: &ParsedValues, key: TypedKey<Vec<String>>, side: &TlsSide
     }
     if missing.len() == side.ciphersuites.len() {
         let remedy = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
-        findings.error(
-            &location_of(given, key),
-            key.id(),
-            "none of these cipher suites is supported",
-            remedy,
-        );
+        findings.error_for(given, key, "none of these cipher suites is supported", remedy);
     } else {
         let what =
             format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));
-        findings.warn(
-            &location_of(given, key),
-            key.id(),
+        findings.warn_for(
+            given,
+            key,
             what,
             "remove them; suites that use CBC or lack forward secrecy are not available",
         );
