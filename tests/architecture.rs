@@ -41,10 +41,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("tls", &["os", "auth"]),
     ("kerberos", &["os", "auth", "peer", "jute"]),
     ("client", &["proto", "jute", "tls", "kerberos", "auth"]),
-    (
-        "net",
-        &["proto", "peer", "jute", "tls", "kerberos", "replica", "os", "admin", "metrics", "auth", "zab"],
-    ),
+    ("net", &["peer", "jute", "tls", "kerberos", "os", "metrics", "auth", "zab"]),
     ("admin", &["metrics", "os", "auth"]),
     ("metrics", &["os", "auth"]),
     ("audit", &["os", "metrics"]),
@@ -65,7 +62,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Modules whose files must not form an import cycle.
-const ACYCLIC: &[&str] = &["server", "replica", "client", "cli"];
+const ACYCLIC: &[&str] = &[
+    "types", "config", "disk", "jute", "lineage", "peer", "txn", "auth", "session", "replica", "driver",
+    "os", "kerberos", "client", "net", "server", "cli",
+];
 
 /// The sans-IO modules, which must not perform any I/O themselves.
 const SANS_IO: &[&str] = &[

@@ -5,29 +5,28 @@
 //! expanded, so a value cannot refer to any other environment variable. If the variable is not set, the
 //! setting is reported as an error instead of being treated as a literal file name.
 
-use super::finding::Findings;
-use super::sources::{CollectedSettings, LoadRequest};
+use super::finding::{ConfigLocation, Findings};
 
 /// The environment variable in which systemd passes the credentials directory.
 pub(crate) const VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 const PREFIX: &str = "${CREDENTIALS_DIRECTORY}/";
 
-/// Expands the credentials prefix in every collected setting, and records the directory for later use by the
-/// JAAS parser.
-pub(crate) fn resolve(collected: &mut CollectedSettings, request: &LoadRequest, findings: &mut Findings) {
-    let directory = request.environment.get(VARIABLE).filter(|directory| !directory.is_empty());
-    collected.credentials = directory.cloned();
-    for raw in &mut collected.raws {
-        let Some(name) = raw.text.strip_prefix(PREFIX) else { continue };
-        match directory {
-            Some(directory) => raw.text = format!("{}/{name}", directory.trim_end_matches('/')),
-            None => {
-                let what = format!("the path uses {VARIABLE}, but that environment variable is not set");
-                let remedy =
-                    "start the server from a systemd unit that has LoadCredential=, or use a plain path";
-                findings.error(&raw.location, raw.name.text(), what, remedy);
-            }
+/// Expands the credentials prefix in `value`, which is set for `key` at `location`.
+pub(crate) fn expand(
+    value: &mut String,
+    directory: Option<&str>,
+    location: &ConfigLocation,
+    key: &str,
+    findings: &mut Findings,
+) {
+    let Some(name) = value.strip_prefix(PREFIX) else { return };
+    match directory {
+        Some(directory) => *value = format!("{}/{name}", directory.trim_end_matches('/')),
+        None => {
+            let what = format!("the path uses {VARIABLE}, but that environment variable is not set");
+            let remedy = "start the server from a systemd unit that has LoadCredential=, or use a plain path";
+            findings.error(location, key, what, remedy);
         }
     }
 }

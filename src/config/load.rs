@@ -94,7 +94,7 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
     // This must run after `check_all`, because it downgrades some of the errors from those rules to warnings.
     tls_rules::downgrade_unused_errors(&settings, &mut loader.out.findings, &mut loader.out.keys);
     loader.load_jaas(&collected, &mut settings);
-    settings.secret_files = secret_files::collect(&loader.out, &settings);
+    settings.secret_files = secret_files::collect(&loader.out.keys, loader.out.jaas.as_deref(), &settings);
     loader.mark_invalid();
     if !loader.out.findings.has_errors() {
         loader.out.settings = Some(settings);

@@ -6,27 +6,19 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::load::LoadedConfig;
+use super::jaas::Jaas;
 use super::report::KeyReport;
-use super::settings::{Settings, TlsSide, TlsStoreSettings};
-
-/// A file that contains a secret.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SecretFile {
-    pub path: PathBuf,
-    /// A description of the file for use in messages, such as "a keytab".
-    pub description: &'static str,
-}
+use super::settings::{SecretFile, Settings, TlsSide, TlsStoreSettings};
 
 /// Returns the files that contain secrets, among both the configuration files and the files that they refer
 /// to. The result is sorted by path and has no duplicates.
-pub(crate) fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretFile> {
+pub(crate) fn collect(keys: &[KeyReport], jaas: Option<&Jaas>, settings: &Settings) -> Vec<SecretFile> {
     let mut files: BTreeMap<PathBuf, &'static str> = BTreeMap::new();
     let in_a_file = |key: &&KeyReport| key.is_secret && key.line.is_some();
-    for key in loaded.keys.iter().filter(in_a_file) {
+    for key in keys.iter().filter(in_a_file) {
         files.insert(PathBuf::from(&key.source), "a configuration file with secrets");
     }
-    if let (Some(path), Some(jaas)) = (&settings.auth.login_config, &loaded.jaas) {
+    if let (Some(path), Some(jaas)) = (&settings.auth.login_config, jaas) {
         let modules = || jaas.sections.iter().flat_map(|section| &section.modules);
         if modules().any(|m| m.digest_users().next().is_some() || m.digest_login().is_some()) {
             files.insert(path.clone(), "a JAAS file with passwords");

@@ -232,7 +232,12 @@ impl CollectedSettings {
             let (name, text) = parse_property(text);
             all.add(SettingName::Property(name), text, ConfigLocation::whole(COMMAND_LINE));
         }
-        credentials::resolve(&mut all, request, findings);
+        all.credentials =
+            request.environment.get(credentials::VARIABLE).filter(|path| !path.is_empty()).cloned();
+        let directory = all.credentials.as_deref();
+        for raw in &mut all.raws {
+            credentials::expand(&mut raw.text, directory, &raw.location, raw.name.text(), findings);
+        }
         all
     }
 

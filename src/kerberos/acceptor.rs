@@ -19,22 +19,20 @@
 //! * No SASL security layer is offered. Encryption is left to TLS.
 //! * Replay detection is always on, and its cache file is not shared with other servers.
 
-use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use libgssapi::context::{CtxFlags, CtxInfo, SecurityContext, ServerCtx};
 use tracing::info;
 
+use super::acceptor_config::{GssapiConfig, KerberosMetrics, NameMapper};
 use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
 use super::errors::{KerberosError, RejectedApReq, wrong_service};
 use super::names;
 use super::outdated::{KeyHealth, OutdatedKeyDetector};
-use super::server::{KerberosMetrics, NameMapper};
-use super::skew::{self, DecryptedTicket};
+use super::skew;
 use super::store::KeytabFile;
-use super::token::{self, ApReq};
+use super::token::{self, ApReq, DecryptedTicket};
 use super::unwrap::unwrap;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
@@ -46,26 +44,6 @@ use crate::os::clock;
 const LAYER_OFFER: [u8; 4] = [1, 0, 0, 0];
 /// The bit that means "no security layer".
 const NO_LAYER: u8 = 1;
-
-/// The settings needed to accept Kerberos tickets.
-#[derive(Clone, PartialEq, Eq)]
-pub struct GssapiConfig {
-    /// The path of the keytab.
-    pub keytab: PathBuf,
-    /// The configured principal: `zookeeper/host@REALM`, `zookeeper/host`, `zookeeper@REALM`, or just the
-    /// service name. Only its first component, the service name, restricts which tickets are accepted. A
-    /// ticket may be for any host of that service whose key is in the keytab.
-    pub principal: String,
-    /// The path of the replay cache, in a directory that only this server writes to. With `None`, the library
-    /// uses its default replay cache.
-    pub replay_cache: Option<PathBuf>,
-}
-
-impl fmt::Debug for GssapiConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} from {}", self.principal, self.keytab.display())
-    }
-}
 
 /// Accepts Kerberos tickets for one service. It is shared by all connections.
 pub(super) struct Acceptor {

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use libgssapi::credential::Cred;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use super::acceptor::GssapiConfig;
+use super::acceptor_config::GssapiConfig;
 use super::auth_error::AuthError;
 use super::errors::KerberosError;
 use super::ffi::{self, CredentialUsage};

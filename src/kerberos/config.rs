@@ -11,7 +11,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::acceptor::GssapiConfig;
+use super::acceptor_config::GssapiConfig;
 use super::default_keytab::keytab_of;
 use super::digest_md5::{self, DigestConfig};
 use super::errors::KerberosError;

@@ -16,8 +16,7 @@ use libgssapi::error::Error;
 use super::auth_error::AuthError;
 use super::keytab::{Keytab, KeytabEntry, enctype_name};
 use super::names;
-use super::skew::{DecryptedTicket, describe_skew};
-use super::token::ApReq;
+use super::token::{ApReq, DecryptedTicket};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::error::Culprit;
@@ -288,6 +287,12 @@ fn format_list(items: &[String]) -> String {
         n if n > SHOWN => format!("{shown} and {} more", n - SHOWN),
         _ => shown,
     }
+}
+
+/// Formats a clock difference for use in a sentence, such as `412 s ahead of`.
+fn describe_skew(ms: i64) -> String {
+    let seconds = ms.unsigned_abs() / 1000;
+    if ms >= 0 { format!("{seconds} s ahead of") } else { format!("{seconds} s behind") }
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@
 //! * Authentication fails closed: no error results in a client being accepted.
 
 mod acceptor;
+mod acceptor_config;
 mod acceptor_credentials;
 pub(crate) mod accounts;
 pub(crate) mod auth_error;
@@ -52,7 +53,7 @@ pub mod tickets;
 pub mod token;
 mod unwrap;
 
-pub use acceptor::GssapiConfig;
+pub use acceptor_config::GssapiConfig;
 pub(crate) use default_keytab::keytab_of;
 pub(crate) use errors::KerberosError;
 pub use ffi::use_krb5_conf;

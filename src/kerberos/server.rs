@@ -20,7 +20,9 @@ use rsasl::prelude::{
 use rsasl::property::AuthId;
 use rsasl::validate::{Validate, ValidationError};
 
-use super::acceptor::{Acceptor, GssapiConfig};
+use super::acceptor::Acceptor;
+use super::acceptor_config::GssapiConfig;
+pub use super::acceptor_config::{KerberosMetrics, NameMapper, NoKerberosMetrics};
 use super::digest_md5::DigestConfig;
 use super::digest_md5::mechanism::{self as digest, DIGEST_MD5, DigestUsers};
 use super::errors::KerberosError;
@@ -31,25 +33,6 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 use crate::limits::SASL_TOKEN;
 use crate::types::problem::{Problem, ProblemKind};
-
-/// Maps an authenticated name to the id that ACLs use, or refuses it. The name is a full Kerberos principal
-/// or a DIGEST-MD5 user name.
-pub type NameMapper = Arc<dyn Fn(Mechanism, &str) -> Result<String, AuthRefusal> + Send + Sync>;
-
-/// Receives measurements from successful Kerberos authentications.
-pub trait KerberosMetrics: Send + Sync {
-    /// Records how many milliseconds the client's clock is ahead of the server's. The value is negative if
-    /// the client's clock is behind.
-    fn skew_ms(&self, _ms: i64) {}
-    /// Records which key decrypted a ticket: the service principal, the key version and the encryption type.
-    fn key(&self, _service: &str, _kvno: u32, _enctype: i32) {}
-}
-
-/// Discards all measurements.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct NoKerberosMetrics;
-
-impl KerberosMetrics for NoKerberosMetrics {}
 
 /// The mechanisms that clients may authenticate with.
 #[derive(Clone)]

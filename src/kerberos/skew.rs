@@ -13,25 +13,7 @@ use super::der::{DerReader, tag};
 use super::ffi::{KeyUsage, decrypt};
 use super::keytab::{Keytab, KeytabEntry};
 use super::names;
-use super::token::{ApReq, Encrypted, principal};
-
-/// The relevant contents of a ticket and its authenticator.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct DecryptedTicket {
-    /// The client principal.
-    pub client: String,
-    /// The principal of the keytab entry that decrypted the ticket.
-    pub service: String,
-    /// The key version of that keytab entry.
-    pub kvno: u32,
-    /// When the ticket becomes valid, in seconds since the Unix epoch.
-    pub begins: i64,
-    /// When the ticket expires, in seconds since the Unix epoch.
-    pub ends: i64,
-    /// The authenticator's timestamp, taken from the client's clock, in milliseconds since the Unix epoch. It
-    /// is `None` if the ticket's session key does not decrypt the authenticator.
-    pub client_time_ms: Option<i64>,
-}
+use super::token::{ApReq, DecryptedTicket, Encrypted, principal};
 
 /// Decrypts an AP-REQ. Returns `None` if no key in `keytab` decrypts its ticket.
 pub(super) fn decrypt_ap_req(request: &ApReq<'_>, keytab: &Keytab, service: &str) -> Option<DecryptedTicket> {
@@ -91,21 +73,4 @@ fn authenticator_time_ms(mut der: DerReader<'_>) -> Option<i64> {
     let micros = fields.expect(tag::context(4))?.integer()?;
     let seconds = fields.expect(tag::context(5))?.time()?;
     Some(seconds * 1000 + micros.clamp(0, 999_999) / 1000)
-}
-
-/// Formats a clock difference for use in a sentence, such as `412 s ahead of`.
-pub(super) fn describe_skew(ms: i64) -> String {
-    let seconds = ms.unsigned_abs() / 1000;
-    if ms >= 0 { format!("{seconds} s ahead of") } else { format!("{seconds} s behind") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::describe_skew;
-
-    #[test]
-    fn a_difference_has_a_direction() {
-        assert_eq!(describe_skew(412_900), "412 s ahead of");
-        assert_eq!(describe_skew(-400_001), "400 s behind");
-    }
 }

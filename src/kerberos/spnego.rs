@@ -9,11 +9,11 @@
 
 use std::sync::Arc;
 
-use super::acceptor::{Acceptor, GssapiConfig, GssapiExchange};
+use super::acceptor::{Acceptor, GssapiExchange};
+use super::acceptor_config::{GssapiConfig, KerberosMetrics, NameMapper};
 use super::auth_error::AuthError;
 use super::der::{DerReader, tag};
 use super::errors::KerberosError;
-use super::server::{KerberosMetrics, NameMapper};
 use super::token;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslLogin};

@@ -41,6 +41,24 @@ pub struct ApReq<'a> {
     pub authenticator: Encrypted<'a>,
 }
 
+/// The relevant contents of a ticket and its authenticator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct DecryptedTicket {
+    /// The client principal.
+    pub client: String,
+    /// The principal of the keytab entry that decrypted the ticket.
+    pub service: String,
+    /// The key version of that keytab entry.
+    pub kvno: u32,
+    /// When the ticket becomes valid, in seconds since the Unix epoch.
+    pub begins: i64,
+    /// When the ticket expires, in seconds since the Unix epoch.
+    pub ends: i64,
+    /// The authenticator's timestamp, taken from the client's clock, in milliseconds since the Unix epoch. It
+    /// is `None` if the ticket's session key does not decrypt the authenticator.
+    pub client_time_ms: Option<i64>,
+}
+
 /// A Kerberos `EncryptedData` value: a ciphertext and the description of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encrypted<'a> {

@@ -17,9 +17,8 @@ use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
-use super::connection::{Connection, ConnectionLimits};
-use super::registry::Registry;
-use super::secure::{PortSecurity, negotiate_and_serve};
+use super::connection::Connection;
+use super::secure::{ListenerContext, PortSecurity, negotiate_and_serve};
 use super::service::{ClientEndpoint, NetEvent, Service};
 use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
@@ -58,22 +57,6 @@ pub(crate) fn bind_error(at: &ListenAddress) -> Option<io::Error> {
 
 fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
     Sockets::bind(at.host.as_deref(), at.port, at.stack)
-}
-
-/// The state and settings shared by all connections of one listener.
-pub(crate) struct ListenerContext<V: Service> {
-    /// The server that handles the requests.
-    pub service: Arc<V>,
-    /// The open connections.
-    pub registry: Arc<Registry<V::Client>>,
-    /// Limits on request sizes.
-    pub limits: Arc<ConnectionLimits>,
-    /// Whether this is the TLS listener (`secureClientPort`).
-    pub secure: bool,
-    /// Whether the port accepts plaintext, TLS or both.
-    pub security: PortSecurity,
-    /// Whether to enable TCP keepalive (`clientTcpKeepAlive`).
-    pub keep_alive: bool,
 }
 
 /// Accepts client connections until the task is aborted.

@@ -19,10 +19,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tracing::debug;
 
-use super::connection::Connection;
+use super::connection::{Connection, ConnectionLimits};
 use super::eager::EagerStream;
-use super::listener::ListenerContext;
-use super::registry::Registration;
+use super::registry::{Registration, Registry};
 use super::service::{CloseReason, NetEvent, Service};
 use super::task::ConnectionTask;
 use super::waker::{KillReason, TaskWaker};
@@ -50,6 +49,22 @@ pub(crate) enum PortSecurity {
     /// Both TLS and plaintext, distinguished by the first byte that the client sends
     /// (`client.portUnification`).
     Unified(Arc<ServerTls>),
+}
+
+/// The state and settings shared by all connections of one listener.
+pub(crate) struct ListenerContext<V: Service> {
+    /// The server that handles the requests.
+    pub service: Arc<V>,
+    /// The open connections.
+    pub registry: Arc<Registry<V::Client>>,
+    /// Limits on request sizes.
+    pub limits: Arc<ConnectionLimits>,
+    /// Whether this is the TLS listener (`secureClientPort`).
+    pub secure: bool,
+    /// Whether the port accepts plaintext, TLS or both.
+    pub security: PortSecurity,
+    /// Whether to enable TCP keepalive (`clientTcpKeepAlive`).
+    pub keep_alive: bool,
 }
 
 /// A stream that is ready to carry frames.

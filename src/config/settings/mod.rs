@@ -34,6 +34,7 @@ pub use tls::StoreKind;
 pub(crate) use tls::{ClientAuth, TlsSettings, TlsSide, TlsStoreSettings};
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::access::{self, AccessSettings};
@@ -41,7 +42,14 @@ use super::fair_share::{self, Limit};
 use super::jaas::Jaas;
 use super::parsed_values::ParsedValues;
 pub use super::secret::Secret;
-pub(crate) use super::secret_files::SecretFile;
+
+/// A file that contains a secret.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SecretFile {
+    pub path: PathBuf,
+    /// A description of the file for use in messages, such as "a keytab".
+    pub description: &'static str,
+}
 
 /// The complete configuration of a server.
 #[derive(Debug, Clone, PartialEq)]

@@ -130,3 +130,9 @@ fn a_missing_key_is_reported_with_the_keys_in_the_keytab() {
     assert_eq!(refused(case(SERVICE, 4, 18, Some(opened(None)))).0, Reason::KrbBadToken);
     assert_eq!(refused(case(SERVICE, 4, 18, Some(opened(Some(0))))).0, Reason::KrbEnctype);
 }
+
+#[test]
+fn a_difference_has_a_direction() {
+    assert_eq!(describe_skew(412_900), "412 s ahead of");
+    assert_eq!(describe_skew(-400_001), "400 s behind");
+}

@@ -20,7 +20,7 @@ use super::{AllowedPrincipals, HostNaming};
 use crate::config::Settings;
 use crate::config::jaas::{LoginModule, LoginModuleKind};
 use crate::config::quorum::Ensemble;
-use crate::kerberos::acceptor::GssapiConfig;
+use crate::kerberos::acceptor_config::GssapiConfig;
 use crate::kerberos::digest_md5::{DigestConfig, QUORUM, forbidden_by_fips};
 use crate::kerberos::errors::KerberosError;
 use crate::kerberos::initiator::{Initiator, InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};

@@ -113,7 +113,7 @@ async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dia
 /// to connect back.
 async fn handshake(shared: &Arc<ElectionContext>, to: ServerId, dialled: Dialled) -> Result<(), DialError> {
     let config = &shared.config;
-    shared.peers.history(to).connected(&dialled);
+    shared.peers.history(to).connected(dialled.to, dialled.has_alternative);
     notifications::set_socket_options(&dialled.stream, config);
     let refused = |refusal: crate::auth::sasl::AuthRefusal| {
         let detail = escape(&refusal.detail);

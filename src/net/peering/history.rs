@@ -15,7 +15,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::info;
 
-use super::dial::Dialled;
 use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
 
 /// The silent addresses of one port of one member.
@@ -35,10 +34,10 @@ struct PeerHistoryState {
 impl AddressHistory {
     /// Records a new connection. If the member has other addresses, this one counts as silent until
     /// [`AddressHistory::answered`] is called.
-    pub(crate) fn connected(&self, dialled: &Dialled) {
-        self.forget(dialled.to);
-        if dialled.has_alternative {
-            self.await_answer(dialled.to);
+    pub(crate) fn connected(&self, address: SocketAddr, has_alternative: bool) {
+        self.forget(address);
+        if has_alternative {
+            self.await_answer(address);
         }
     }
 

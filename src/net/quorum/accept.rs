@@ -289,7 +289,7 @@ pub(crate) fn run_link(
     let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
     // The link was hung up while it was connecting, so just drop the connection.
     let Some((outbox, member)) = found else { return };
-    let (reading, writing): (super::receive::LinkReadHalf, send::LinkWriteHalf) = match conn.stream {
+    let (reading, writing): (super::receive::LinkReadHalf, super::sender::LinkWriteHalf) = match conn.stream {
         PeerStream::Plain(stream) => {
             let (reading, writing) = stream.into_split();
             (Box::new(reading), Box::new(writing))

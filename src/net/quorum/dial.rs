@@ -80,7 +80,7 @@ async fn connect_with_retries(
         // failed TLS handshakes.
         let left = deadline.saturating_duration_since(Instant::now());
         let dialled = connect(&addresses, left, &pauses, &history).await?;
-        history.connected(&dialled);
+        history.connected(dialled.to, dialled.has_alternative);
         shared.emit(LinkEvent::Progress { link });
         let Dialled { stream, host, to: at, has_alternative } = dialled;
         if let Some(found) = shared.links.lock().get_mut(&link) {

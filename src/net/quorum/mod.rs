@@ -36,6 +36,7 @@ mod outbox;
 mod receive;
 mod same_id;
 mod send;
+mod sender;
 pub(crate) mod types;
 
 #[cfg(test)]

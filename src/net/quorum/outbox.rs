@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::error::LinkError;
-use super::send::{IdleSender, LinkWriteHalf};
+use super::sender::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
 use crate::limits::LINK_MARK_EVERY;
 use crate::metrics::Metrics;

@@ -14,53 +14,26 @@
 //! * If the socket accepts only part of a direct write, the link's task is notified and sends the remainder
 //!   before anything else.
 
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes, BytesMut};
-use parking_lot::Mutex;
-use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use bytes::Bytes;
+use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::LinksContext;
 use super::error::LinkError;
-use super::keep_alive::Idleness;
 use super::outbox::{LinkOutbox, OutboxBatch};
+use super::sender::LinkSender;
 use super::types::{Chunks, LinkEvent};
 use crate::limits::{
-    KEEP_ALIVE_TICK_MS, LINK_COPY_BYTES, LINK_HANGUP_MS, LINK_INLINE_SEND_BYTES, LINK_PROGRESS_MS,
-    LINK_WRITE_BYTES,
+    KEEP_ALIVE_TICK_MS, LINK_HANGUP_MS, LINK_INLINE_SEND_BYTES, LINK_PROGRESS_MS, LINK_WRITE_BYTES,
 };
 use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
-
-/// The write half of a link's connection.
-pub(crate) type LinkWriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
-
-/// Holds a link's [`LinkSender`] while the sending task is idle, so that other threads can use it for direct
-/// writes. It is empty while the task is sending, and before the link is connected.
-#[derive(Default)]
-pub(crate) struct IdleSender {
-    sender: Mutex<Option<LinkSender>>,
-}
-
-impl IdleSender {
-    /// Creates the sender once the connection is established.
-    pub(crate) fn open(&self, half: LinkWriteHalf) {
-        *self.sender.lock() = Some(LinkSender {
-            half,
-            buffer: BytesMut::new(),
-            last_progress: Instant::now(),
-            idleness: Idleness::default(),
-        });
-    }
-}
 
 /// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
 /// caller must notify the link's task.
@@ -105,36 +78,7 @@ pub(crate) async fn run(
     }
 }
 
-/// The write half of a link and the state needed to write to it.
-struct LinkSender {
-    half: LinkWriteHalf,
-    /// Small packets that are being combined into one write, or the remainder of a partial direct write.
-    buffer: BytesMut,
-    /// The time of the last progress report.
-    last_progress: Instant,
-    idleness: Idleness,
-}
-
 impl LinkSender {
-    /// Writes `packets` without blocking. Returns false if the write is incomplete or failed.
-    fn try_write(&mut self, packets: &[Bytes]) -> bool {
-        self.idleness.reset();
-        packets.iter().for_each(|packet| self.buffer.extend_from_slice(packet));
-        // Poll once with a no-op waker. If the write is incomplete or fails, the task retries it and reports
-        // any error.
-        matches!(self.poll_buffer(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
-    }
-
-    fn poll_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.buffer.is_empty() {
-            match ready!(Pin::new(&mut self.half).poll_write(cx, &self.buffer))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                sent => self.buffer.advance(sent),
-            }
-        }
-        Pin::new(&mut self.half).poll_flush(cx)
-    }
-
     /// Sends everything in the outbox. Returns true if the link stays open, and false if it was hung up and
     /// has now been shut down.
     async fn drain(
@@ -167,33 +111,6 @@ impl LinkSender {
                 }
             }
         }
-    }
-
-    /// Writes and flushes `packets`. Small packets are combined in the buffer, and large ones are written
-    /// without copying.
-    async fn write_packets(&mut self, packets: &[Bytes]) -> io::Result<()> {
-        if let [one] = packets {
-            self.half.write_all(one).await?;
-            return self.half.flush().await;
-        }
-        for packet in packets {
-            if packet.len() >= LINK_COPY_BYTES {
-                self.write_buffer().await?;
-                self.half.write_all(packet).await?;
-            } else {
-                self.buffer.extend_from_slice(packet);
-            }
-        }
-        self.write_buffer().await?;
-        self.half.flush().await
-    }
-
-    async fn write_buffer(&mut self) -> io::Result<()> {
-        if !self.buffer.is_empty() {
-            self.half.write_all(&self.buffer).await?;
-            self.buffer.clear();
-        }
-        Ok(())
     }
 
     /// Sends a stream, producing each chunk only after the previous one has been written.
