@@ -204,7 +204,7 @@ impl Krb5Conf {
         for (n, line) in text.lines().enumerate() {
             let is_indented = line.starts_with(char::is_whitespace);
             let line = line.trim();
-            let mut complain =
+            let mut report_problem =
                 |what: &str| self.problems.push(format!("{}:{}: {what}", file.display(), n + 1));
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
@@ -214,21 +214,21 @@ impl Krb5Conf {
                     at.push(name);
                     continue;
                 }
-                complain(&format!("{name} is followed by neither a value nor an opening brace {{"));
+                report_problem(&format!("{name} is followed by neither a value nor an opening brace {{"));
             }
             if let Some(name) = line.strip_prefix('[') {
                 let Some((name, _)) = name.split_once(']') else {
-                    complain("the section name has no closing ]");
+                    report_problem("the section name has no closing ]");
                     continue;
                 };
                 if is_indented && at.is_empty() {
-                    complain("the first section is indented, so libkrb5 skips it");
+                    report_problem("the first section is indented, so libkrb5 skips it");
                     self.has_skipped_section = true;
                 }
                 at = vec![name.to_ascii_lowercase()];
             } else if line.starts_with('}') {
                 if at.len() < 2 {
-                    complain("a } has no matching {");
+                    report_problem("a } has no matching {");
                 } else {
                     at.pop();
                 }
@@ -236,7 +236,7 @@ impl Krb5Conf {
                 let mut inside: Vec<PathBuf> = match fs::read_dir(rest) {
                     Ok(entries) => entries.flatten().map(|e| e.path()).filter(|p| is_included(p)).collect(),
                     Err(why) => {
-                        complain(&format!("{rest}: {why}"));
+                        report_problem(&format!("{rest}: {why}"));
                         continue;
                     }
                 };
@@ -250,7 +250,7 @@ impl Krb5Conf {
                 let name = name.trim().trim_end_matches('*').to_owned();
                 match value.trim() {
                     "{" => at.push(name),
-                    _ if at.is_empty() => complain("a value outside any section"),
+                    _ if at.is_empty() => report_problem("a value outside any section"),
                     "" => unopened = Some(name),
                     value => {
                         let path = at.iter().cloned().chain([name]).collect();
@@ -258,7 +258,7 @@ impl Krb5Conf {
                     }
                 }
             } else if !line.starts_with("module ") {
-                complain("the line is neither a section header nor of the form name = value");
+                report_problem("the line is neither a section header nor of the form name = value");
             }
         }
     }

@@ -42,19 +42,19 @@ pub(crate) fn reverse_lookup(address: SocketAddr) -> Option<String> {
     aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);
     let mut host = [0_u8; MAX_HOST_LEN];
     let length = u32::try_from(raw.len()).ok()?;
-    let room = u32::try_from(host.len()).ok()?;
+    let capacity = u32::try_from(host.len()).ok()?;
     // SAFETY: The arguments meet the requirements of `getnameinfo`, which keeps no pointer after it returns:
     //
     // * The first `length` bytes of `aligned` are a complete `sockaddr_in` or `sockaddr_in6`. The checked
     //   copy above proves that they fit, and the buffer's alignment of 8 exceeds the 4 that both types need.
-    // * `host` is a writable buffer of `room` bytes, and the function writes no more than that.
+    // * `host` is a writable buffer of `capacity` bytes, and the function writes no more than that.
     // * A null service buffer with length 0 is allowed, and means that no service name is requested.
     let code = unsafe {
         getnameinfo(
             (&raw const aligned).cast(),
             length,
             host.as_mut_ptr().cast(),
-            room,
+            capacity,
             ptr::null_mut(),
             0,
             NAME_REQUIRED,

@@ -18,14 +18,14 @@ use crate::limits::{INPUT_SHARE, INPUT_TURN_MS};
 /// The budget that the connections of both client ports share.
 pub(crate) struct InputBudget {
     limit: u32,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 impl InputBudget {
     /// Creates the budget of a process that may use `memory` bytes.
     pub(crate) fn new(memory: u64) -> InputBudget {
         let limit = u32::try_from(memory / INPUT_SHARE).unwrap_or(u32::MAX);
-        InputBudget { limit, room: Arc::new(Semaphore::new(limit as usize)) }
+        InputBudget { limit, capacity: Arc::new(Semaphore::new(limit as usize)) }
     }
 }
 
@@ -52,10 +52,10 @@ impl InputTurn {
     ) -> Poll<()> {
         if let InputTurn::Idle = self {
             let bytes = bytes.min(budget.limit as usize) as u32;
-            *self = InputTurn::Waiting(Box::pin(Arc::clone(&budget.room).acquire_many_owned(bytes)));
+            *self = InputTurn::Waiting(Box::pin(Arc::clone(&budget.capacity).acquire_many_owned(bytes)));
         }
-        if let InputTurn::Waiting(room) = self {
-            let permit = ready!(room.as_mut().poll(cx)).expect("the semaphore is never closed");
+        if let InputTurn::Waiting(capacity) = self {
+            let permit = ready!(capacity.as_mut().poll(cx)).expect("the semaphore is never closed");
             let deadline = tokio::time::sleep(Duration::from_millis(INPUT_TURN_MS));
             *self = InputTurn::Receiving(permit, Box::pin(deadline));
         }

@@ -15,7 +15,7 @@
 //!   only the service name, the host or the realm is not enough.
 
 mod config;
-mod doubts;
+mod config_check;
 mod host_names;
 mod judge;
 mod learner;
@@ -28,7 +28,7 @@ mod tests;
 
 pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
-pub(crate) use doubts::config_warning;
+pub(crate) use config_check::config_warning;
 pub(crate) use host_names::HostNaming;
 pub(crate) use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};

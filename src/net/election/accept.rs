@@ -215,12 +215,12 @@ async fn serve_inquiry(shared: &ElectionContext, mut conn: PeerConnection, from:
         let _ = conn.write(inquiry::MAGIC).await;
         return;
     };
-    let complaints = &shared.acceptor.log;
+    let log = &shared.acceptor.log;
     match inquiries.serve(conn, from, &shared.book.ensembles()).await {
         Ok(()) => {}
-        Err(InquiryError::Refused(refusal)) => complaints.refused(from, &refusal),
-        Err(e @ InquiryError::NoMember) => complaints.closed(from, &e.to_string()),
-        Err(e) => complaints.handshake_abandoned(from, &e.to_string()),
+        Err(InquiryError::Refused(refusal)) => log.refused(from, &refusal),
+        Err(e @ InquiryError::NoMember) => log.closed(from, &e.to_string()),
+        Err(e) => log.handshake_abandoned(from, &e.to_string()),
     }
 }
 

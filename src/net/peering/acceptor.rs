@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tracing::debug;
 
-use super::complain::PeerConnectionLog;
+use super::connection_log::PeerConnectionLog;
 use super::error::PortError;
 use super::handshake_limiter::HandshakeLimiter;
 use super::listen::Reserved;

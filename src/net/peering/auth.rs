@@ -109,8 +109,8 @@ impl PeerAuth {
         let required = settings.quorum.sasl.server_require;
         let logins = logins.map(|(server, allowed)| IncomingSasl { server, allowed, required });
         let learner = learner_login(settings)?.map(Arc::new);
-        if let Ok(Some(doubt)) = config_warning(settings) {
-            warn!("{doubt}");
+        if let Ok(Some(warning)) = config_warning(settings) {
+            warn!("{warning}");
         }
         Ok(PeerAuth { tls, incoming_sasl: logins, learner })
     }

@@ -12,7 +12,7 @@
 //! | [`clock`] | supplies the time to the state machines that decide when to dial |
 //! | [`listen`] | binds ports at startup so that they can listen later |
 //! | [`runtime`] | the dedicated threads of the election and quorum ports |
-//! | [`complain`] | rate-limited logging of refused and closed connections |
+//! | [`connection_log`] | rate-limited logging of refused and closed connections |
 //!
 //! # Invariants
 //!
@@ -22,8 +22,8 @@
 pub(crate) mod acceptor;
 pub(crate) mod auth;
 pub(crate) mod clock;
-pub(crate) mod complain;
 pub(crate) mod conn;
+pub(crate) mod connection_log;
 pub(crate) mod dial;
 mod error;
 pub(crate) mod handshake_limiter;

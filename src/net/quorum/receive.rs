@@ -54,11 +54,11 @@ impl Receiver {
         learns: bool,
         is_native: Arc<AtomicBool>,
     ) -> Receiver {
-        let room = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
+        let capacity = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
         Receiver {
             half,
             read_buffer: inbox,
-            capacity: room,
+            capacity,
             last_progress: Instant::now(),
             is_learner: learns,
             is_native,

@@ -37,6 +37,9 @@ const APPENDERS: [&str; 3] = ["console", "rollingfile", "tracefile"];
 /// The crate name, with which the log target of every module starts.
 const CRATE: &str = env!("CARGO_CRATE_NAME");
 
+/// A log target of earlier releases that filters may still name, and the target that it stands for.
+const TARGET_ALIAS: (&str, &str) = ("::net::peering::complain", "::net::peering::connection_log");
+
 /// A part of a log level that was not understood. The server logs it and continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LevelWarning {
@@ -113,7 +116,8 @@ impl LogLevel {
     fn add_target(&mut self, target: &str, word: &str) {
         let named = by_name(word);
         let used = named.unwrap_or(LevelFilter::INFO);
-        let Some(directive) = format!("{target}={used}").parse().ok().filter(|_| is_target(target)) else {
+        let current = target.replace(TARGET_ALIAS.0, TARGET_ALIAS.1);
+        let Some(directive) = format!("{current}={used}").parse().ok().filter(|_| is_target(target)) else {
             self.warnings.push(LevelWarning::UnknownTarget(target.to_owned()));
             return;
         };
@@ -182,6 +186,13 @@ mod tests {
         assert_eq!(read("oxkeeper::zab"), ("oxkeeper::zab=trace,info".to_owned(), 0));
         assert_eq!(read("fatal, oxkeeper::zab = all"), ("oxkeeper::zab=trace,error".to_owned(), 0));
         assert_eq!(read("warn,oxkeeper::zab=loud"), ("oxkeeper::zab=info,warn".to_owned(), 1));
+    }
+
+    #[test]
+    fn a_target_of_an_earlier_release_selects_the_same_messages() {
+        let logger = std::any::type_name::<crate::net::peering::connection_log::PeerConnectionLog>();
+        let (module, _) = logger.rsplit_once("::").unwrap();
+        assert_eq!(read("oxkeeper::net::peering::complain=error"), (format!("{module}=error,info"), 0));
     }
 
     proptest! {

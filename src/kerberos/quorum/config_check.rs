@@ -46,8 +46,8 @@ pub(crate) fn config_warning(settings: &Settings) -> Result<Option<String>, Kerb
             )
         })),
         [false, false] => {
-            let doubts = [unknown_principal(settings)?, wrong_service_principal(settings)?];
-            Ok(doubts.into_iter().flatten().reduce(|first, second| format!("{first}; also {second}")))
+            let warnings = [unknown_principal(settings)?, wrong_service_principal(settings)?];
+            Ok(warnings.into_iter().flatten().reduce(|first, second| format!("{first}; also {second}")))
         }
         _ => Ok(Some(format!(
             "quorum.auth: the sections {learner} and {server} use different SASL mechanisms; use the \
