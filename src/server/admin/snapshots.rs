@@ -86,7 +86,7 @@ impl SnapshotCommands {
         }
         let streaming = asked.parameter("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
         let taken = match state.snapshots() {
-            Some(service) => service.take().and_then(|written| {
+            Some(service) => service.take().map_err(|why| why.to_string()).and_then(|written| {
                 let opened = File::open(&written.path).and_then(|file| Ok((file.metadata()?.len(), file)));
                 // Count only a failure to open the file. The snapshot thread counts its own failures.
                 let opened = opened.inspect_err(|_| metrics.snapshot_error_count.inc());
@@ -128,7 +128,7 @@ impl SnapshotCommands {
         if self.restore.is_some()
             && let Err(why) = service.check_restore_supported()
         {
-            return answer(name, StatusCode::CONFLICT, JsonObject::new(), Some(why));
+            return answer(name, StatusCode::CONFLICT, JsonObject::new(), Some(&why.to_string()));
         }
         if let Some(refusal) = self.check_preconditions(name, &self.restore) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
@@ -147,7 +147,7 @@ impl SnapshotCommands {
             }
             Err(why) => {
                 metrics.restore_error_count.inc();
-                answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(&why))
+                answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(&why.to_string()))
             }
         }
     }

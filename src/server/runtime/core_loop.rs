@@ -38,7 +38,7 @@ use super::executor::{EventLoop, LoopThread};
 use super::log_activity::update_storage_state;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
-use super::snapshot_service::{PendingRestore, RestoreOutcome};
+use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
@@ -185,7 +185,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             CoreMessage::Disk(answers) => self.handle_disk(answers, now),
             CoreMessage::Restore(restoring) if !M::SUPPORTS_RESTORE => {
-                drop(restoring.refuse("a member of an ensemble cannot be restored while it is running"));
+                drop(restoring.refuse(RestoreError::EnsembleMember));
             }
             CoreMessage::Restore(restoring) => {
                 // Close all connections and admit no new ones. The restore runs once the requests in flight
@@ -311,11 +311,9 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         let Some(restoring) = self.restoring.take() else { return };
         let quiet = self.unwritten == 0 && self.is_idle();
         let outcome = match quiet {
-            _ if self.failed => restoring.refuse("cannot restore because the disk has failed"),
+            _ if self.failed => restoring.refuse(RestoreError::DiskFailed),
             true => self.core.machine.restore(*restoring, now),
-            false if restoring.has_timed_out() => {
-                restoring.refuse("timed out waiting for requests in flight to complete: try again")
-            }
+            false if restoring.has_timed_out() => restoring.refuse(RestoreError::TimedOut),
             false => return self.restoring = Some(restoring),
         };
         match outcome {

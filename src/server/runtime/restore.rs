@@ -24,7 +24,10 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use super::disk_thread::DiskService;
-use super::snapshot_service::{PendingRestore, SnapshotService, SnapshotWaiters, WrittenSnapshot};
+use super::snapshot_service::{
+    PendingRestore, RestoreError, SnapshotError, SnapshotService, SnapshotWaiters, UploadError,
+    WrittenSnapshot,
+};
 use super::{CoreMessage, Queue};
 use crate::config::settings::Compression;
 use crate::driver::{HistoryLock, StagedSnapshot};
@@ -34,7 +37,9 @@ use crate::os::disk::RealDisk;
 use crate::replica::{Rebuild, RebuildError, RecoveredDatabase, Shared};
 use crate::storage::names::{SnapshotFile, TEMP_PREFIX};
 use crate::storage::snapshot::read_snapshot;
-use crate::storage::{Dirs, SnapshotTrailers, SnapshotVisitor, SnapshotWriter, StorageRules, ZxidDigest};
+use crate::storage::{
+    Dirs, SnapshotTrailers, SnapshotVisitor, SnapshotWriter, StorageError, StorageRules, ZxidDigest,
+};
 use crate::tree::Tree;
 use crate::txn::DIGEST_VERSION;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -51,32 +56,24 @@ pub(crate) struct SnapshotRequests {
 }
 
 impl SnapshotService for SnapshotRequests {
-    fn take(&self) -> Result<WrittenSnapshot, String> {
+    fn take(&self) -> Result<WrittenSnapshot, SnapshotError> {
         let (reply_to, written) = channel();
         // Register first, so that the snapshot thread finds this caller when it picks up the request.
         self.waiting.push(reply_to);
-        let shutting_down = || Err("the server is shutting down".to_owned());
         if !self.snapshots.push(()) {
-            return shutting_down();
+            return Err(SnapshotError::ShuttingDown);
         }
-        written.recv().unwrap_or_else(|_| shutting_down())
+        written.recv().unwrap_or(Err(SnapshotError::ShuttingDown))
     }
 
-    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
-        self.check_restore_supported()?;
-        self.restorer.as_ref().map_or_else(
-            || Err("this server does not support restores".to_owned()),
-            |restorer| restorer.restore(body),
-        )
+    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, RestoreError> {
+        self.restorer.as_ref().ok_or(RestoreError::EnsembleMember)?.restore(body)
     }
 
-    fn check_restore_supported(&self) -> Result<(), &'static str> {
+    fn check_restore_supported(&self) -> Result<(), RestoreError> {
         match self.restorer {
             Some(_) => Ok(()),
-            None => {
-                Err("refused: restoring a single member would make its data differ from the rest of the \
-                 ensemble: stop all servers and run `oxkeeper restore` on each")
-            }
+            None => Err(RestoreError::EnsembleMember),
         }
     }
 }
@@ -123,10 +120,9 @@ impl Drop for SpoolFile {
 }
 
 impl Restorer {
-    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
+    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, RestoreError> {
         let spool = SpoolFile(self.dirs.snap().join(format!("{TEMP_PREFIX}restore")));
-        let disk = |e: io::Error| format!("disk: {}: {e}", spool.0.display());
-        receive(body, &spool.0).map_err(disk)?;
+        receive(body, &spool.0).map_err(|cause| RestoreError::Spool { path: spool.0.clone(), cause })?;
         let mut recovered = self.rebuild(&spool.0)?;
         drop(spool);
         let before = self.shared.store().tree.last_zxid();
@@ -139,31 +135,26 @@ impl Restorer {
         let zxid = recovered.tree.last_zxid();
         let disk = Arc::clone(&self.disk);
         let staged = StagedSnapshot::new(writer, tail, recovered);
-        let install = Box::new(move || disk.install(staged));
+        let install = Box::new(move || disk.install(staged).map_err(RestoreError::Install));
         let (done, outcome) = channel();
         let restoring =
             PendingRestore { zxid, install, branch: self.branch.clone(), requested_at: clock::mono(), done };
         self.core.push(CoreMessage::Restore(Box::new(restoring)));
-        outcome.recv().unwrap_or_else(|_| Err("the server is shutting down".to_owned()))
+        outcome.recv().unwrap_or(Err(RestoreError::ShuttingDown))
     }
 
     /// Reads and verifies the snapshot at `path`, and returns the database that it contains.
-    fn rebuild(&self, path: &Path) -> Result<RecoveredDatabase, String> {
+    fn rebuild(&self, path: &Path) -> Result<RecoveredDatabase, UploadError> {
         let mut rebuilding = RebuildVisitor(Rebuild::new(self.shared.config().tree));
         rebuilding.0.begin_snapshot();
         let file = SnapshotFile { path: path.to_owned(), zxid: Zxid::ZERO, compression: Compression::None };
-        let refuse = |what: &str| format!("client: the upload is not a complete, valid snapshot: {what}");
-        let info = read_snapshot(&RealDisk::new(), &file, &mut rebuilding).map_err(|e| refuse(&e.message))?;
-        let zxid = info.last_zxid.ok_or_else(|| {
-            refuse(
-                "it does not record its last zxid; take the snapshot with \
-                 serializeLastProcessedZxid.enabled=true",
-            )
-        })?;
+        let info =
+            read_snapshot(&RealDisk::new(), &file, &mut rebuilding).map_err(UploadError::Unreadable)?;
+        let zxid = info.last_zxid.ok_or(UploadError::NoLastZxid)?;
         let digest = info.digest.map(|d| (d.zxid, d.version, d.digest));
-        rebuilding.0.end_snapshot(zxid, digest).map_err(|e| refuse(&e.to_string()))?;
+        rebuilding.0.end_snapshot(zxid, digest).map_err(UploadError::Inconsistent)?;
         if !rebuilding.0.differences().is_empty() {
-            return Err(refuse("its digest does not match its znodes"));
+            return Err(UploadError::DigestMismatch);
         }
         Ok(rebuilding.0.finish())
     }
@@ -172,16 +163,14 @@ impl Restorer {
     fn stage(
         &self,
         recovered: &mut RecoveredDatabase,
-    ) -> Result<(SnapshotWriter<RealDisk>, SnapshotTrailers), String> {
-        let text = |e: crate::storage::StorageError| e.to_string();
+    ) -> Result<(SnapshotWriter<RealDisk>, SnapshotTrailers), StorageError> {
         let zxid = recovered.tree.last_zxid();
         let dir = self.dirs.snap();
         let compression = self.rules.compression;
-        let mut writer = SnapshotWriter::begin_tagged(&RealDisk::new(), &dir, zxid, "restore.", compression)
-            .map_err(text)?;
+        let mut writer = SnapshotWriter::begin_tagged(&RealDisk::new(), &dir, zxid, "restore.", compression)?;
         let sessions: Vec<(i64, i32)> =
             recovered.sessions.iter().map(|(id, timeout)| (*id, *timeout)).collect();
-        encode_snapshot(&mut recovered.tree, &sessions, |bytes| writer.chunk(bytes).map_err(text))?;
+        encode_snapshot(&mut recovered.tree, &sessions, |bytes| writer.chunk(bytes))?;
         let digest = self.shared.config().tree.digest.then(|| {
             let digest = if zxid == Zxid::ZERO { 0 } else { recovered.tree.digest() };
             ZxidDigest { zxid, version: DIGEST_VERSION, digest }
@@ -203,8 +192,8 @@ fn receive(body: &mut dyn Read, path: &Path) -> io::Result<u64> {
 fn encode_snapshot(
     tree: &mut Tree,
     sessions: &[(i64, i32)],
-    mut chunk: impl FnMut(&[u8]) -> Result<(), String>,
-) -> Result<(), String> {
+    mut chunk: impl FnMut(&[u8]) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
     let mut cursor = tree.begin_snapshot();
     let mut buffer = Vec::new();
     cursor.encode_head(sessions, &mut buffer);
@@ -228,6 +217,6 @@ mod tests {
         let requests =
             SnapshotRequests { snapshots: Arc::default(), waiting: Arc::default(), restorer: None };
         requests.snapshots.close();
-        assert!(requests.take().is_err());
+        assert!(matches!(requests.take(), Err(SnapshotError::ShuttingDown)));
     }
 }

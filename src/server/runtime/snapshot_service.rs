@@ -1,7 +1,7 @@
 //! The interface for taking and restoring snapshots on a running server, and the restore request that is sent
 //! to the core loop. The implementation is in [`super::restore`].
 
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -12,8 +12,61 @@ use tracing::info;
 use crate::driver::HistoryLock;
 use crate::limits::RESTORE_QUIET_MS;
 use crate::os::clock;
-use crate::replica::{Node, RecoveredDatabase};
+use crate::replica::{Node, RebuildError, RecoveredDatabase};
+use crate::storage::StorageError;
 use crate::types::{Instant, Now, Zxid};
+
+/// The reason why a requested snapshot was not written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SnapshotError {
+    #[error("the server is shutting down")]
+    ShuttingDown,
+    #[error(transparent)]
+    Storage(StorageError),
+}
+
+/// The reason why a restore failed. Except after [`RestoreError::Install`], nothing was changed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RestoreError {
+    #[error(
+        "refused: restoring a single member would make its data differ from the rest of the ensemble: stop \
+         all servers and run `oxkeeper restore` on each"
+    )]
+    EnsembleMember,
+    #[error("disk: {}: {cause}", path.display())]
+    Spool { path: PathBuf, cause: io::Error },
+    #[error("client: the upload is not a complete, valid snapshot: {0}")]
+    Upload(#[from] UploadError),
+    #[error(transparent)]
+    Staging(#[from] StorageError),
+    #[error("timed out waiting for requests in flight to complete: try again")]
+    TimedOut,
+    #[error("too many transactions were committed while the restore was being prepared: try again")]
+    ZxidReached,
+    #[error("cannot restore because the disk has failed")]
+    DiskFailed,
+    #[error("the server is shutting down")]
+    ShuttingDown,
+    /// The disk worker's report of a failure while the files were being replaced, which stops the server.
+    #[error("{0}")]
+    Install(String),
+}
+
+/// What is wrong with an uploaded snapshot.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UploadError {
+    /// The location and the remedy are not shown, because they refer to the data directory.
+    #[error("{}", .0.message)]
+    Unreadable(StorageError),
+    #[error(
+        "it does not record its last zxid; take the snapshot with serializeLastProcessedZxid.enabled=true"
+    )]
+    NoLastZxid,
+    #[error("{0}")]
+    Inconsistent(RebuildError),
+    #[error("its digest does not match its znodes")]
+    DigestMismatch,
+}
 
 /// A snapshot that has been written to disk.
 #[derive(Debug, Clone)]
@@ -26,17 +79,17 @@ pub(crate) struct WrittenSnapshot {
 
 /// Callers that are waiting for the next snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, String>>>>);
+pub(crate) struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, SnapshotError>>>>);
 
 impl SnapshotWaiters {
     /// Registers a channel that receives the result of the next snapshot.
-    pub(crate) fn push(&self, reply_to: Sender<Result<WrittenSnapshot, String>>) {
+    pub(crate) fn push(&self, reply_to: Sender<Result<WrittenSnapshot, SnapshotError>>) {
         self.0.lock().push(reply_to);
     }
 
     /// Removes and returns all waiters. The snapshot thread calls this before it begins a snapshot, so no
     /// caller gets a snapshot that is older than its request.
-    pub(crate) fn take(&self) -> Vec<Sender<Result<WrittenSnapshot, String>>> {
+    pub(crate) fn take(&self) -> Vec<Sender<Result<WrittenSnapshot, SnapshotError>>> {
         std::mem::take(&mut *self.0.lock())
     }
 }
@@ -48,7 +101,7 @@ pub(crate) trait SnapshotService: Send + Sync {
     /// # Errors
     ///
     /// Fails if the snapshot cannot be written or the server is shutting down.
-    fn take(&self) -> Result<WrittenSnapshot, String>;
+    fn take(&self) -> Result<WrittenSnapshot, SnapshotError>;
 
     /// Replaces the database with the snapshot read from `body`, and returns the server's new last zxid.
     /// Blocks until the restore is complete.
@@ -57,14 +110,14 @@ pub(crate) trait SnapshotService: Send + Sync {
     ///
     /// Returns the reason for the failure. If the disk failed while the snapshot was being installed, the
     /// server shuts down. In all other cases nothing was changed.
-    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String>;
+    fn restore(&self, body: &mut dyn Read) -> Result<Zxid, RestoreError>;
 
     /// Checks whether this server supports restores.
     ///
     /// # Errors
     ///
-    /// Returns a message that explains why it does not.
-    fn check_restore_supported(&self) -> Result<(), &'static str>;
+    /// Fails on a member of an ensemble.
+    fn check_restore_supported(&self) -> Result<(), RestoreError>;
 }
 
 /// A verified and staged snapshot that is waiting for the core loop to install it.
@@ -72,13 +125,13 @@ pub(crate) struct PendingRestore {
     /// The last zxid of the restored state.
     pub(super) zxid: Zxid,
     /// Replaces the files on disk with the snapshot, and returns the restored database.
-    pub(super) install: Box<dyn FnOnce() -> Result<Box<RecoveredDatabase>, String> + Send>,
+    pub(super) install: Box<dyn FnOnce() -> Result<Box<RecoveredDatabase>, RestoreError> + Send>,
     /// Notified once the node serves the restored state.
     pub(super) branch: HistoryLock,
     /// When the request was sent to the core loop.
     pub(super) requested_at: Instant,
     /// Receives the result.
-    pub(super) done: Sender<Result<Zxid, String>>,
+    pub(super) done: Sender<Result<Zxid, RestoreError>>,
 }
 
 impl std::fmt::Debug for PendingRestore {
@@ -105,9 +158,9 @@ impl PendingRestore {
     }
 
     /// Refuses the restore and sends `why` to the caller.
-    pub(crate) fn refuse(self, why: &str) -> RestoreOutcome {
+    pub(crate) fn refuse(self, why: RestoreError) -> RestoreOutcome {
         // The caller may have stopped waiting.
-        let _ = self.done.send(Err(why.to_owned()));
+        let _ = self.done.send(Err(why));
         RestoreOutcome::Refused
     }
 
@@ -117,15 +170,14 @@ impl PendingRestore {
         // The zxid was chosen while the server was still accepting writes, and those writes may have reached
         // that zxid by now.
         if zxid <= node.last_proposed() {
-            return self.refuse(
-                "too many transactions were committed while the restore was being prepared: try again",
-            );
+            return self.refuse(RestoreError::ZxidReached);
         }
         let recovered = match (self.install)() {
             Ok(recovered) => *recovered,
             Err(why) => {
-                let _ = self.done.send(Err(why.clone()));
-                return RestoreOutcome::Failed(why);
+                let outcome = RestoreOutcome::Failed(why.to_string());
+                let _ = self.done.send(Err(why));
+                return outcome;
             }
         };
         node.restore_database(recovered, now);

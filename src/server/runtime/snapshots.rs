@@ -14,7 +14,7 @@ use std::time::Duration;
 use tracing::{debug, error, info};
 
 use super::queue::{Queue, TakeOutcome};
-use super::snapshot_service::{SnapshotWaiters, WrittenSnapshot};
+use super::snapshot_service::{SnapshotError, SnapshotWaiters, WrittenSnapshot};
 use crate::disk::Disk;
 use crate::driver::{HistoryLock, SnapshotJob};
 use crate::limits::{SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_STEP, SNAPSHOT_YIELD_MS};
@@ -146,14 +146,14 @@ impl<D: Disk> SnapshotThread<D> {
 
 /// Sends the result of a snapshot to the callers that are still waiting for it.
 fn notify_waiters(
-    waiting: Vec<Sender<std::result::Result<WrittenSnapshot, String>>>,
+    waiting: Vec<Sender<std::result::Result<WrittenSnapshot, SnapshotError>>>,
     outcome: &Result<Option<(WrittenSnapshot, u64)>>,
 ) {
     for reply_to in waiting {
         let _ = reply_to.send(match outcome {
             Ok(Some((written, _))) => Ok(written.clone()),
-            Ok(None) => Err("the server is shutting down".to_owned()),
-            Err(e) => Err(e.to_string()),
+            Ok(None) => Err(SnapshotError::ShuttingDown),
+            Err(e) => Err(SnapshotError::Storage(e.clone())),
         });
     }
 }

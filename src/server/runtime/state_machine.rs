@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 
 use super::backlog::TimeSlice;
-use super::snapshot_service::{PendingRestore, RestoreOutcome};
+use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
@@ -80,6 +80,6 @@ pub(crate) trait StateMachine: Send {
     /// Replaces the database. Called only if [`StateMachine::SUPPORTS_RESTORE`] is set and nothing is in
     /// flight.
     fn restore(&mut self, restoring: PendingRestore, _now: Now) -> RestoreOutcome {
-        restoring.refuse("a member of an ensemble cannot be restored while it is running")
+        restoring.refuse(RestoreError::EnsembleMember)
     }
 }
