@@ -328,8 +328,8 @@ impl ExitCode {
             ExitCode::DataDir => (
                 "a data directory is missing, not writable or in use, or its epoch files do not match \
                  its data",
-                "correct dataDir and dataLogDir, or the ownership of those directories; see the storage \
-                 messages",
+                "correct dataDir and dataLogDir, or the ownership of those directories; see the messages \
+                 that stop a server",
             ),
             ExitCode::AdminServer => {
                 ("the admin server cannot start", "correct the admin.* keys, or free the port")

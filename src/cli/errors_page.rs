@@ -1,27 +1,159 @@
 //! Generates `docs/errors.md`, the list of error messages and their remedies, and tests that the committed
 //! page is up to date.
 //!
-//! Exit codes, error codes and reason codes come from their tables in the code. Messages are extracted from
-//! the source text, by searching for calls that take both a message and a remedy. A template such as
-//! `{path:?}` appears on the page as `<path>`, or as `…` if the source has no useful name for the value.
-//!
-//! The search only follows string literals and plain `let` bindings. It misses a message that is passed to
-//! the call through a tuple.
+//! Exit codes, error codes and reason codes come from their tables in the code. The messages that stop a
+//! server are listed here by hand.
 
 use super::doctor::codes::Doc;
 use crate::auth::reason::Reason;
 use crate::error::{self, ExitCode};
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
 
-/// The calls that take a message and a remedy. Each entry has the text to search for, the index of the
-/// message argument, and the index of the remedy argument.
-const MESSAGE_CALLS: &[(&str, usize, usize)] = &[
-    ("StorageError::directory(", 0, 1),
-    ("StorageError::epochs(", 0, 1),
-    ("findings.error(", 2, 3),
-    ("findings.warn(", 2, 3),
+const DAMAGE_REMEDY: &str =
+    "run `oxkeeper fsck`, and restore the data from another member or [a backup](backup.md)";
+
+/// The messages that stop a server, by the module that produces them: a literal part of each, and the remedy.
+const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
+    (
+        "storage/recover/mod",
+        &[
+            (
+                "history was durable up to",
+                "acknowledged transactions are missing: restore the data directory from another member \
+                 or a backup; if you restored older data on purpose, stop all members and run \
+                 `oxkeeper restore --accept-older` on each",
+            ),
+            (
+                "no valid snapshot",
+                "check dataDir and dataLogDir, or restore a snapshot; only when upgrading from \
+                 ZooKeeper 3.4, set snapshot.trust.empty=true for one start",
+            ),
+            ("snapshot is damaged", DAMAGE_REMEDY),
+        ],
+    ),
+    (
+        "storage/recover/replay",
+        &[
+            ("transactions are missing or out of order", DAMAGE_REMEDY),
+            ("part of the log is missing or corrupt", DAMAGE_REMEDY),
+            ("but the valid transaction", DAMAGE_REMEDY),
+            ("the file is not a transaction log", DAMAGE_REMEDY),
+        ],
+    ),
+    (
+        "storage/epoch",
+        &[
+            (
+                "but the last transaction",
+                "restore the whole data directory from a single source, or empty it so that the member \
+                 fetches all data from the leader",
+            ),
+            (
+                "which is less than currentEpoch",
+                "restore acceptedEpoch and currentEpoch from the same source",
+            ),
+            ("does not contain a valid epoch", DAMAGE_REMEDY),
+        ],
+    ),
+    ("storage/set_aside", &[("does not name a valid set of damaged files", DAMAGE_REMEDY)]),
+    (
+        "storage/recover/check",
+        &[
+            (
+                "the replacement of this server's data was interrupted",
+                "run the interrupted `oxkeeper restore` or `oxkeeper resolve` again, with `--force`",
+            ),
+            (
+                "another oxkeeper process is using",
+                "stop that process, or give each server its own directories",
+            ),
+            ("datadir.autocreate is false", "create the directory, or correct dataDir or dataLogDir"),
+            (
+                "is not writable",
+                "make the server's user the owner of the directory, or mount the file system \
+                 read-write",
+            ),
+            ("that do not belong there", "check whether dataDir and dataLogDir have been swapped or changed"),
+        ],
+    ),
+    (
+        "server/runtime/core_loop",
+        &[(
+            "writes can no longer be made durable",
+            "the line before it gives the cause; if that is the disk, repair it (see `dmesg`) and \
+                 restart the server",
+        )],
+    ),
+    (
+        "server/runtime/start",
+        &[
+            ("neither clientPort nor secureClientPort is set", "set one, such as clientPort=2181"),
+            ("cannot start a thread", "raise the service's limit on tasks or memory"),
+        ],
+    ),
+    (
+        "server/ensemble/setup",
+        &[
+            ("the file myid is missing", "create it in dataDir, with the N of this server's server.N line"),
+            ("there is no line server.", "add the line, or correct myid"),
+        ],
+    ),
+    (
+        "server/clients/ports",
+        &[("cannot listen on", "free the port, or configure another port or an address of this machine")],
+    ),
+    (
+        "server/telemetry/scrape/port",
+        &[(
+            "free the port, or set metricsProvider.",
+            "stop the process that uses the metrics port, or choose another port",
+        )],
+    ),
+    (
+        "server/admin/mod",
+        &[
+            ("cannot set up TLS for the admin server", "run `oxkeeper doctor tls`"),
+            (
+                "cannot set up Kerberos for the admin server",
+                "check admin.auth.kerberos.keytab and admin.auth.kerberos.principal",
+            ),
+            ("admin.auth.kerberos requires a keytab", "set admin.auth.kerberos.keytab"),
+        ],
+    ),
+    (
+        "kerberos/acceptor_credentials",
+        &[(
+            "the Kerberos library cannot use the keytab",
+            "check krb5.conf, and run `oxkeeper doctor keytab`",
+        )],
+    ),
+    (
+        "server/admin/rescue",
+        &[("config: rescue.socket:", "choose a path in a directory that the server's user can write to")],
+    ),
+    (
+        "server/lifecycle/preflight",
+        &[
+            ("is not a directory", "choose another path"),
+            ("config: audit.file:", "create the file's directory, and make the server's user its owner"),
+            ("cannot resolve", "use an address or host name of this machine"),
+        ],
+    ),
+    (
+        "server/lifecycle/private_tmp",
+        &[("private temporary directory", "move the data to /var/lib/oxkeeper")],
+    ),
+    (
+        "server/lifecycle/session_secrets",
+        &[("config: sessionSecret.file:", "make the file readable, or correct it as the message says")],
+    ),
+    (
+        "server/lifecycle/warnings",
+        &[(
+            "(secrets.strictPermissions=true)",
+            "other users can read files with secrets: run the commands in the message",
+        )],
+    ),
 ];
 
 /// General classes of messages, each with the remedy that applies to the whole class.
@@ -40,12 +172,6 @@ const KINDS: &[(&str, &str)] = &[
     ("anything else", "the message itself says what to do, after a colon or a semicolon"),
 ];
 
-/// Variable names that would mean nothing to an operator.
-const VAGUE_NAMES: &[&str] = &[
-    "by", "it", "known", "missing", "near", "needs", "odd", "of_zxid", "off", "other", "self", "text",
-    "usual", "what", "why",
-];
-
 /// Returns the complete page as Markdown.
 fn page() -> String {
     let mut out = String::from(
@@ -53,10 +179,7 @@ fn page() -> String {
          errors_page -->\n\nLook up an exit code, an error code or a message here to find out what it means \
          and what to do. Many messages begin with a prefix that names the source of the problem: client, \
          peer, disk, config, refused or bug. `oxkeeper doctor` can diagnose most authentication failures \
-         automatically.\n\nIn the message tables, `…` and names in angle brackets, such as `<path>`, stand \
-         for values that the actual message fills in. Alternative remedies are separated by a slash. These \
-         tables are not exhaustive and may not show every remedy; the actual message gives the remedy that \
-         applies.\n",
+         automatically.\n",
     );
     let row = |out: &mut String, cells: &[&str]| {
         let cells: Vec<String> = cells.iter().map(|text| cell(text)).collect();
@@ -68,6 +191,13 @@ fn page() -> String {
         row(&mut out, &[&code.number().to_string(), meaning, remedy]);
     }
     out += "\nThese are the exit codes of `serve`. For those of `check` and `doctor`, see their `--help`.\n";
+    out += "\n## Messages that stop a server\n\nA member with damaged files first tries to \
+         [repair itself](damaged-members.md), so wait for that before you restore its data. For errors in \
+         zoo.cfg, the JAAS file, keytabs and key stores, `oxkeeper check` gives the cause and the remedy.\n\n\
+         | the message contains | remedy |\n|---|---|\n";
+    for (message, remedy) in FATAL_MESSAGES.iter().flat_map(|(_, messages)| *messages) {
+        row(&mut out, &[&format!("`{message}`"), remedy]);
+    }
     out += "\n## Error codes returned to clients\n\n| code | name | meaning | remedy |\n|---|---|---|---|\n";
     for code in error::ALL {
         let (meaning, remedy) = code.explained();
@@ -86,18 +216,6 @@ fn page() -> String {
     }
     out += "\n## Kinds of messages\n\n| message | remedy |\n|---|---|\n";
     KINDS.iter().for_each(|(message, remedy)| row(&mut out, &[message, remedy]));
-    for (module, messages) in messages() {
-        let topic = match module.as_str() {
-            "cli" => "Command-line",
-            "config" => "Configuration",
-            "storage" => "Storage",
-            other => other,
-        };
-        let _ = write!(out, "\n## {topic} messages\n\n| message | remedy |\n|---|---|\n");
-        for (message, remedy) in messages {
-            row(&mut out, &[&message, &remedy]);
-        }
-    }
     out
 }
 
@@ -112,216 +230,6 @@ fn cell(text: &str) -> String {
     parts.join("`").replace('|', "\\|").replace('\n', " ")
 }
 
-/// Returns the messages and their remedies, grouped by top-level module.
-fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
-    let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut files = Vec::new();
-    collect_sources(&src, &mut files);
-    files.sort();
-    let mut modules: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
-    for file in files {
-        let text = std::fs::read_to_string(&file).unwrap();
-        let text = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
-        let inside = file.strip_prefix(&src).unwrap();
-        let module = inside.iter().next().unwrap().to_string_lossy().trim_end_matches(".rs").to_owned();
-        let found = modules.entry(module).or_default();
-        for (maker, what, remedy) in MESSAGE_CALLS {
-            for (at, _) in text.match_indices(maker) {
-                // Skip matches that are only the end of a longer name or path.
-                if text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':') {
-                    continue;
-                }
-                extract_messages(text, at, maker, *what, *remedy, found);
-            }
-        }
-    }
-    modules.retain(|_, messages| !messages.is_empty());
-    modules
-}
-
-/// Adds the source files under `dir` to `files`, except for tests and this file.
-fn collect_sources(dir: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if path.is_dir() && name != "tests" && name != "golden" {
-            collect_sources(&path, files);
-        } else if name.ends_with(".rs") && !name.contains("tests") && name != "errors_page.rs" {
-            files.push(path);
-        }
-    }
-}
-
-/// Extracts the messages and the remedy from the call at offset `at` of `text`, and adds them to `found`.
-/// `what` and `remedy` are the indexes of those arguments.
-fn extract_messages(
-    text: &str,
-    at: usize,
-    maker: &str,
-    what: usize,
-    remedy: usize,
-    found: &mut BTreeMap<String, String>,
-) {
-    let args = arguments(&text[at + maker.len()..]);
-    let texts_of = |i: usize| args.get(i).map(|arg| resolve(text, at, arg)).unwrap_or_default();
-    let remedy = texts_of(remedy).join(" / ");
-    if remedy.is_empty() {
-        return;
-    }
-    for message in texts_of(what).into_iter().filter(|m| has_own_words(m)) {
-        found.entry(message).or_insert_with(|| remedy.clone());
-    }
-}
-
-/// Whether a message has enough fixed text to be recognized, unlike `<path>: …`.
-fn has_own_words(message: &str) -> bool {
-    message.split_whitespace().filter(|word| word.starts_with(char::is_alphabetic)).count() > 1
-}
-
-/// Returns the length in bytes of the string literal at the start of `text`, including its quotes.
-fn literal_len(text: &str) -> usize {
-    let mut escaped = false;
-    for (i, c) in text.char_indices().skip(1) {
-        match c {
-            _ if escaped => escaped = false,
-            '\\' => escaped = true,
-            '"' => return i + 1,
-            _ => {}
-        }
-    }
-    text.len()
-}
-
-/// Splits the arguments of a call. `text` starts directly after the opening parenthesis.
-fn arguments(text: &str) -> Vec<String> {
-    let mut args = Vec::new();
-    let mut arg = String::new();
-    let mut depth = 0usize;
-    let mut i = 0;
-    while let Some(c) = text[i..].chars().next() {
-        let len = if c == '"' { literal_len(&text[i..]) } else { c.len_utf8() };
-        match c {
-            '(' | '[' | '{' => depth += 1,
-            ')' | ']' | '}' if depth == 0 => break,
-            ')' | ']' | '}' => depth -= 1,
-            _ => {}
-        }
-        match c {
-            ',' if depth == 0 => args.push(std::mem::take(&mut arg)),
-            _ => arg += &text[i..i + len],
-        }
-        i += len;
-    }
-    args.push(arg);
-    args
-}
-
-/// Returns the string literals in an expression, unescaped as they would be printed, and with placeholders
-/// instead of templates.
-fn literals(expression: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    let mut i = 0;
-    while let Some(at) = expression[i..].find('"') {
-        let len = literal_len(&expression[i + at..]);
-        let body = &expression[i + at + 1..i + at + len.max(2) - 1];
-        let mut text = String::new();
-        // A backslash at the end of a line continues the literal on the next line, without its indentation.
-        for part in body.split("\\\n") {
-            text += if text.is_empty() { part } else { part.trim_start() };
-        }
-        i += at + len;
-        // The first element is the empty text between the literal and the comma after it.
-        let values = arguments(&expression[i..]);
-        found.push(fill_templates(&text.replace("\\\"", "\"").replace("\\\\", "\\"), &values[1..]));
-    }
-    found
-}
-
-/// Replaces each template in a format string by a placeholder. `values` are the arguments that follow the
-/// string, as source text.
-fn fill_templates(format: &str, values: &[String]) -> String {
-    let mut out = String::new();
-    let mut positional = values.iter();
-    let mut rest = format;
-    while let Some(c) = rest.chars().next() {
-        if rest.starts_with("{{") || rest.starts_with("}}") {
-            out.push(c);
-            rest = &rest[2..];
-        } else if let Some((template, after)) = rest.strip_prefix('{').and_then(|r| r.split_once('}')) {
-            let capture = template.split(':').next().unwrap_or_default();
-            let value = match capture.parse::<usize>() {
-                Ok(index) => values.get(index).map(String::as_str),
-                Err(_) if capture.is_empty() => positional.next().map(String::as_str),
-                Err(_) => Some(capture),
-            };
-            out += &value.and_then(value_name).map_or_else(|| "…".to_owned(), |name| format!("<{name}>"));
-            rest = after;
-        } else {
-            out.push(c);
-            rest = &rest[c.len_utf8()..];
-        }
-    }
-    out
-}
-
-/// Derives a name for an operator from an expression: its last variable or field, such as `path` for
-/// `self.path.display()`. Returns `None` if the expression computes something, or if the name is vague.
-fn value_name(expression: &str) -> Option<String> {
-    let expression = expression.split('"').next()?.trim().trim_start_matches(['&', '*']);
-    if expression.ends_with(".len()") {
-        return Some("count".to_owned());
-    }
-    if expression.contains(['+', '-', '*', '/', '|', '{', '[', ',']) {
-        return None;
-    }
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let name = expression
-        .split_inclusive(|c| !is_word(c))
-        .filter(|token| !token.ends_with(['(', '!', ':']))
-        .map(|token| token.trim_end_matches(|c| !is_word(c)))
-        .rfind(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()))?
-        .to_lowercase();
-    (name.len() > 1 && !VAGUE_NAMES.contains(&name.as_str())).then(|| name.replace('_', "-"))
-}
-
-/// Returns the string literals in an argument. If the argument is a variable, returns those in the last `let`
-/// that binds it before offset `at`.
-fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
-    let direct = literals(arg);
-    if !direct.is_empty() {
-        return direct;
-    }
-    if arg.contains(".to_string()") {
-        return Vec::new(); // The text of another error, which has no literal here.
-    }
-    let name: String = arg
-        .trim()
-        .trim_start_matches(['&', '*'])
-        .chars()
-        .take_while(|c| c.is_ascii_alphanumeric() || *c == '_')
-        .collect();
-    // Search only the enclosing function. The same name in another function is a different variable.
-    let function = [" fn ", "\nfn "].iter().filter_map(|f| text[..at].rfind(f)).max().unwrap_or(0);
-    let before = &text[function..at];
-    let binds_name = |position: &usize| {
-        let pattern = before[*position..].split(['=', ':']).next().unwrap_or_default();
-        pattern.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| word == name)
-    };
-    match before.rmatch_indices("let ").map(|(position, _)| position).find(binds_name) {
-        // A destructuring `let` shadows earlier bindings, but its literals cannot be attributed to one name.
-        Some(position) if !name.is_empty() && before[position..].starts_with(&format!("let {name}")) => {
-            let rest = &before[position..];
-            // Find the semicolon that ends the statement, skipping any inside string literals.
-            let mut i = 0;
-            while let Some(c) = rest[i..].chars().next().filter(|c| *c != ';') {
-                i += if c == '"' { literal_len(&rest[i..]) } else { c.len_utf8() };
-            }
-            literals(&rest[..i])
-        }
-        _ => Vec::new(),
-    }
-}
-
 #[test]
 fn the_committed_page_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/errors.md");
@@ -334,48 +242,12 @@ fn the_committed_page_is_up_to_date() {
 }
 
 #[test]
-fn messages_and_remedies_are_extracted_from_source_text() {
-    let code = r#"let what = format!("{} is; not {key}", 1);
-        let remedy = "do \
-            this";
-        Err(StorageError::directory(what, remedy))"#;
-    let mut found = BTreeMap::new();
-    let at = code.find("StorageError").unwrap();
-    extract_messages(code, at, "StorageError::directory(", 0, 1, &mut found);
-    assert_eq!(found.into_iter().collect::<Vec<_>>(), [("… is; not <key>".to_owned(), "do this".to_owned())]);
-    assert_eq!(arguments(r#"a(b, c), "x, \")", d) rest"#), ["a(b, c)", r#" "x, \")""#, " d"]);
-}
-
-#[test]
-fn a_variable_resolves_to_its_latest_binding() {
-    let code = "let what = \"old\"; let remedy = \"old\"; let (what, _) = explain(); let remedy =\n \"new\";";
-    assert_eq!(resolve(code, code.len(), "remedy"), ["new"]);
-    assert!(resolve(code, code.len(), "what").is_empty());
-}
-
-#[test]
-fn templates_become_placeholders() {
-    for (code, text) in [
-        (r#"format!("{} in {data_dir:?}", self.path.display())"#, "<path> in <data-dir>"),
-        (r#"format!("{:#x} of {}: {why}", zxid.0, files.len())"#, "<zxid> of <count>: …"),
-        (r#"format!("{1} or {0:>8}", clip(&name), n - 1)"#, "… or <name>"),
-        (r#"format!("${{{}}} {e}", key)"#, "${<key>} …"),
-    ] {
-        assert_eq!(literals(code), [text]);
-    }
-}
-
-#[test]
-fn the_page_has_no_raw_templates() {
-    let page = page();
-    let raw: Vec<&str> = page.lines().filter(|line| line.contains(['{', '}'])).collect();
-    assert!(raw.is_empty(), "{raw:#?}");
-}
-
-#[test]
-fn storage_and_config_messages_are_found() {
-    let modules = messages();
-    for module in ["storage", "config"] {
-        assert!(modules.get(module).is_some_and(|m| m.len() > 2), "{module}");
+fn the_listed_messages_are_those_of_the_server() {
+    for (module, messages) in FATAL_MESSAGES {
+        let source =
+            std::fs::read_to_string(format!("{}/src/{module}.rs", env!("CARGO_MANIFEST_DIR"))).expect(module);
+        for (message, _) in *messages {
+            assert!(source.contains(message), "{module} does not contain {message:?}");
+        }
     }
 }
