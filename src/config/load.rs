@@ -94,7 +94,7 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
     // This must run after `check_all`, because it downgrades some of the errors from those rules to warnings.
     tls_rules::downgrade_unused_errors(&settings, &mut loader.out.findings, &mut loader.out.keys);
     loader.load_jaas(&collected, &mut settings);
-    settings.secret_files = secret_files::collect(&loader.out, &settings);
+    settings.secret_files = secret_files::collect(&loader.out.keys, loader.out.jaas.as_deref(), &settings);
     loader.mark_invalid();
     if !loader.out.findings.has_errors() {
         loader.out.settings = Some(settings);
@@ -432,7 +432,7 @@ impl ConfigLoader<'_> {
     fn load_jaas(&mut self, collected: &CollectedSettings, settings: &mut Settings) {
         let key = keys::JAAS_CONFIG;
         let Some(path) = &settings.auth.login_config else { return };
-        let named = self.given.location(key).cloned().unwrap_or_default();
+        let named = self.given.location_of(key);
         let findings = &mut self.out.findings;
         let bytes = match self.files.read(path, CONFIG_MAX_BYTES) {
             Ok(Some(bytes)) => bytes,
