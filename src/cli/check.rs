@@ -82,20 +82,10 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
         return print_directories(&loaded);
     }
     let Assessment { mut loaded, defects, checked_as } = args.service.assess(&args.config);
-    // `report_defects` discards the settings if it finds an error. The settings are still needed to connect to
+    // `examine` discards the settings if it finds an error. The settings are still needed to connect to
     // the ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
-    super::setup::check_config_link(&mut loaded);
-    check_temporary_directories(&mut loaded);
-    report_defects(&mut loaded, defects);
-    ports::check(&mut loaded);
-    addresses::check(&mut loaded);
-    certificates::check(&mut loaded);
-    kerberos::report_realms(&mut loaded);
-    kerberos::check_quorum_auth(&mut loaded);
-    limits::check(&mut loaded);
-    protection::check(&mut loaded);
-    protection::check_groups(&mut loaded);
+    examine(&mut loaded, defects);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let report = CheckReport { against, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
@@ -107,6 +97,21 @@ pub(crate) fn run(args: &CheckArgs) -> i32 {
     };
     output::report_write_error("check", written.and_then(|()| out.flush()));
     report.exit_code()
+}
+
+/// Adds the findings that depend on this machine.
+pub(super) fn examine(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
+    super::setup::check_config_link(loaded);
+    check_temporary_directories(loaded);
+    report_defects(loaded, defects);
+    ports::check(loaded);
+    addresses::check(loaded);
+    certificates::check(loaded);
+    kerberos::report_realms(loaded);
+    kerberos::check_quorum_auth(loaded);
+    limits::check(loaded);
+    protection::check(loaded);
+    protection::check_groups(loaded);
 }
 
 /// Adds the warnings of `check` about names, limits and access rules without effect, for a start or a reload.

@@ -47,6 +47,7 @@ pub(crate) mod purge;
 mod recreate;
 #[cfg(test)]
 mod released;
+mod report;
 pub(crate) mod rescue;
 mod resolve;
 pub(crate) mod restore;
@@ -117,6 +118,7 @@ enum Command {
     #[command(after_help = "Examples:
   oxkeeper purge /var/lib/oxkeeper -n 5")]
     Purge(RawArgs),
+    Report(Box<report::ReportArgs>),
     Rescue(rescue::RescueArgs),
     Resolve(resolve::ResolveArgs),
     Restore(Box<restore::RestoreArgs>),
@@ -175,6 +177,7 @@ impl Command {
             Command::Promote(args) => promote::run(args),
             Command::Prune(args) => prune::run(args),
             Command::Purge(raw) => purge::run(&raw.words),
+            Command::Report(args) => report::run(args),
             Command::Rescue(args) => rescue::run(args),
             Command::Resolve(args) => resolve::run(args),
             Command::Restore(args) => restore::run(args),

@@ -144,6 +144,15 @@ pub(crate) const AUDIT_EXAMPLES: usize = 10;
 /// counted together.
 pub(crate) const AUDIT_IDENTITIES: usize = 10_000;
 
+/// How much of each log `oxkeeper report` includes by default, in MiB. Compressed, this fits into an email.
+pub(crate) const REPORT_LOG_MIB: u64 = 16;
+
+/// Maximum of `oxkeeper report --log-size`, in MiB. The report is built in memory, on a server's host.
+pub(crate) const REPORT_LOG_MAX_MIB: u64 = 128;
+
+/// Maximum number of files that a report lists for one directory, which may never have been purged.
+pub(crate) const REPORT_LISTED_FILES: usize = 10_000;
+
 /// How long the digests from a ZooKeeper leader may be wrong after a write to the root, in milliseconds. They
 /// become correct again as soon as that leader has no writes pending. A mismatch that lasts longer is treated
 /// as a real divergence of the tree.

@@ -54,17 +54,27 @@ impl ServiceArgs {
         self.unit.is_some()
     }
 
+    fn select_unit(&self, invocation: &Invocation, defects: &mut Vec<Defect>) -> Option<Unit> {
+        match (&self.unit, invocation) {
+            (Some(name), _) => Unit::load(name),
+            (None, Invocation::File(file)) if !self.current_user && unit::are_in_use() => {
+                find_unit(file, defects)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the name and the command line of the unit that runs a server with `file`.
+    pub(crate) fn unit_command(&self, file: &Path) -> Option<(String, Vec<String>)> {
+        let unit = self.select_unit(&Invocation::File(file.to_owned()), &mut Vec::new())?;
+        Some((unit.name().to_owned(), unit::words(unit.value("ExecStart").unwrap_or_default())))
+    }
+
     /// Loads and judges a configuration. This selects krb5.conf, so it must precede the start of any thread.
     pub(crate) fn assess(&self, config: &ConfigArgs) -> Assessment {
         let mut request = config.request();
         let mut defects = Vec::new();
-        let unit = match (&self.unit, &request.invocation) {
-            (Some(name), _) => Unit::load(name),
-            (None, Invocation::File(file)) if !self.current_user && unit::are_in_use() => {
-                find_unit(file, &mut defects)
-            }
-            _ => None,
-        };
+        let unit = self.select_unit(&request.invocation, &mut defects);
         let own_file = unit.as_ref().and_then(|unit| adopt_command(unit, &mut request));
         let loaded = load(&request, &OnDisk);
         let (account, _guard) = match (&unit, &loaded.directories) {

@@ -118,6 +118,13 @@ pub(crate) fn run_for_config(config: PathBuf) -> i32 {
     run(&StatusArgs { file: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }
 
+/// Returns the table that `status --ensemble` prints for `survey`.
+pub(super) fn describe(survey: &survey::EnsembleSurvey) -> io::Result<String> {
+    let mut text = Vec::new();
+    table::print(&EnsembleHealth::new(survey, None).map_err(io::Error::other)?, &mut text)?;
+    Ok(String::from_utf8_lossy(&text).into_owned())
+}
+
 fn print(report: &EnsembleHealth, json: bool) -> io::Result<()> {
     let mut out = output::stdout();
     if json {

@@ -41,6 +41,7 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("fsck {data}", Other),
     ("prune / --older-than 0s --server {server}", ClientText),
     ("prune / --older-than 0s --server {server} --json", ClientText),
+    ("report --config {config} --out @report.tar.gz", Other),
     ("rescue --socket @rescue.sock --session {session}", Other),
     ("restore --from @backup --data-dir @restored", Other),
     ("restore --from @backup --subtree {znode} --to {znode}/copy --dry-run --server {server}", ClientText),

@@ -2,4 +2,5 @@
 
 mod exits;
 mod prune;
+mod report;
 mod undelete;

@@ -1,0 +1,152 @@
+//! Describes the host, the server's process and its data files for a report.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+
+use super::bundle::Bundle;
+use crate::cli::configuration::OnDisk;
+use crate::config::{ConfigFileReader as _, LoadRequest, load};
+use crate::limits::REPORT_LISTED_FILES;
+use crate::os::clock;
+use crate::types::version::LONG_VERSION;
+
+/// Reads a file of the operating system. Which of them exist depends on its version.
+fn system_file(path: impl AsRef<Path>) -> String {
+    fs::read(path)
+        .map_or_else(|error| error.to_string(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// A running `oxkeeper serve`.
+pub(super) struct ServerProcess {
+    /// Its directory in `/proc`.
+    directory: PathBuf,
+    words: Vec<String>,
+}
+
+impl ServerProcess {
+    /// Finds the server that was started with `config`. Its command line selects files for the report, so only
+    /// processes of root, of the current user and of the owner of the data are considered.
+    pub(super) fn find(config: &Path) -> Option<ServerProcess> {
+        let directories = load(&LoadRequest::file(config), &OnDisk).directories;
+        let owner = directories.and_then(|(data, _)| data.join("version-2").metadata().ok());
+        let trusted = [0, rustix::process::getuid().as_raw(), owner.map_or(0, |metadata| metadata.uid())];
+        fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
+            let directory = entry.path();
+            let status = system_file(directory.join("status"));
+            let uids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+            let uid: u32 = uids.split_whitespace().next()?.parse().ok()?;
+            let command = trusted.contains(&uid).then(|| system_file(directory.join("cmdline")))?;
+            let process =
+                ServerProcess { directory, words: command.split('\0').map(str::to_owned).collect() };
+            process.serves(config).then_some(process)
+        })
+    }
+
+    fn serves(&self, config: &Path) -> bool {
+        let mut files =
+            self.words.iter().map(|word| self.file("cwd").join(word.trim_start_matches("--config=")));
+        self.words.get(1).is_some_and(|word| word == "serve")
+            && files.any(|file| OnDisk.is_same(&file, config))
+    }
+
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
+    pub(super) fn words(&self) -> &[String] {
+        &self.words
+    }
+
+    /// Returns the values of the `-D` options.
+    pub(super) fn properties(&self) -> Vec<String> {
+        let command = self.words.join("\0").replace("\0-D\0", "\0-D");
+        command.split('\0').filter_map(|word| word.strip_prefix("-D")).map(str::to_owned).collect()
+    }
+}
+
+/// Returns the environments of this process and of the server. They are searched for secrets, not reported.
+pub(super) fn environments(process: Option<&ServerProcess>) -> String {
+    let mut variables: Vec<String> =
+        std::env::vars_os().map(|(name, value)| format!("{}={}", name.display(), value.display())).collect();
+    variables.extend(process.map(|process| system_file(process.file("environ"))));
+    variables.join("\n")
+}
+
+pub(super) fn name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+pub(super) fn now() -> Timestamp {
+    Timestamp::from_millisecond(clock::wall_ms()).unwrap_or_default()
+}
+
+pub(super) fn versions() -> String {
+    format!(
+        "oxkeeper {LONG_VERSION}\n\nCollected on {} ({}) at {}\n\n{}\n{}",
+        name(),
+        std::env::consts::ARCH,
+        now(),
+        system_file("/proc/version"),
+        system_file("/etc/os-release")
+    )
+}
+
+pub(super) fn resources(process: Option<&ServerProcess>) -> String {
+    let of_host = ["uptime", "loadavg", "meminfo", "pressure/cpu", "pressure/io", "diskstats"];
+    let mut files = Vec::from(of_host.map(|name| Path::new("/proc").join(name)));
+    let mut sections =
+        vec![format!("Processors: {}", std::thread::available_parallelism().map_or(0, usize::from))];
+    match process {
+        Some(process) => files.extend(["status", "limits", "cgroup"].map(|name| process.file(name))),
+        None => sections.push("No oxkeeper serve process was found for this configuration.".to_owned()),
+    }
+    sections.extend(files.iter().map(|file| format!("{}:\n{}", file.display(), system_file(file))));
+    sections.join("\n")
+}
+
+/// Adds the names, sizes and owners of the data files, without opening them.
+pub(super) fn list_data_files(bundle: &mut Bundle, directories: [&Path; 2]) {
+    let mut lines = Vec::new();
+    for directory in
+        BTreeSet::from(directories).into_iter().flat_map(|top| [top.to_owned(), top.join("version-2")])
+    {
+        match list(&directory) {
+            Ok(listing) => lines.extend(listing),
+            Err(error) => bundle.add_problem(directory.display(), error),
+        }
+    }
+    bundle.add("data-files.txt", &lines.join("\n"));
+}
+
+fn list(directory: &Path) -> io::Result<Vec<String>> {
+    let mut entries = fs::read_dir(directory)?;
+    let mut lines = Vec::new();
+    for entry in entries.by_ref().take(REPORT_LISTED_FILES) {
+        let entry = entry?;
+        let details = entry.metadata().map(|file| {
+            let modified = Timestamp::from_second(file.mtime()).unwrap_or_default();
+            format!("{modified} {:o} {}:{} {:>12}", file.mode(), file.uid(), file.gid(), file.len())
+        });
+        lines.push(format!(
+            "  {} {}",
+            details.unwrap_or_else(|error| error.to_string()),
+            entry.file_name().display()
+        ));
+    }
+    lines.sort();
+    let space = rustix::fs::statvfs(directory)?;
+    let free = space.f_bavail.saturating_mul(space.f_frsize) >> 20;
+    let heading = format!(
+        "{}: {} listed, {} omitted, {free} MiB free",
+        directory.display(),
+        lines.len(),
+        entries.count()
+    );
+    lines.insert(0, heading);
+    Ok(lines)
+}
