@@ -56,6 +56,7 @@ mod service;
 pub(crate) mod setup;
 pub mod shell;
 pub(crate) mod status;
+mod top;
 pub(crate) mod transfer;
 pub(crate) mod tree_args;
 pub(crate) mod txnlog;
@@ -130,6 +131,7 @@ enum Command {
     #[command(after_help = shell::EXAMPLES)]
     Shell(RawArgs),
     Status(Box<status::StatusArgs>),
+    Top(Box<top::TopArgs>),
     Transfer(transfer::TransferArgs),
     /// Print, repair or truncate a transaction log
     ///
@@ -185,6 +187,7 @@ impl Command {
             Command::Setup(args) => setup::run(args),
             Command::Shell(raw) => shell::run(&raw.words),
             Command::Status(args) => status::run(args),
+            Command::Top(args) => top::run(args),
             Command::Transfer(args) => transfer::run(args),
             Command::Txnlog(raw) => txnlog::run(&raw.words),
             Command::Undelete(args) => undelete::run(args),

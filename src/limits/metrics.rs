@@ -31,24 +31,48 @@ pub(crate) const SLOW_KEPT: usize = 64;
 /// truncated.
 pub(crate) const SLOW_TEXT: usize = 256;
 
-/// Number of keys in each sketch (a table of approximate counts) that tracks the busiest clients or paths. A
-/// key that accounts for more than one in this many requests is guaranteed to be in the sketch. When the
-/// sketch is full, a new key replaces the least frequent one.
-pub(crate) const TOP_KEYS: usize = 128;
+/// The period over which the traffic of the busiest clients and paths is summed. It spans the usual scrape
+/// intervals, and is short enough to show the effect of a remedy.
+pub(crate) const TOP_WINDOW_SECONDS: u64 = 30;
 
-/// Maximum length of a key in those sketches, in bytes. Longer keys are truncated.
+/// Number of rows at which a table of one second's traffic is pruned. The whole window then needs at most
+/// about 8 MB.
+pub(crate) const TOP_KEYS: usize = 256;
+
+/// Number of rows that such pruning keeps for each of the three measures of traffic.
+pub(crate) const TOP_KEYS_KEPT: usize = 32;
+
+/// Maximum length of a name in those tables, in bytes. Longer names are truncated.
 pub(crate) const TOP_TEXT: usize = 96;
 
 /// Number of entries that each top-N metric exports, such as the busiest clients or the largest subtrees.
 pub(crate) const TOP_PRINTED: usize = 10;
 
-/// One in this many requests is added to the sketches of the busiest clients and paths. The other requests
-/// only increment a thread-local counter.
-pub(crate) const TOP_SAMPLE: u32 = 32;
+/// Number of frames per second that a thread counts exactly, before it begins to sample.
+pub(crate) const TOP_EXACT_FRAMES: u32 = 32;
 
-/// When a count in a sketch reaches this value, all its counts are halved. The sketch therefore reflects
-/// recent hours rather than the whole uptime.
-pub(crate) const TOP_HALVED_AT: u64 = 1 << 24;
+/// Bytes that sampling adds to the size of each frame, so that all small frames have about the same chance.
+pub(crate) const TOP_FRAME_COST: u64 = 1024;
+
+/// Bytes by which each sample increases the mean gap between samples. A thread that handles 100,000 small
+/// frames in a second takes about 200 samples.
+pub(crate) const TOP_GAP_STEP: u32 = 8192;
+
+/// Number of rows that a member reports for each table and measure. A report stays below about 1 MB.
+pub(crate) const TOP_REPORTED: u16 = 100;
+
+/// Maximum number of records in each watch table that a load report examines. This measures a subtree that has
+/// 1% of the watches to within a few percent.
+pub(crate) const TOP_WATCH_SAMPLES: u32 = 65_536;
+
+/// Number of connections or watches that a load report looks up before it releases the watch tables.
+pub(crate) const TOP_LOOKUPS_AT_ONCE: usize = 512;
+
+/// How long a load report waits for its first reader, which may be slow on an overloaded server, in milliseconds.
+pub(crate) const TOP_REPORT_KEPT_MS: u64 = 10_000;
+
+/// How long further readers get the same load report, in milliseconds. This limits the work that they cause.
+pub(crate) const TOP_REPORT_REUSED_MS: u64 = 1000;
 
 /// One in this many reads on a connection's thread is timed for the `read_final_proc_time_ms` metric.
 pub(crate) const READ_SAMPLE: u32 = 64;

@@ -19,9 +19,11 @@ use super::slow;
 use super::stages::{self, Stage};
 use super::steps::{self, Step};
 use super::table::Metrics;
-use super::top::{KeyCount, truncate};
-use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_SAMPLE, TOP_TEXT};
+use super::top::truncate;
+use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_TEXT};
+use crate::os::clock;
 use crate::types::Subtree;
+use crate::types::load::{Load, LoadTable};
 use crate::types::problem::ProblemKind;
 use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
@@ -146,10 +148,10 @@ own_rows! {
     "oxkeeper_slow_operations" "counter" "operation, stage" "Number of requests that took longer than `slow.operations.thresholdMs`, by operation and by \
          the stage that took the most time.";
     "oxkeeper_top_principals" "gauge" "principal" "Number of requests from each of the busiest clients, identified by principal, or by \
-         `ip:<address>` if not authenticated with SASL. The value is estimated from a sample, and older \
-         requests gradually lose weight.";
+         `ip:<address>` if not authenticated with SASL. The value covers the last 30 seconds, and is \
+         estimated from a sample.";
     "oxkeeper_top_prefixes" "gauge" "prefix" "Number of requests for each of the busiest path prefixes (the first two components of a path). \
-         The value is estimated from a sample, and older requests gradually lose weight.";
+         The value covers the last 30 seconds, and is estimated from a sample.";
     "oxkeeper_certificate_expiry_seconds" "gauge" "port" "Time until the TLS certificate of a port expires, in seconds. The value is negative if it has \
          expired.";
     "oxkeeper_keytab_kvno" "gauge" "principal" "Key version number of each principal's newest key in the keytab.";
@@ -202,13 +204,14 @@ own_rows! {
 
 /// Builds all metric families of this module. Families without samples are omitted.
 pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFamily> {
+    let traffic = metrics.traffic.report(clock::mono());
     let mut all = vec![
         stage_family(metrics),
         step_family(steps::NAME, |step| metrics.steps.longest(step)),
         step_family(steps::CPU_NAME, |step| metrics.steps.longest_cpu(step)),
         slow_family(metrics),
-        top_family("oxkeeper_top_principals", "principal", &metrics.principals.most_frequent(TOP_PRINTED)),
-        top_family("oxkeeper_top_prefixes", "prefix", &metrics.prefixes.most_frequent(TOP_PRINTED)),
+        top_family("oxkeeper_top_principals", "principal", &traffic.principals),
+        top_family("oxkeeper_top_prefixes", "prefix", &traffic.subtrees),
     ];
     let of = |name: &'static str, samples: Vec<Metric>| family(name, MetricType::GAUGE, samples);
     let expiry = beyond.certificates.iter().map(|(port, left)| labelled("port", port, *left as f64));
@@ -326,11 +329,10 @@ fn slow_family(metrics: &Metrics) -> MetricFamily {
     family(slow::NAME, MetricType::COUNTER, samples.collect())
 }
 
-fn top_family(name: &str, by: &str, seen: &[KeyCount]) -> MetricFamily {
-    // The counts are estimates, so omit keys whose count may consist mostly of estimation error. A key is
-    // exported only if its count is at least twice its error and at least the weight of one sample.
-    let sure = seen.iter().filter(|s| s.count >= 2 * s.error.max(u64::from(TOP_SAMPLE) / 2));
-    family(name, MetricType::GAUGE, sure.map(|s| labelled(by, &s.key, s.count as f64)).collect())
+fn top_family(name: &str, by: &str, table: &LoadTable) -> MetricFamily {
+    let rows = table.highest(&[|load: &Load| load.requests], TOP_PRINTED);
+    let samples = rows.into_iter().map(|(key, load)| labelled(by, key, load.requests as f64));
+    family(name, MetricType::GAUGE, samples.collect())
 }
 
 /// Builds the JVM metrics that existing alert rules and dashboards commonly query, from figures about the
@@ -432,11 +434,11 @@ mod tests {
         metrics.stages.fsync.record_many(Duration::from_micros(100), 2);
         metrics.steps.record(
             Step::CoreTimeouts,
-            steps::StepStart::new(crate::os::clock::mono()),
+            steps::StepStart::new(clock::mono()),
             Duration::from_micros(2500),
         );
-        metrics.principals.add("hbase/x@R", 320);
-        metrics.prefixes.add("/hbase/rs", 320);
+        let load = Load { requests: 320, ..Load::default() };
+        metrics.traffic.record("hbase/x@R", "::1", "/hbase/rs/a", &load, clock::mono());
         metrics.slow.add(super::super::SlowOperation {
             at_ms: 0,
             session: 1,

@@ -27,7 +27,7 @@ use super::stages::Stages;
 use super::stats::ServerStats;
 use super::steps::Steps;
 use super::tls::TlsCounts;
-use super::top::Top;
+use super::top::RecentTraffic;
 use crate::types::backup::LastBackup;
 
 /// The type of a metric.
@@ -110,10 +110,8 @@ macro_rules! metrics {
             pub steps: Steps,
             /// Requests that exceeded `slow.operations.thresholdMs`.
             pub slow: SlowOperations,
-            /// The clients that send the most requests, by principal or address.
-            pub principals: Top,
-            /// The path prefixes that are requested most often.
-            pub prefixes: Top,
+            /// The recent traffic of the busiest clients and subtrees.
+            pub traffic: RecentTraffic,
             /// Samples of the last hour, for the console's charts.
             pub history: History,
             provider: Provider,
@@ -156,8 +154,7 @@ macro_rules! metrics {
                     stages: Stages::default(),
                     steps: Steps::default(),
                     slow: SlowOperations::default(),
-                    principals: Top::default(),
-                    prefixes: Top::default(),
+                    traffic: RecentTraffic::default(),
                     history: History::default(),
                     provider,
                     pool,

@@ -89,6 +89,11 @@ impl OutputBudget {
         }
     }
 
+    /// Returns the bytes that are charged to a connection.
+    pub(crate) fn backlog_of(&self, id: ConnId) -> usize {
+        self.state.lock().backlogs.get(&id).map_or(0, |backlog| backlog.bytes)
+    }
+
     pub(super) fn release(&self, id: ConnId) {
         let mut state = self.state.lock();
         state.total -= state.backlogs.remove(&id).map_or(0, |backlog| backlog.bytes);

@@ -6,6 +6,7 @@
 //! * Events may contain paths and identities, but never secrets.
 
 use super::conn::Conn;
+use crate::auth::Providers;
 use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::proto::{EventKind, OpCode};
@@ -13,6 +14,7 @@ use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::stages::StageTimes;
 use crate::types::{Id, Instant, ServerId, ServerRole, SessionEnd, SessionId, Zxid};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// An event for [`Observe::note`].
@@ -298,6 +300,12 @@ pub trait Observe: Send + Sync {
     /// `conn` is the connection whose request was decided, if any. The node calls this before the reply can
     /// be sent. The observer has to add the wall-clock time and the user names.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
+
+    /// Returns the server's load report in JSON if the client may read it, or `None` while it is being prepared.
+    /// This is called with the store locked, so it must not block.
+    fn load_report(&self, _conn: &Conn, _providers: &Providers) -> Result<Option<Arc<[u8]>>, Code> {
+        Err(Code::NoNode)
+    }
 
     /// Disposes of a tree, a session table or another large structure that is no longer used. Freeing one can
     /// take seconds, so it must not be done on the calling thread, which runs the core.

@@ -13,6 +13,7 @@ pub(crate) mod generation;
 pub(crate) mod ids;
 pub(crate) mod invariant;
 pub mod java;
+pub(crate) mod load;
 pub(crate) mod mode;
 pub mod mutant;
 pub mod path;

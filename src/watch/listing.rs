@@ -72,13 +72,23 @@ impl Watches {
 
     /// Returns the data and child watches with up to `limit` record numbers from `first`, or `None` after the last.
     pub(crate) fn batch(&self, first: u32, limit: usize) -> Option<Vec<ListedWatch>> {
-        let end = self.data.watches_end().max(self.child.watches_end());
+        let end = self.records_end();
         let watches = (first..end)
             .take(limit)
             .flat_map(|number| [self.data.watch(&self.conns, number), self.child.watch(&self.conns, number)])
             .flatten()
             .map(|(conn, path, is_recursive)| ListedWatch { conn, path: path.into(), is_recursive });
         (first < end).then(|| watches.collect())
+    }
+
+    /// Returns an exclusive upper bound on the record numbers of watches.
+    pub(crate) fn records_end(&self) -> u32 {
+        self.data.watches_end().max(self.child.watches_end())
+    }
+
+    /// Returns the paths of the data watch and the child watch with this record number.
+    pub(crate) fn paths_at(&self, number: u32) -> [Option<&str>; 2] {
+        [&self.data, &self.child].map(|table| table.watch(&self.conns, number).map(|(_, path, _)| path))
     }
 
     fn list_path(&self, path: u32, out: &mut Vec<ListingEntry>) {

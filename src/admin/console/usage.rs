@@ -7,16 +7,14 @@ use super::html::{Cell, note, table};
 use super::units;
 use crate::admin::facts::UsageFacts;
 use crate::admin::status::DataWatchCounts;
-use crate::metrics::top::KeyCount;
+use crate::limits::{TOP_PRINTED, TOP_WINDOW_SECONDS};
+use crate::types::load::{Load, LoadReport, LoadTable};
 use crate::types::usage::LargeZnode;
 
 /// The load that clients put on this server.
 #[derive(Debug, Default)]
 pub(crate) struct ClientLoad {
-    /// The clients that send the most requests.
-    pub clients: Vec<KeyCount>,
-    /// The path prefixes that are requested most often.
-    pub prefixes: Vec<KeyCount>,
+    pub report: LoadReport,
     pub limits: Vec<LimitLine>,
 }
 
@@ -64,18 +62,18 @@ impl Unit {
 
 /// Renders the Usage page.
 pub(crate) fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
-    let counts = |head: &str, seen: &[KeyCount]| {
-        table(
-            [head, "Requests (estimated)"],
-            seen.iter().map(|seen| [Cell::text(&*seen.key), Cell::count(seen.count)]),
-        )
-    };
     html! {
         h2 { "Limits" }
         (limits(&demand.limits))
         h2 { "Busiest clients and paths" }
-        div.columns { div { (counts("Client", &demand.clients)) } div { (counts("Path", &demand.prefixes)) } }
-        (note("Estimated from a sample of this server's requests. Older requests gradually lose weight."))
+        (busiest("Principal", &demand.report.principals, LOAD_HEADINGS.len()))
+        (busiest("Address", &demand.report.addresses, LOAD_HEADINGS.len()))
+        (busiest("Top-level subtree", &demand.report.top_level, PATH_COLUMNS))
+        (busiest("Subtree", &demand.report.subtrees, PATH_COLUMNS))
+        p.note {
+            "Rates are estimated averages over the last " (TOP_WINDOW_SECONDS) " seconds on this server. "
+            "Run oxkeeper top to see the whole ensemble."
+        }
         h2 { "Largest subtrees" }
         (stored(facts))
         h2 { "Znodes closest to jute.maxbuffer (" (units::bytes(facts.max_buffer)) ")" }
@@ -84,6 +82,37 @@ pub(crate) fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
         (note("A client drops its connection if a reply exceeds jute.maxbuffer. Sizes below 4 kB are not \
              listed."))
     }
+}
+
+/// The headings of [`load_figures`].
+pub(crate) const LOAD_HEADINGS: [&str; 7] =
+    ["Requests/s", "In/s", "Out/s", "Watches", "Connections", "Pending", "Unsent"];
+
+/// The number of leading columns that apply to a subtree. The others describe connections.
+pub(crate) const PATH_COLUMNS: usize = 4;
+
+/// Formats a row for the console and for `oxkeeper top`.
+pub(crate) fn load_figures(load: &Load) -> [String; 7] {
+    [
+        units::decimal(load.requests as f64 / TOP_WINDOW_SECONDS as f64),
+        units::bytes(load.request_bytes.div_ceil(TOP_WINDOW_SECONDS)),
+        units::bytes(load.reply_bytes.div_ceil(TOP_WINDOW_SECONDS)),
+        units::count(load.watches),
+        units::count(load.connections),
+        units::count(load.pending_requests),
+        units::bytes(load.unsent_bytes),
+    ]
+}
+
+fn busiest(title: &str, loads: &LoadTable, columns: usize) -> Markup {
+    let mut heads = [title; 8];
+    heads[1..].copy_from_slice(&LOAD_HEADINGS);
+    let rows = loads.highest(&Load::MEASURES, TOP_PRINTED).into_iter().map(|(name, load)| -> [Cell; 8] {
+        let figures = load_figures(load).into_iter().take(columns).map(Cell::Number);
+        let mut cells = std::iter::once(Cell::text(name)).chain(figures);
+        std::array::from_fn(|_| cells.next().unwrap_or(Cell::Empty))
+    });
+    table(heads, rows)
 }
 
 fn limits(limits: &[LimitLine]) -> Markup {

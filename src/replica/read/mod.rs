@@ -14,6 +14,7 @@ mod access_report;
 pub(crate) mod ask;
 mod large_data;
 pub(crate) mod listing;
+mod load_report;
 pub(crate) mod long_answer;
 pub(crate) mod set_watches;
 
@@ -29,6 +30,7 @@ use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::tree::NodeView;
+use crate::types::load::LOAD_REPORT_PATH;
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
@@ -225,6 +227,9 @@ fn get_data<'s>(
     watched: bool,
     out: &mut Vec<u8>,
 ) -> Result<Option<NodeView<'s>>, Code> {
+    if path == LOAD_REPORT_PATH {
+        return load_report::write(shared, ask.conn, out).map(|()| None);
+    }
     if path == REPORT_PATH && access_report::is_offered(shared) {
         return access_report::write(shared, ask, out).map(|()| None);
     }

@@ -43,6 +43,7 @@ use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
 use crate::replica::Shared;
+use crate::server::telemetry::load::load_report;
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
 
@@ -334,8 +335,7 @@ impl ConsoleRequest<'_> {
     fn usage(&self) -> Markup {
         let rules = self.context.fair_share().rules();
         let demand = ClientLoad {
-            clients: self.context.metrics().principals.most_frequent(CONSOLE_USAGE),
-            prefixes: self.context.metrics().prefixes.most_frequent(CONSOLE_USAGE),
+            report: load_report(self.context.monitor()),
             limits: self
                 .context
                 .state()

@@ -53,6 +53,11 @@ impl AdminRoles {
         if let Some((groups, user)) = self.groups.as_ref().zip(client.system_user()) {
             groups.blocking_wait_for(user);
         }
+        self.known_role(client)
+    }
+
+    /// Returns the client's highest role according to the groups that are already known.
+    pub(in crate::server) fn known_role(&self, client: &Client<'_>) -> Option<AdminRole> {
         let lists = self.lists.load_full();
         let named = |entries: &[ConfiguredId]| entries.iter().any(|entry| self.names(entry, client));
         let is_super = client.caller.identities.iter().any(|id| id.scheme == "super");

@@ -51,6 +51,7 @@ use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::source::WordSource;
+use crate::server::telemetry::traffic;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
 
@@ -242,6 +243,7 @@ impl ClientService {
         };
         self.metrics.stats.packets_received.inc();
         self.metrics.bytes_received_count.add(body.len() as u64 + 4);
+        traffic::count_request(&self.metrics, conn, body, now.mono);
         let accepted = match &self.unauthenticated {
             Some(unauthenticated) if !meets_auth_requirement(&serving.shared, conn) => {
                 self.accept_unauthenticated(unauthenticated, &serving.shared, conn, body, now)

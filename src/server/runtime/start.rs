@@ -73,6 +73,7 @@ use crate::server::lifecycle::watchdog::Watchdog;
 use crate::server::state::{ServerState, Serving};
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
+use crate::server::telemetry::load::LoadReporter;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
@@ -114,6 +115,7 @@ pub(crate) struct Starting {
     pub(in crate::server) audit: Option<Auditor>,
     admission: Arc<AdmissionControl>,
     ended_sessions: Arc<EndedSessions>,
+    load_reporter: Arc<LoadReporter>,
     reloader: Reloader,
 }
 
@@ -265,6 +267,8 @@ impl Starting {
         tasks.push(tokio::spawn(Arc::clone(&service).close_unauthenticated()));
         tasks.push(tokio::spawn(Arc::clone(&service).release_delayed()));
         tasks.push(tokio::spawn(Arc::clone(&groups).refresh_periodically()));
+        let load_reporter = Arc::new(LoadReporter::new(&roles));
+        tasks.push(tokio::spawn(Arc::clone(&load_reporter).run(Arc::clone(&components.monitor))));
         let inquiries = Arc::default();
         let context = components.admin_context(&roles);
         tasks.extend(admin::open(&settings, &context, &inquiries, &replica.providers, &names)?);
@@ -280,6 +284,7 @@ impl Starting {
             watchdog: Watchdog::default(),
             settings,
             metrics,
+            load_reporter,
             inquiries,
             tasks,
             failed,
@@ -495,7 +500,13 @@ impl Starting {
     /// Creates the observer that turns the node's events into metrics, audit records and log lines.
     pub(in crate::server) fn observer(&self) -> Arc<Observer> {
         let ended_sessions = Arc::clone(&self.ended_sessions);
-        Arc::new(Observer::new(Arc::clone(&self.metrics), self.audit.clone(), ended_sessions, &self.settings))
+        Arc::new(Observer::new(
+            Arc::clone(&self.metrics),
+            self.audit.clone(),
+            ended_sessions,
+            Arc::clone(&self.load_reporter),
+            &self.settings,
+        ))
     }
 }
 

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`observer`] | turns the node's events into metrics, audit records and log lines |
 //! | [`request_metrics`] | request latencies, queue sizes and slow operations |
+//! | [`traffic`], [`load`] | the load that each client and subtree causes |
 //! | [`monitor`] | the view of the running server from which reports are produced |
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
@@ -16,6 +17,7 @@ pub(crate) mod audit;
 pub(crate) mod directories;
 pub(crate) mod ended_sessions;
 pub(crate) mod gauges;
+pub(crate) mod load;
 pub(crate) mod monitor;
 pub(crate) mod observer;
 pub(crate) mod problems;
@@ -24,4 +26,5 @@ pub(crate) mod scrape;
 pub(crate) mod sessions;
 pub(crate) mod source;
 pub(crate) mod status;
+pub(crate) mod traffic;
 mod write_gate;

@@ -14,7 +14,9 @@ use tracing::{debug, error, info, warn};
 
 use super::audit::Auditor;
 use super::ended_sessions::{EndedSessions, identity_of};
+use super::load::LoadReporter;
 use super::request_metrics::{RequestMetrics, record_age};
+use crate::auth::Providers;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
@@ -35,6 +37,7 @@ pub(crate) struct Observer {
     /// The audit log; `None` when it is off.
     audit: Option<Auditor>,
     ended_sessions: Arc<EndedSessions>,
+    load_reporter: Arc<LoadReporter>,
     refusals: RefusalLog,
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
     /// once.
@@ -52,6 +55,7 @@ impl Observer {
         metrics: Arc<Metrics>,
         audit: Option<Auditor>,
         ended_sessions: Arc<EndedSessions>,
+        load_reporter: Arc<LoadReporter>,
         settings: &Settings,
     ) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
@@ -61,6 +65,7 @@ impl Observer {
             metrics,
             audit,
             ended_sessions,
+            load_reporter,
             refusals,
             drop_lines,
             quota_lines,
@@ -277,6 +282,10 @@ impl Observe for Observer {
             Event::OutputHeld { unconfirmed_for } => self.output_held(unconfirmed_for),
             Event::QuotaExceeded(excess) => self.quota_exceeded(excess),
         }
+    }
+
+    fn load_report(&self, conn: &Conn, providers: &Providers) -> Result<Option<Arc<[u8]>>, Code> {
+        self.load_reporter.answer(conn, providers)
     }
 
     fn audits(&self) -> bool {

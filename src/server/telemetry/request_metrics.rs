@@ -11,16 +11,16 @@
 //!   ZooKeeper.
 //! * [`TimedWork`] begins and ends only inside the core loop, so a single start time is enough.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tracing::warn;
 
+use super::traffic;
 use crate::config::Settings;
-use crate::limits::{REPEATED_LOG_LINES, SLOW_TEXT, TOP_SAMPLE};
-use crate::metrics::{Metrics, SlowOperation, Summary, top, top_namespace};
+use crate::limits::{REPEATED_LOG_LINES, SLOW_TEXT};
+use crate::metrics::{Metrics, SlowOperation, Summary, top_namespace};
 use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::{AppliedStats, Conn, RoundStats, TimedWork, operation_of};
@@ -50,20 +50,6 @@ pub(crate) struct RequestMetrics {
     begun: AtomicU64,
     /// Duration of the most recent round of applying transactions, in nanoseconds.
     round_ns: AtomicU64,
-}
-
-thread_local! {
-    static REQUESTS: Cell<u32> = const { Cell::new(0) };
-}
-
-/// Returns `true` once in every [`TOP_SAMPLE`] calls on each thread.
-#[inline]
-fn take_sample_turn() -> bool {
-    REQUESTS.with(|count| {
-        let next = count.get() + 1;
-        count.set(if next >= TOP_SAMPLE { 0 } else { next });
-        next >= TOP_SAMPLE
-    })
 }
 
 impl RequestMetrics {
@@ -101,8 +87,8 @@ impl RequestMetrics {
                 metrics.stale_replies.inc();
             }
         }
-        if op != OpCode::Ping && take_sample_turn() {
-            self.sample(conn, path);
+        if op != OpCode::Ping {
+            traffic::count_reply(metrics, conn, path, bytes, stages.replied);
         }
     }
 
@@ -129,19 +115,6 @@ impl RequestMetrics {
         if let Some(namespace) = top_namespace(path) {
             let sum = i64::try_from(path.len() + bytes).unwrap_or(i64::MAX);
             self.metrics.write_per_namespace.record_many(namespace, sum, times);
-        }
-    }
-
-    /// Adds a sampled request to the statistics of the busiest principals and path prefixes.
-    #[cold]
-    fn sample(&self, conn: &Conn, path: &str) {
-        let weight = u64::from(TOP_SAMPLE);
-        match conn.login() {
-            Some(login) => self.metrics.principals.add(&login.principal, weight),
-            None => self.metrics.principals.add(&format!("ip:{}", conn.peer.ip()), weight),
-        }
-        if !path.is_empty() {
-            self.metrics.prefixes.add(top::prefix(path), weight);
         }
     }
 

@@ -116,6 +116,29 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
 }
 
 #[test]
+fn top_adds_up_all_members_and_names_a_missing_one() {
+    need!("ensemble: Kerberos", available());
+    let _turn = run_exclusively();
+    let plan = Plan {
+        lines: vec![format!("superUser=alice@{REALM}")],
+        ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL)
+    };
+    let mut group = start_tls_only(plan);
+    healthy(&group);
+    run_until(&group, "top --config {config}", |status, output| status == 1 && output.contains("admin role"));
+    let keytab = group.site.client_keytab().expect("a keytab").display().to_string();
+    let top = format!("top --config {{config}} --keytab {keytab} --principal alice");
+    let load: Value = serde_json::from_str(&succeeds(&group, &format!("{top} --json"))).expect("JSON");
+    let alice = format!("alice@{REALM}");
+    let rows = load["principals"].as_array().expect("rows");
+    assert!(rows.iter().any(|row| row["name"] == alice && row["connections"].as_u64() >= Some(3)), "{load}");
+    group.members[2].kill();
+    run_until(&group, &top, |status, output| {
+        status == 1 && output.contains("incomplete: member 3") && output.contains(&alice)
+    });
+}
+
+#[test]
 fn the_access_commands_see_every_member() {
     need!("ensemble: Kerberos", available());
     let _turn = run_exclusively();

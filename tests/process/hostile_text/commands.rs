@@ -46,6 +46,7 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("restore --from @backup --data-dir @restored", Other),
     ("restore --from @backup --subtree {znode} --to {znode}/copy --dry-run --server {server}", ClientText),
     ("status {config}", Other),
+    ("top --server {server}", Other),
     ("txnlog {log}", ClientText),
     ("undelete {znode} --data-dir {data} --server {server}", Other),
 ];

@@ -3,4 +3,5 @@
 mod exits;
 mod prune;
 mod report;
+mod top;
 mod undelete;

@@ -31,6 +31,7 @@ use crate::server::clients::fair_share::keep_alive::KeepAlive;
 use crate::server::clients::fair_share::request::{self, RequestDemand};
 use crate::server::clients::fair_share::watches::WatchUsage;
 use crate::server::runtime::CoreMessage;
+use crate::server::telemetry::traffic;
 use crate::types::{Instant, Now};
 
 /// How long the release loop sleeps when no connection is scheduled.
@@ -181,6 +182,7 @@ impl ClientService {
     /// reply keeps its position among the connection's other replies.
     fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.state.serving_for(conn) else { return };
+        traffic::count_request(&self.metrics, conn, body, now.mono);
         match accept(&serving.shared, conn, body, now.mono, now, true) {
             Accepted::ToCore(input) => batch.push(CoreMessage::Input(input)),
             Accepted::Answered | Accepted::Sasl { .. } => {}

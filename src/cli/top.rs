@@ -1,0 +1,247 @@
+//! `oxkeeper top`: adds up the load reports of all members, and prints the busiest clients and subtrees.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+
+use super::connection::probe::{ProbeFailure, ProbeResult};
+use super::connection::{ConnectionArgs, ConnectionConfig, HEADING};
+use super::fault::CommandError;
+use super::output;
+use super::progress::Progress;
+use super::status::survey::{self, MemberSource, SurveyOptions};
+use super::status::{default_config, parse_member};
+use crate::admin::console::usage::{LOAD_HEADINGS, PATH_COLUMNS, load_figures};
+use crate::client::{ClientError, HostPort};
+use crate::error::Code;
+use crate::limits::{OUTGOING_HARD, TOP_REPORTED, TOP_WINDOW_SECONDS};
+use crate::os::clock;
+use crate::types::load::{LOAD_REPORT_PATH, Load, LoadMeasure, LoadReport, LoadTable};
+use crate::types::{Stat, text};
+
+/// Exit status when the command could not be carried out.
+const FAILED: i32 = 2;
+const POLL: Duration = Duration::from_millis(50);
+
+/// Show which clients and subtrees cause the current load
+///
+/// Asks every member of the ensemble. You must authenticate as a super user, or as a user with an admin role.
+/// Requests and bytes are estimates for the last 30 seconds. The other columns show the present state.
+///
+/// Exits with status 0 if every member answered, 1 if any is missing, and 2 if the list of members could not be
+/// determined.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper top --config /etc/oxkeeper/zoo.cfg --kerberos
+  oxkeeper top --sort watches --top 20 --server zk1:2281 --tls-ca ca.pem --kerberos")]
+pub(crate) struct TopArgs {
+    /// Choose and order the rows by this column [default: show the highest rows of every column]
+    #[arg(long, value_name = "COLUMN")]
+    sort: Option<SortColumn>,
+    /// How many of the highest rows of a column to show
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(TOP_REPORTED)))]
+    top: u16,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+    /// A member's client address, if it cannot be derived from the configuration
+    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = parse_member)]
+    member: Vec<(u64, HostPort)>,
+    /// How long to wait for a connection to each server, and for its report
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    timeout: u64,
+    /// Take addresses, TLS and Kerberos settings from this zoo.cfg [default: the installed zoo.cfg]
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
+    /// Set a system property of ZooKeeper's Java client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
+    property: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum SortColumn {
+    Requests,
+    In,
+    Out,
+    Watches,
+    Connections,
+    Pending,
+    Unsent,
+}
+
+impl SortColumn {
+    fn measure(self) -> LoadMeasure {
+        match self {
+            SortColumn::Requests => |load| load.requests,
+            SortColumn::In => |load| load.request_bytes,
+            SortColumn::Out => |load| load.reply_bytes,
+            SortColumn::Watches => |load| load.watches,
+            SortColumn::Connections => |load| load.connections,
+            SortColumn::Pending => |load| load.pending_requests,
+            SortColumn::Unsent => |load| load.unsent_bytes,
+        }
+    }
+}
+
+/// The reason why a member's load is missing.
+#[derive(Debug, thiserror::Error)]
+enum LoadFetchError {
+    #[error("its client address is not known; pass it with --member")]
+    NoAddress,
+    #[error(transparent)]
+    Down(ProbeFailure),
+    #[error(
+        "only a super user or a user with an admin role may see the load; authenticate as one, for example with \
+         --keytab, or open the console's Usage page"
+    )]
+    NotPermitted,
+    #[error("it does not report its load, because it runs ZooKeeper or an earlier release")]
+    Unsupported,
+    #[error("its report has an unknown format; use the release of oxkeeper that it runs")]
+    Format,
+    #[error("its report was not ready in time; raise --timeout")]
+    NotReady,
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+#[derive(Debug, Serialize)]
+struct LoadRow {
+    name: String,
+    #[serde(flatten)]
+    load: Load,
+}
+
+#[derive(Debug, Serialize)]
+struct EnsembleLoad {
+    window_seconds: u64,
+    /// The total of each member that answered.
+    members: Vec<LoadRow>,
+    principals: Vec<LoadRow>,
+    addresses: Vec<LoadRow>,
+    top_level: Vec<LoadRow>,
+    subtrees: Vec<LoadRow>,
+    /// The reasons why the figures are incomplete.
+    problems: Vec<String>,
+}
+
+/// Runs `oxkeeper top` and returns the exit status.
+pub(crate) fn run(args: &TopArgs) -> i32 {
+    let printed = gather(args).and_then(|load| {
+        load.print(args.json)?;
+        Ok(i32::from(!load.problems.is_empty()))
+    });
+    printed.unwrap_or_else(|error| error.report("top", FAILED))
+}
+
+fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
+    let config = args.config.clone().or_else(|| args.connection.server.is_none().then(default_config));
+    let connection = args.connection.resolve(config.as_deref(), &args.property)?;
+    let timeout = Duration::from_secs(args.timeout);
+    let options =
+        SurveyOptions { addresses: args.member.iter().cloned().collect(), timeout, confirms_members: false };
+    let found = survey::run(&connection, &options).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let ids: BTreeSet<u64> = found.ensemble.members.keys().chain(found.probes.keys()).copied().collect();
+    let mut sum = LoadReport::default();
+    let mut members = Vec::new();
+    let mut problems = Vec::new();
+    let mut progress = Progress::on_terminal();
+    for (asked, id) in (1..).zip(ids) {
+        match fetch(&connection, found.probes.get(&id), timeout) {
+            Ok(report) => {
+                members.push(LoadRow { name: id.to_string(), load: report.total });
+                sum.merge(&report);
+            }
+            Err(why) => problems.push(format!("member {id}: {why}")),
+        }
+        progress.count(asked, "members asked");
+    }
+    if let MemberSource::Unconfirmed(why) = &found.source {
+        problems.push(format!("the member list in zoo.cfg could not be confirmed: {why}"));
+    }
+    let measures = args.sort.map_or_else(|| Load::MEASURES.to_vec(), |column| vec![column.measure()]);
+    let rows = |table: &LoadTable| -> Vec<LoadRow> {
+        let highest = table.highest(&measures, usize::from(args.top));
+        highest.into_iter().map(|(name, load)| LoadRow { name: name.to_owned(), load: *load }).collect()
+    };
+    Ok(EnsembleLoad {
+        window_seconds: TOP_WINDOW_SECONDS,
+        members,
+        principals: rows(&sum.principals),
+        addresses: rows(&sum.addresses),
+        top_level: rows(&sum.top_level),
+        subtrees: rows(&sum.subtrees),
+        problems,
+    })
+}
+
+fn fetch(
+    connection: &ConnectionConfig,
+    probe: Option<&ProbeResult>,
+    timeout: Duration,
+) -> Result<LoadReport, LoadFetchError> {
+    let probe = probe.ok_or(LoadFetchError::NoAddress)?;
+    if let Some(trouble) = &probe.trouble {
+        return Err(LoadFetchError::Down(trouble.clone()));
+    }
+    let mut config = connection.client_config(&probe.server)?;
+    config.max_buffer = OUTGOING_HARD;
+    let session = connection.open_with(config, timeout)?;
+    let deadline = clock::mono() + timeout;
+    let report = loop {
+        match session.wait(session.client().get(LOAD_REPORT_PATH, false)) {
+            Ok((_, stat)) if stat != Stat::default() => break Err(LoadFetchError::Unsupported),
+            Ok((Some(data), _)) if !data.is_empty() => {
+                break serde_json::from_slice(&data).map_err(|_| LoadFetchError::Format);
+            }
+            Ok(_) if clock::mono() < deadline => std::thread::sleep(POLL),
+            Ok(_) => break Err(LoadFetchError::NotReady),
+            Err(ClientError::Refused { code: Code::NoNode, .. }) => break Err(LoadFetchError::Unsupported),
+            Err(ClientError::Refused { code: Code::NoAuth, .. }) => break Err(LoadFetchError::NotPermitted),
+            Err(error) => break Err(error.into()),
+        }
+    };
+    session.close();
+    report
+}
+
+impl EnsembleLoad {
+    fn print(&self, as_json: bool) -> io::Result<()> {
+        let mut out = output::stdout();
+        if as_json {
+            serde_json::to_writer_pretty(&mut out, self)?;
+            writeln!(out)?;
+            return out.flush();
+        }
+        if !self.members.is_empty() {
+            writeln!(out, "Rates are estimated averages over the last {} seconds.", self.window_seconds)?;
+        }
+        print_table(&mut out, "MEMBER", &self.members, LOAD_HEADINGS.len())?;
+        print_table(&mut out, "PRINCIPAL", &self.principals, LOAD_HEADINGS.len())?;
+        print_table(&mut out, "ADDRESS", &self.addresses, LOAD_HEADINGS.len())?;
+        print_table(&mut out, "TOP-LEVEL SUBTREE", &self.top_level, PATH_COLUMNS)?;
+        print_table(&mut out, "SUBTREE", &self.subtrees, PATH_COLUMNS)?;
+        self.problems.iter().for_each(|problem| eprintln!("incomplete: {problem}"));
+        out.flush()
+    }
+}
+
+/// The name comes last, so that a long one does not displace the figures.
+fn print_table(out: &mut dyn Write, title: &str, rows: &[LoadRow], columns: usize) -> io::Result<()> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    writeln!(out)?;
+    let lines = rows.iter().map(|row| (load_figures(&row.load), row.name.as_str()));
+    for (cells, name) in std::iter::once((LOAD_HEADINGS.map(str::to_uppercase), title)).chain(lines) {
+        cells.iter().take(columns).try_for_each(|cell| write!(out, "{cell:>11} "))?;
+        writeln!(out, " {}", text::escape(name))?;
+    }
+    Ok(())
+}
