@@ -20,11 +20,14 @@ use super::fourlw::{FourLetterWords, NOT_SERVING};
 use super::json::{JavaDouble, JsonObject};
 use super::members;
 use super::status::{ConnectionRow, ConnectionVisitor, ListItem, SessionsStatus};
-use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER, USAGE_DEPTH};
+use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER};
 use crate::metrics::{BufferSizes, Value, mntr};
 use crate::types::usage::is_near_max_buffer;
 use crate::types::version::FULL_VERSION;
 use crate::types::{ServerRole, Usage};
+
+/// Maximum value of the `depth` parameter of the `usage` command, in levels below the given path.
+const USAGE_DEPTH: usize = 8;
 
 /// The version of the tree digest algorithm, as defined by ZooKeeper's `DigestCalculator`.
 const DIGEST_VERSION: i32 = 2;

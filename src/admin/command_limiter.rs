@@ -11,8 +11,16 @@ use std::sync::atomic::Ordering::{AcqRel, Relaxed};
 
 use parking_lot::Mutex;
 
-use crate::limits::{FOUR_LETTER_AT_ONCE, FOUR_LETTER_BURST, FOUR_LETTER_PER_SECOND};
+use crate::limits::FOUR_LETTER_BURST;
 use crate::types::{Instant, Rate, TokenBucket};
+
+/// Maximum number of expensive four-letter words (`cons`, `dump`, `stat`, `wchc`, `wchp`) that are processed
+/// concurrently. Further ones are refused with an explanatory message.
+const FOUR_LETTER_AT_ONCE: usize = 4;
+
+/// Sustained rate of expensive four-letter words, per second. Beyond it, they are refused with an explanatory
+/// message.
+const FOUR_LETTER_PER_SECOND: u64 = 20;
 
 /// Each command costs one token.
 const RATE: Rate = Rate::new(FOUR_LETTER_PER_SECOND, FOUR_LETTER_BURST);

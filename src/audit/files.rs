@@ -31,9 +31,13 @@ use super::layout::Layout;
 use super::retention::{Flood, KeepReason, UsageByCause};
 use super::scan::{Scan, fragment_fingerprint, scan};
 use crate::error::Code;
-use crate::limits::{AUDIT_BATCH, AUDIT_LINE};
+use crate::limits::AUDIT_LINE;
 use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
+
+/// Number of bytes of records after which a batch is written to the audit file. This bounds the memory that a
+/// batch takes.
+const AUDIT_BATCH: usize = 1 << 20;
 
 /// The approximate number of bytes that the `chain` field adds to a record.
 pub(super) const CHAIN_FIELD_BYTES: usize = 96;

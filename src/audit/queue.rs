@@ -19,7 +19,21 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::limits::{AUDIT_QUEUE, AUDIT_QUEUE_HANDSHAKES, AUDIT_QUEUE_HARD, AUDIT_QUEUE_OVERFULL};
+/// Maximum bytes of audit records queued for the audit writer, which is about 20,000 records. When the queue
+/// is full, `audit.whenFull` determines whether requests wait or records are dropped and counted.
+const AUDIT_QUEUE: usize = 4 << 20;
+
+/// Bytes of queued audit records at which reads and authentications wait too, and new sessions are refused.
+/// Writes already wait at [`AUDIT_QUEUE`](super::AUDIT_QUEUE).
+const AUDIT_QUEUE_OVERFULL: usize = 8 << 20;
+
+/// Bytes of queued audit records at which the threads that record handshakes block. The rest of the queue is
+/// reserved for the core.
+const AUDIT_QUEUE_HANDSHAKES: usize = 16 << 20;
+
+/// Bytes of queued audit records at which even the core blocks, because the only alternatives are to lose
+/// records or to run out of memory. It leaves room for the deletion of over 100,000 ephemerals.
+const AUDIT_QUEUE_HARD: usize = 32 << 20;
 
 /// What happens to a new record when the queue is full (`audit.whenFull`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -15,9 +15,12 @@ use super::fields::RecordFields;
 use super::files::{kept_path, path_by_age};
 use super::layout::{Layout, escaped};
 use super::shorten;
-use crate::limits::AUDIT_SEARCHED;
 use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::iso8601_to_rfc3339;
+
+/// Number of bytes at the end of the audit files that the console searches for the records of one znode. This
+/// covers tens of thousands of records. Older records are not shown.
+const AUDIT_SEARCHED: u64 = 8 << 20;
 
 /// Returns up to `most` records of `znode`, newest first. Only the most recent [`AUDIT_SEARCHED`] bytes of
 /// the audit files are searched.

@@ -17,8 +17,12 @@ use std::path::Path;
 
 use super::chain::{ChainLink, ChainedLine, for_each_line};
 use super::fields::RecordFields;
-use crate::limits::{AUDIT_LIGHT_USER, AUDIT_TEXT};
+use crate::limits::AUDIT_TEXT;
 use crate::types::decision::Operation;
+
+/// Threshold for identifying the source of a flood of audit records. A user whose records take up at most 1/N
+/// of an audit file, where N is this value, is not considered the source.
+const AUDIT_LIGHT_USER: u64 = 16;
 
 /// Who caused a record.
 enum Cause<'a> {

@@ -16,8 +16,11 @@ use sha2::{Digest as _, Sha256};
 
 use super::chain::{ChainLink, ChainedLine};
 use super::fields::RecordFields;
-use crate::limits::{AUDIT_LINE, AUDIT_PROBLEMS};
+use crate::limits::AUDIT_LINE;
 use crate::types::decision::Operation;
+
+/// Maximum number of problems reported for one audit file. Listing more would not help the operator.
+const AUDIT_PROBLEMS: usize = 100;
 
 /// A problem found at one line of an audit file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,13 +8,26 @@ use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use crate::limits::{
-    AUDIT_ACL, AUDIT_DIGEST_IDENTITIES, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH,
-    AUDIT_PROVEN_NAMES, AUDIT_TEXT,
-};
+use crate::limits::{AUDIT_DIGEST_IDENTITIES, AUDIT_PATH, AUDIT_TEXT};
 use crate::types::decision::{AuditedPart, Decision};
 use crate::types::text::is_control;
 use crate::types::{Acl, Id};
+
+/// Maximum size of one ACL in an audit record, in bytes, which is enough for a few hundred entries. Further
+/// entries are replaced by their count.
+const AUDIT_ACL: usize = 16 << 10;
+
+/// Maximum length of a digest user name in an audit record, in bytes. Longer names are truncated. The limit
+/// is low because any client can choose such a name, and it is repeated for each operation of a multi.
+const AUDIT_DIGEST_NAME: usize = 128;
+
+/// Total number of bytes available for the names of digest identities in an audit record. It is divided
+/// equally among them.
+const AUDIT_DIGEST_NAMES: usize = 256;
+
+/// Total number of bytes available in an audit record for identities that the server has verified, such as
+/// SASL and TLS identities. Beyond it, the oldest are omitted.
+const AUDIT_PROVEN_NAMES: usize = 2 << 10;
 
 /// Returns the largest number of bytes that `c` takes in any layout, after escaping.
 fn escaped_width(c: char) -> usize {

@@ -31,10 +31,12 @@ use super::shorten::bounded;
 use super::throttle::{AuditThrottle, payer};
 use crate::config::settings;
 use crate::error::Code;
-use crate::limits::AUDIT_RETRY_MS;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
+
+/// Interval between two attempts to write to an audit file after a failure, in milliseconds.
+const AUDIT_RETRY_MS: u64 = 500;
 
 /// The `tracing` target of audit records in the server's main log.
 pub(crate) const TARGET: &str = "audit";

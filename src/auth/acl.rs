@@ -7,11 +7,20 @@
 //! * A `super` identity passes every check of a znode's ACL, but does not bypass any other check.
 
 use super::Providers;
-use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_PER_UNIT, ACL_ID_BYTES_PER_ENTRY};
+use crate::limits::ACL_ENTRIES_PER_UNIT;
 use crate::types::{Acl, Id, mutant};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// An ACL entry is charged as one additional entry for every this many bytes of its ID, because long IDs take
+/// longer to compare.
+const ACL_ID_BYTES_PER_ENTRY: usize = 256;
+
+/// The size up to which a permission check compares every ACL entry with every identity. If the ACL and the
+/// client's list of identities are both longer than this, the identities are sorted and searched instead, to
+/// avoid quadratic cost.
+const ACL_COMPARED_PAIRWISE: usize = 8;
 
 /// The client whose permissions are being checked.
 #[derive(Clone, Copy, Debug)]

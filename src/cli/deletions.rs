@@ -17,9 +17,6 @@ use super::fault::{CommandError, sanitize};
 use super::output::counted;
 use super::progress::Progress;
 use crate::disk::Disk;
-use crate::limits::{
-    DELETION_BULK_ZNODES, DELETION_PAUSE_MS, DELETION_RETRY_MS, DELETION_WRITER_ZNODES, DELETIONS_KEPT,
-};
 use crate::storage::StorageError;
 use crate::txn::{self, Txn, TxnHeader, kind};
 use crate::types::Zxid;
@@ -30,6 +27,25 @@ use std::collections::HashMap;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
+
+/// The longest pause within one series of deletes, in milliseconds. It covers an election and a reconnect.
+const DELETION_PAUSE_MS: i64 = 60_000;
+
+/// The longest time between two attempts at the same recursive delete, in milliseconds. An operator may have
+/// to obtain other credentials in between.
+const DELETION_RETRY_MS: i64 = 3_600_000;
+
+/// Number of deletes in a series that indicates a recursive delete even by an application, whose routine
+/// deletes alternate with creates.
+const DELETION_WRITER_ZNODES: usize = 100;
+
+/// Number of single deletes that indicates a recursive delete if the session writes nothing else. An operator
+/// rarely types so many.
+const DELETION_BULK_ZNODES: usize = 10;
+
+/// Number of series of deletes that a search of the log retains, preferring recursive and recent ones. They
+/// take a few megabytes.
+const DELETIONS_KEPT: usize = 10_000;
 
 /// A series of deletes by one session within the subtree that was searched.
 pub(crate) struct Deletion {

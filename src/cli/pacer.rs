@@ -3,10 +3,16 @@
 //! Another client's write waits for at most one of the command's multis, so the size of a batch matters as
 //! much as the average rate. Time that was lost to a slow ensemble is never made up with a burst.
 
-use crate::limits::{BULK_BATCHES_PER_SECOND, RESTORE_BATCH_OPS};
 use crate::os::clock;
 use crate::types::Instant;
 use std::time::Duration;
+
+/// Maximum number of operations in one multi when a subtree is restored.
+const RESTORE_BATCH_OPS: usize = 200;
+
+/// Number of batches into which one second of bulk writes is divided. Smaller batches delay other clients
+/// less, but each costs a sync of the log.
+const BULK_BATCHES_PER_SECOND: usize = 100;
 
 /// Spaces batches of operations evenly.
 pub(crate) struct Pacer {

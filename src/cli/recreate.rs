@@ -14,13 +14,23 @@ use super::fault::{CommandError, sanitize};
 use super::pacer::Pacer;
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
 use crate::error::Code;
-use crate::limits::{RESTORE_ATTEMPTS, RESTORE_BATCH_BYTES, RESTORE_REFUSALS, RESTORE_RETRY_MS, WALK_AHEAD};
+use crate::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
 use crate::types::path::is_at_or_below;
 use crate::types::{Acl, CreateMode, Owner, Stat};
 use bytes::Bytes;
 use serde::Serialize;
 use std::fmt;
 use std::time::Duration;
+
+/// Maximum number of attempts to restore one batch of znodes. Together they outlast an election.
+const RESTORE_ATTEMPTS: usize = 30;
+
+/// The pause before a batch is sent again after a lost connection, in milliseconds.
+const RESTORE_RETRY_MS: u64 = 500;
+
+/// Number of refused znodes after which a restore stops. So many refusals have a common cause, and each adds a
+/// record to the transaction log.
+const RESTORE_REFUSALS: usize = 100;
 
 /// A znode to recreate.
 pub(crate) struct Znode {

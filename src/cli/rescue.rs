@@ -15,7 +15,11 @@ use clap::Args;
 
 use super::connection::{HEADING, read_settings};
 use crate::config::EXIT_BAD_CONFIG;
-use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_ANSWER, RESCUE_TIMEOUT_MS};
+use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_TIMEOUT_MS};
+
+/// Maximum number of bytes that a tool reads for one response from the rescue socket. The value has room for
+/// the report of a promotion, which has a line for each member.
+const RESCUE_ANSWER: u64 = 256 << 10;
 
 /// The default socket paths: the one used in the manual's examples, and the one in the packaged zoo.cfg.
 const DEFAULT_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];

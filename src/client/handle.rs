@@ -16,13 +16,19 @@ use super::session::{Control, LastConnectError, SessionCommand, SessionState, Se
 use super::watches::WatchEffect;
 use super::wire::Reply;
 use crate::error::Code;
-use crate::limits::{CLIENT_EVENT_BACKLOG, CLIENT_PENDING};
 use crate::proto::{AddWatchMode, CreateKind, OpCode, Request, WatcherType};
 use crate::types::{Acl, CreateMode, Stat, path};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+
+/// Maximum number of requests queued for sending in one client. When the queue is full, callers wait.
+const CLIENT_PENDING: usize = 4096;
+
+/// Maximum number of events that the client buffers until the application reads them. Beyond it, the client
+/// gives up the session, because silently dropping events would leave the application with a stale view.
+const CLIENT_EVENT_BACKLOG: usize = 1 << 20;
 
 /// A handle to a session. All clones share the same session.
 ///

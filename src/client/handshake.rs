@@ -12,12 +12,16 @@ use super::stream::{ByteStream, SaslClient, SaslStep};
 use super::wire;
 use crate::error::Code;
 use crate::jute::{Reader, Writer};
-use crate::limits::{CLIENT_SASL_ROUNDS, PASSWORD_LENGTH};
+use crate::limits::PASSWORD_LENGTH;
 use crate::proto::{ConnectRequest, ConnectResponse, OpCode};
 use crate::types::SessionId;
 use bytes::{Bytes, BytesMut};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// Maximum number of rounds in the client's SASL exchange. If the server asks for more, the authentication
+/// fails.
+const CLIENT_SASL_ROUNDS: i32 = 32;
 
 /// The prefix of the reason in an `AuthFailed` error that SASL authentication caused. The shell uses it to
 /// distinguish this case from a rejected `addauth`.

@@ -19,10 +19,7 @@ use super::watches::{WatchEffect, removal_event};
 use super::wire::{self, Reply};
 use crate::error::Code;
 use crate::jute::Reader;
-use crate::limits::{
-    CLIENT_BATCH, CLIENT_OUT_HIGH_WATER, CLIENT_PING_MAX_MS, CLIENT_REPLY_BYTES, CLIENT_SEEK_MAX_MS,
-    CLIENT_SEEK_MIN_MS,
-};
+use crate::limits::CLIENT_REPLY_BYTES;
 use crate::proto::{AuthSecret, OpCode, Request, WatcherEvent, xid};
 use bytes::BytesMut;
 use std::collections::VecDeque;
@@ -31,6 +28,23 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
+
+/// Maximum number of requests that the client takes from its queue at a time.
+const CLIENT_BATCH: usize = 256;
+
+/// Amount of unsent output, in bytes, at which the client stops taking requests from its queue.
+const CLIENT_OUT_HIGH_WATER: usize = 1 << 20;
+
+/// Maximum time for which the client sends nothing before it pings, in milliseconds, however long the session
+/// timeout is. The Java client uses the same value.
+const CLIENT_PING_MAX_MS: u64 = 10_000;
+
+/// Initial interval at which a client connected to a read-only server probes for a read-write server, in
+/// milliseconds. As in the Java client, it doubles up to [`CLIENT_SEEK_MAX_MS`].
+const CLIENT_SEEK_MIN_MS: u64 = 100;
+
+/// Maximum interval between two probes for a read-write server, in milliseconds.
+const CLIENT_SEEK_MAX_MS: u64 = 60_000;
 
 /// A request that is waiting for its reply. `answer` is `None` for the requests that the task makes itself:
 /// `setWatches` and `closeSession`.

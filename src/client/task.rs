@@ -15,9 +15,15 @@ use super::online::{self, ClientConnection};
 use super::session::{
     ConnectionEnd, Control, Identity, SessionCommand, SessionState, SessionTask, random_below,
 };
-use crate::limits::{CLIENT_RECONNECT_MAX_MS, CLIENT_RECONNECT_MIN_MS};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+/// Initial backoff before the client reconnects, in milliseconds. It doubles up to
+/// [`CLIENT_RECONNECT_MAX_MS`].
+const CLIENT_RECONNECT_MIN_MS: u64 = 20;
+
+/// Maximum backoff before the client reconnects, in milliseconds.
+const CLIENT_RECONNECT_MAX_MS: u64 = 1000;
 
 impl SessionTask {
     /// Runs the session until it is closed, expires or fails.

@@ -10,10 +10,13 @@
 //!   connection.
 
 use super::event::{EventType, KeeperState, WatchedEvent};
-use crate::limits::CLIENT_SET_WATCHES_BYTES;
 use crate::proto::{AddWatchMode, OpCode, Request, SetWatches, WatcherType};
 use std::borrow::Cow;
 use std::collections::HashSet;
+
+/// Maximum size of one `setWatches` request that the client sends after reconnecting, in bytes. More watches
+/// are split over several requests. The Java client uses the same size.
+const CLIENT_SET_WATCHES_BYTES: usize = 128 * 1024;
 
 /// How the reply to a request changes the watch table.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -14,7 +14,10 @@ use super::identity::{ConfiguredId, without_hash};
 use super::keys;
 use super::parsed_values::ParsedValues;
 use super::selector::Selector;
-use crate::limits::FAIR_SHARE_LIMITS;
+
+/// Maximum number of configured limits, which is bounded because every client request is checked against all
+/// of them. Further limits are reported as configuration errors.
+const FAIR_SHARE_LIMITS: usize = 64;
 
 /// A named resource limit.
 #[derive(Debug, Clone, PartialEq, Eq)]

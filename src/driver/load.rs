@@ -5,7 +5,7 @@
 
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
-use crate::limits::{PROGRESS_EVERY, WINDOW_BYTES};
+use crate::limits::WINDOW_BYTES;
 use crate::lineage::{Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
@@ -22,6 +22,10 @@ use crate::txn::{DIGEST_VERSION, Record};
 use crate::types::Zxid;
 use crate::zab::{DurableState, Proposal};
 use std::collections::VecDeque;
+
+/// Number of znodes or transactions between two progress updates during startup. This is a few tens of
+/// milliseconds of work.
+const PROGRESS_EVERY: u64 = 1 << 16;
 
 /// The database that was recovered at startup.
 pub struct LoadedDatabase<D: Disk> {

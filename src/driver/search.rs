@@ -7,12 +7,15 @@
 //! nothing was found, and the learner is then sent a snapshot.
 
 use crate::disk::Disk;
-use crate::limits::LOG_FOR_HELD_CLIENTS_BYTES;
 use crate::replica::DiskDone;
 use crate::storage::mark::SegmentMark;
 use crate::storage::{LogReader, Result, Storage, StorageError};
 use crate::types::{LinkId, Zxid};
 use crate::zab::LogView;
+
+/// Bytes of log that a learner with held client connections is sent instead of a smaller snapshot. A busy ensemble
+/// writes this much during the few seconds of a hold.
+const LOG_FOR_HELD_CLIENTS_BYTES: u64 = 64 << 20;
 
 /// A prepared search that is ready to run.
 pub(crate) struct LogSearch<D: Disk> {

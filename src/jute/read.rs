@@ -3,8 +3,12 @@
 //! After a failed read the position of the reader is unspecified, and the caller should abandon the record.
 
 use super::JuteError;
-use crate::limits::{LOSSY_STRING, VECTOR_AT_ONCE};
+use crate::limits::LOSSY_STRING;
 use std::borrow::Cow;
+
+/// Maximum number of elements that the decoder allocates for a vector based on its declared length alone. A
+/// longer vector is first scanned to its end, so that truncated input causes no allocation.
+const VECTOR_AT_ONCE: usize = 64;
 
 /// Reads jute fields from a slice.
 #[derive(Clone, Debug)]

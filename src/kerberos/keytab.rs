@@ -6,7 +6,7 @@
 //! # Invariants
 //!
 //! * Parsing never panics: any input yields either a [`Keytab`] or a [`BadKeytab`]. Memory use is
-//!   proportional to the file size, which is limited to [`crate::limits::KEYTAB_BYTES`].
+//!   proportional to the file size, which is limited to [`KEYTAB_BYTES`].
 //! * Keys are zeroed when they are dropped, and are never printed.
 
 use std::fmt;
@@ -17,7 +17,9 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 use super::names;
-use crate::limits::KEYTAB_BYTES;
+
+/// Maximum size of a keytab, in bytes. A larger file is rejected. One key takes about 100 bytes.
+const KEYTAB_BYTES: usize = 1 << 20;
 
 /// The maximum number of components in a principal name. Real names have one or two. The limit bounds memory
 /// use, because an empty component takes much more space in memory than in the file.

@@ -16,7 +16,13 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::config::settings::AuthSettings;
-use crate::limits::{KRB5_CONF_BYTES, KRB5_CONF_FILES};
+
+/// Maximum number of bytes read from a `krb5.conf` file. The rest is ignored. Real files have a few KiB.
+const KRB5_CONF_BYTES: usize = 1 << 20;
+
+/// Maximum number of files that make up a Kerberos configuration. Further includes are reported and not
+/// followed. The limit is needed because files may include each other in a cycle.
+const KRB5_CONF_FILES: usize = 64;
 
 /// The file that libkrb5 reads if `KRB5_CONFIG` is not set.
 pub(crate) const DEFAULT_PATH: &str = "/etc/krb5.conf";

@@ -22,7 +22,16 @@ use rustix::fs::{FallocateFlags, fallocate};
 use sha2::{Digest as _, Sha256};
 use tracing::{info, warn};
 
-use crate::limits::{REPLAY_CACHE_ENTRIES, REPLAY_CACHE_RESERVE, REPLAY_CACHE_RESERVE_EVERY};
+/// Maximum number of entries in each of the two generations of a Kerberos replay cache. While the current
+/// generation is full, authentications fail. With the default clock skew, this allows 5,800 authentications
+/// per second and takes 70 MB of memory per generation.
+const REPLAY_CACHE_ENTRIES: usize = 3_500_000;
+
+/// Disk space that is allocated ahead of the end of a replay cache's file, in bytes. It holds 43,000 entries.
+const REPLAY_CACHE_RESERVE: u64 = 1 << 20;
+
+/// Number of entries after which [`REPLAY_CACHE_RESERVE`] is topped up.
+const REPLAY_CACHE_RESERVE_EVERY: usize = 1024;
 
 /// The first half of the SHA-256 hash of an encrypted authenticator.
 type Tag = [u8; 16];

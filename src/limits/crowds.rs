@@ -19,10 +19,6 @@ pub const PARTS_AT_ONCE: usize = 1000;
 /// of a multi-read, a name in a listing, or 512 bytes of a reply.
 pub const READS_PER_PART: usize = 4;
 
-/// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
-/// lists a range that includes the failed operation.
-pub(crate) const AUDITED_PARTS: usize = 1000;
-
 /// Maximum number of changes from applied transactions that one step matches against the watches, or removes
 /// from the table of outstanding changes. The rest follows in later steps.
 pub(crate) const CHANGES_AT_ONCE: usize = 4096;
@@ -37,26 +33,9 @@ pub(crate) const APPLIED_CHANGES_FACTOR: usize = 8;
 /// Number of ACL entries and identities that a permission check examines per work unit.
 pub(crate) const ACL_ENTRIES_PER_UNIT: usize = 16;
 
-/// An ACL entry is charged as one additional entry for every this many bytes of its ID, because long IDs take
-/// longer to compare.
-pub(crate) const ACL_ID_BYTES_PER_ENTRY: usize = 256;
-
-/// The size up to which a permission check compares every ACL entry with every identity. If the ACL and the
-/// client's list of identities are both longer than this, the identities are sorted and searched instead, to
-/// avoid quadratic cost.
-pub(crate) const ACL_COMPARED_PAIRWISE: usize = 8;
-
-/// Minimum number of entries an ACL must have for a connection to cache the result of checking it. Shorter
-/// ACLs are checked every time.
-pub(crate) const ACL_CACHED_FROM_ENTRIES: usize = 64;
-
 /// Maximum number of results of ACL checks that a connection caches. When the cache is full, the oldest
 /// result is evicted.
 pub(crate) const ACL_CACHED_VERDICTS: usize = 8;
-
-/// Work units that a connection may spend on ACL checks before it yields its thread to other connections.
-/// This corresponds to about 4,000 ACL entries.
-pub(crate) const ACL_WORK_BEFORE_YIELD: u32 = 256;
 
 /// Number of bytes of data, written or returned, that count as one work unit.
 pub(crate) const BYTES_PER_UNIT: usize = 512;
@@ -65,16 +44,6 @@ pub(crate) const BYTES_PER_UNIT: usize = 512;
 /// closes wait. This keeps client writes from queuing behind a mass expiry, such as when a whole rack loses
 /// power.
 pub(crate) const CLOSES_IN_FLIGHT: usize = 256;
-
-/// Maximum number of sessions that one step checks for expiry. The rest is checked in later steps.
-pub(crate) const SESSIONS_AT_ONCE: usize = 1024;
-
-/// Maximum number of container and TTL nodes that one step of the expiry scan examines.
-pub(crate) const EXPIRY_SCAN_NODES: usize = 2048;
-
-/// Number of expired container and TTL nodes that may be queued for deletion. The expiry scan pauses while
-/// the queue is this long.
-pub(crate) const EXPIRED_NODES_LISTED: usize = 16_384;
 
 /// Maximum number of container and TTL nodes that one step deletes, no matter how many are overdue.
 pub(crate) const REAPED_AT_ONCE: usize = 64;

@@ -21,10 +21,6 @@ pub const HTTP_PARAMETERS: usize = 32;
 /// status 413. The commands that take such a body need only a few bytes of JSON.
 pub const HTTP_BODY_BYTES: usize = 64 << 10;
 
-/// Maximum number of connections per HTTP port. Further connections are closed immediately. Scrapers, probes
-/// and operators together need a few dozen.
-pub(crate) const HTTP_CONNECTIONS: usize = 128;
-
 /// Maximum number of connections to an HTTP port from one address, so that a single address cannot crowd out
 /// the others. Further connections are closed immediately.
 pub(crate) const HTTP_CONNECTIONS_PER_ADDRESS: usize = 48;
@@ -47,20 +43,6 @@ pub(crate) const HTTP_QUEUE_TIMEOUT_MS: u64 = 5_000;
 /// Time allowed for generating and sending a response, in milliseconds. After it, the connection is closed.
 pub(crate) const HTTP_ANSWER_MS: u64 = 60_000;
 
-/// Minimum size, in bytes, of a response that counts toward [`HTTP_LARGE_ANSWERS`].
-pub(crate) const HTTP_LARGE: usize = 256 << 10;
-
-/// Maximum number of large responses that may be held in memory while their clients read them. A request for
-/// a further one gets status 503.
-pub(crate) const HTTP_LARGE_ANSWERS: usize = 8;
-
-/// Maximum number of bytes of a response body that are passed to the connection at a time.
-pub(crate) const HTTP_CHUNK: usize = 64 << 10;
-
-/// Maximum number of buffered chunks of a streamed body, such as a snapshot upload or download. When the
-/// buffer is full, the producer waits.
-pub(crate) const HTTP_CHUNKS_AHEAD: usize = 4;
-
 /// How long a streamed body may make no progress before the transfer is aborted, in milliseconds.
 pub(crate) const HTTP_STALL_MS: u64 = 15_000;
 
@@ -79,40 +61,13 @@ pub const CONSOLE_PAGE_ROWS: usize = 50;
 /// ephemerals. Longer text is truncated.
 pub(crate) const CONSOLE_NAME_CHARS: usize = 200;
 
-/// Number of ended sessions that a member remembers, counting those that expired or were ended by a server or
-/// an operator. The oldest is forgotten first. With typical names, these records take about 3 MB.
-pub(crate) const ENDED_SESSIONS_KEPT: usize = 10_000;
-
-/// Number of sessions closed by their own clients that a member remembers. The oldest is forgotten first.
-pub(crate) const CLOSED_SESSIONS_KEPT: usize = 1000;
-
-/// Number of live sessions whose client details a member remembers after the client has disconnected from it.
-/// The details are kept in two generations of this size, so the member remembers at least this many and at
-/// most twice as many.
-pub(crate) const SESSION_CLIENTS_KEPT: usize = 110_000;
-
 /// Timeout of one inquiry, in milliseconds, including the TLS handshake and authentication. An inquiry is a
 /// request in which the console asks another member for its data.
 pub(crate) const INQUIRY_MS: u64 = 2000;
 
-/// How long to wait before sending another inquiry to a member that did not support the last one, in
-/// milliseconds.
-pub(crate) const INQUIRY_RETRY_MS: u64 = 60_000;
-
 /// Maximum number of inquiries that a member answers concurrently. Each occupies one of the
 /// [`super::BLOCKING_THREADS`]. Further inquiries wait.
 pub(crate) const INQUIRIES_AT_ONCE: usize = 2;
-
-/// Maximum size of an inquiry, in bytes. A larger one is rejected. The value leaves room for the identities
-/// from the head of one HTTP request.
-pub(crate) const INQUIRY_QUESTION_BYTES: usize = 64 << 10;
-
-/// Maximum size of the answer to an inquiry, in bytes. A larger one is rejected. The value fits a page of
-/// sessions even if every character of their names has to be escaped.
-pub(crate) const INQUIRY_ANSWER_BYTES: usize = 256 << 10;
-
-/// The window over which the reported utilization of a rate limit is measured, in milliseconds.
-pub(crate) const RATE_WINDOW_MS: u64 = 5000;
 
 /// Maximum total length of the paths in one list of the console or of the `usage` command, in bytes. The row
 /// that exceeds this limit is the last one in the list.
@@ -124,58 +79,15 @@ pub(crate) const CONSOLE_LIST_BYTES: usize = 256 << 10;
 /// Maximum number of characters of a path that a console row shows. Longer paths are truncated.
 pub(crate) const CONSOLE_PATH_CHARS: usize = 1024;
 
-/// Maximum total length of the paths in the links to a znode's ancestors, in bytes. Beyond it, only the
-/// direct parent is still linked. Each link repeats the path up to that ancestor, so the total would
-/// otherwise grow quadratically with the depth.
-pub(crate) const CONSOLE_ANCESTOR_BYTES: usize = 4 << 10;
-
-/// Maximum nesting depth of JSON data that the console pretty-prints. Deeper data is shown unformatted,
-/// because the indentation would be repeated on every line.
-pub(crate) const CONSOLE_JSON_DEPTH: usize = 16;
-
 /// Maximum number of bytes of a znode's data that the console shows. The rest is omitted.
 pub const CONSOLE_DATA: usize = 8 << 10;
-
-/// Number of data points in the console's charts, which together cover one hour.
-pub(crate) const HISTORY_POINTS: usize = 240;
-
-/// Interval between two data points in the console's charts, in milliseconds.
-pub(crate) const HISTORY_EVERY_MS: u64 = 15_000;
 
 /// Maximum number of znodes that a search by name examines before it releases the tree's lock.
 pub(crate) const SEARCH_STEP: usize = 1000;
 
-/// Maximum total number of znodes that a search by name examines. The search then stops and reports that its
-/// result is incomplete.
-pub(crate) const SEARCH_ZNODES: usize = 1_000_000;
-
-/// A search counts one additional znode for every this many bytes of a path, because it has to copy and hash
-/// those bytes.
-pub(crate) const SEARCH_BYTES_PER_ZNODE: usize = 256;
-
 /// Number of rows in the console's usage tables, and the default number of subtrees that the `usage` command
 /// returns.
 pub(crate) const CONSOLE_USAGE: usize = 20;
-
-/// Maximum number of znodes that a search for the largest subtrees examines before it releases the tree's
-/// lock.
-pub(crate) const USAGE_STEP: usize = 10_000;
-
-/// Maximum total number of znodes that a search for the largest subtrees examines. The search then stops and
-/// reports that its result is incomplete.
-pub(crate) const USAGE_ZNODES: usize = 1_000_000;
-
-/// Maximum value of the `depth` parameter of the `usage` command, in levels below the given path.
-pub(crate) const USAGE_DEPTH: usize = 8;
-
-/// Maximum number of threads that send inquiries to other members for the console. The value allows for four
-/// page loads at once, plus threads that are still waiting for a slow DNS lookup. If no thread is available,
-/// the member is shown as not having answered in time.
-pub(crate) const INQUIRY_THREADS: usize = 64;
-
-/// Granularity, in bytes, of the indexes of the largest znodes and child lists. Sizes within the same step
-/// rank as equal, and anything smaller than one step is not tracked.
-pub(crate) const SIZE_STEP: u64 = 4096;
 
 /// How long an operator's request waits for a session to end or for the leadership to be transferred, in
 /// milliseconds. After it, the operator is told that the action may still take effect.
@@ -183,9 +95,3 @@ pub(crate) const SIZE_STEP: u64 = 4096;
 /// The value covers a transfer (`syncLimit`, usually 10 seconds) and the election after it, and is less than
 /// [`HTTP_ANSWER_MS`].
 pub(crate) const ACTION_TIMEOUT_MS: u64 = 45_000;
-
-/// Number of wrong passwords for one user from one address after which further attempts get status 429.
-pub(crate) const WRONG_PASSWORDS_IN_A_ROW: u64 = 30;
-
-/// Number of attempts per second that are still checked after [`WRONG_PASSWORDS_IN_A_ROW`].
-pub(crate) const WRONG_PASSWORDS_FORGIVEN: u64 = 1;

@@ -4,18 +4,6 @@
 //!
 //! * Client traffic never occupies the threads or queues that are sized here.
 
-/// Number of threads that serve the links between a leader and its learners. While one thread processes a
-/// packet that it has read, the other keeps reading and writing. Additional threads would be idle.
-pub(crate) const LINK_THREADS: usize = 2;
-
-/// Number of threads that serve election connections. One is enough, because an election takes only a few
-/// short messages.
-pub(crate) const ELECTION_THREADS: usize = 1;
-
-/// The amount subtracted from the nice value of the link and election threads, so that they run before other
-/// threads. It has no effect if the process is not allowed to raise its priority.
-pub(crate) const PEER_PRIORITY: i32 = 5;
-
 /// Maximum number of threads per peer port for blocking work, such as reading snapshots and logs, resolving
 /// names and contacting a KDC. Threads are started on demand.
 ///
@@ -56,7 +44,3 @@ pub(crate) const TOUCHES_PER_STEP: usize = 4096;
 /// then sends keep-alives on its own. The period is slightly longer than
 /// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends no keep-alives.
 pub(crate) const KEEP_ALIVE_TICK_MS: u64 = 125;
-
-/// Number of timer periods, four seconds in total, for which a link sends keep-alives on behalf of a silent
-/// core. It then stops, so that the peer notices a core that is stuck.
-pub(crate) const KEEP_ALIVE_TICKS: u32 = 32;

@@ -25,10 +25,6 @@ pub(crate) const LARGE_REQUEST: usize = 4 << 10;
 /// (`LOG_BATCH_BYTES`), which keeps the disk busy.
 pub(crate) const OUTSTANDING_BYTES: usize = 4 << 20;
 
-/// Expected size of the replies to a connection's queued reads, in bytes, at which the server stops reading
-/// from that connection. A client that alternates writes and large reads gets this much per commit.
-pub(crate) const EXPECTED_REPLY_BYTES: u32 = 1 << 20;
-
 /// The size in bytes that is assumed for a stat with its header, for an ACL entry, and for an ephemeral's
 /// path when the size of a reply is estimated.
 pub(crate) const REPLY_ITEM_BYTES: usize = 128;
@@ -45,20 +41,6 @@ pub(crate) const UNREAD_OUTPUT_CEILING_SHARE: usize = 8;
 /// More output than flow control lets a connection accumulate with the default `jute.maxbuffer`. Only watch
 /// events and single very long replies exceed it.
 pub(crate) const FLOW_CONTROLLED_BYTES: usize = 4 << 20;
-
-/// Waiting output of a connection, in bytes, that is too little to be worth a disconnect.
-pub(crate) const UNREAD_OUTPUT_IGNORED: usize = 16 << 10;
-
-/// Interval between two checks while there is too much waiting output, in milliseconds.
-pub(crate) const UNREAD_OUTPUT_CHECK_MS: u64 = 100;
-
-/// Number of those checks without progress after which a client has stopped reading. Three seconds outlast
-/// several TCP retransmissions and most pauses for garbage collection.
-pub(crate) const STOPPED_READER_CHECKS: u32 = 30;
-
-/// Number of those checks between two attempts to write to a full socket. The last attempt comes shortly
-/// before [`STOPPED_READER_CHECKS`].
-pub(crate) const WRITE_RETRY_CHECKS: u32 = 7;
 
 /// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path
 /// that reaches the limit is the last one listed; the remaining ephemerals are deleted without being listed.

@@ -19,10 +19,6 @@ pub(crate) const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
 /// missed heartbeats.
 pub(crate) const HEARTBEAT_TIMEOUT_MS: u64 = 3000;
 
-/// Maximum lag of the standby site at which a planned switch is allowed, in milliseconds. With more lag the
-/// switch is refused, because writes would be paused until the standby has caught up.
-pub(crate) const SWITCH_LAG_MS: u64 = 2000;
-
 /// Maximum time for which the leader pauses writes during a planned switch, in milliseconds. After it, the
 /// switch is abandoned.
 pub(crate) const SWITCH_TIMEOUT_MS: u64 = 5000;
@@ -30,11 +26,3 @@ pub(crate) const SWITCH_TIMEOUT_MS: u64 = 5000;
 /// How long an unplanned promotion waits for fresh heartbeats from the members of its own site, in
 /// milliseconds. After it, the request expires.
 pub(crate) const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
-
-/// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When
-/// this limit is reached, every second sample is dropped.
-pub(crate) const LAG_SAMPLES: usize = 1024;
-
-/// The burst size of a link with a bandwidth limit, expressed as milliseconds' worth of that bandwidth. Data
-/// has to be sent in bursts, because timers have a resolution of only one millisecond.
-pub(crate) const BANDWIDTH_BURST_MS: u64 = 20;

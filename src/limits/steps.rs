@@ -16,9 +16,3 @@ pub(crate) const WOKEN_AT_ONCE: usize = 64;
 /// Maximum number of connections that the calling thread closes itself when all connections have to be
 /// closed. Each takes about a microsecond. If there are more, a separate thread closes them.
 pub(crate) const KILLED_BY_CALLER: usize = 1024;
-
-/// Duration beyond which a step is logged as slow, in milliseconds. It is ten times the allowed duration.
-pub(crate) const STEP_WARNING_MS: u64 = 100;
-
-/// Minimum interval between two warnings about slow steps of the same kind, in milliseconds.
-pub(crate) const STEP_WARNING_EVERY_MS: u64 = 10_000;

@@ -13,7 +13,9 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::limits::METRIC_HISTOGRAM_MAX_BITS;
+/// Number of bits in the largest value (milliseconds, bytes or counts) that a summary's histogram can
+/// distinguish. Larger values are counted in the last bucket.
+const METRIC_HISTOGRAM_MAX_BITS: u32 = 40;
 
 /// Base-2 logarithm of the number of buckets per power of two.
 const SUB_BITS: u32 = 4;

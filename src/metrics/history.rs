@@ -10,8 +10,10 @@ use parking_lot::Mutex;
 
 use super::kinds::Summary;
 use super::table::Metrics;
-use crate::limits::HISTORY_POINTS;
 use crate::types::Instant;
+
+/// Number of data points in the console's charts, which together cover one hour.
+const HISTORY_POINTS: usize = 240;
 
 /// The cumulative values of the charted metrics at one moment.
 #[derive(Debug, Clone, Copy, Default)]

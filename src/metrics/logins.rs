@@ -15,8 +15,11 @@ use parking_lot::Mutex;
 
 use super::sets::CounterSet;
 use crate::auth::reason::Reason;
-use crate::limits::SKEW_WINDOW_MINUTES;
 use crate::types::Instant;
+
+/// How long the clock skew of a client stays in the metrics after it has authenticated, in minutes. Clients
+/// authenticate rarely, but the alert must clear after their clocks have been corrected.
+const SKEW_WINDOW_MINUTES: u64 = 15;
 
 /// The counter of successful SASL authentications, with the label `mechanism`.
 pub(crate) const LOGINS: &str = "oxkeeper_logins";

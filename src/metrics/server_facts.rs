@@ -20,13 +20,17 @@ use super::stages::{self, Stage};
 use super::steps::{self, Step};
 use super::table::Metrics;
 use super::top::truncate;
-use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_TEXT};
+use crate::limits::{TOP_PRINTED, TOP_TEXT};
 use crate::os::clock;
 use crate::types::Subtree;
 use crate::types::load::{Load, LoadTable};
 use crate::types::problem::ProblemKind;
 use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
+
+/// Maximum number of keytab principals that are exported as metrics. Further ones are omitted. A server's
+/// keytab normally has one or two.
+const KEYTAB_PRINTED: usize = 16;
 
 /// The state that the server collects for one scrape, in addition to ZooKeeper's gauges.
 #[derive(Debug, Clone, Default, PartialEq)]

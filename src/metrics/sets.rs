@@ -12,7 +12,11 @@ use arc_swap::ArcSwap;
 use foldhash::HashMap;
 
 use super::kinds::{Counter, Detail, Summary};
-use crate::limits::{METRIC_KEY_BYTES, METRIC_SET_KEYS};
+use crate::limits::METRIC_SET_KEYS;
+
+/// Maximum length of a metric's key, in bytes. The limit is needed because each scrape prints the key on many
+/// lines. Longer keys are counted under `*`.
+const METRIC_KEY_BYTES: usize = 256;
 
 /// The key under which values are recorded if their own key is too long or the table is full.
 pub(crate) const OTHER_KEYS: &str = "*";

@@ -25,7 +25,10 @@ use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::histogram::Histogram;
-use crate::limits::METRIC_THREAD_SLOTS;
+
+/// Number of threads that get their own counter slots. Further threads share one set of slots with atomic
+/// additions, which is slower but still exact. The value must not exceed 64.
+const METRIC_THREAD_SLOTS: usize = 48;
 
 /// Total number of slots: those that threads own exclusively, plus the shared slot.
 const SLOTS: usize = METRIC_THREAD_SLOTS + 1;

@@ -15,7 +15,10 @@ use parking_lot::Mutex;
 
 use super::sets::CounterSet;
 use super::top::truncate;
-use crate::limits::{SLOW_KEPT, SLOW_TEXT};
+use crate::limits::SLOW_TEXT;
+
+/// Number of recent slow operations that are kept for the operator to inspect. The oldest is dropped first.
+const SLOW_KEPT: usize = 64;
 
 /// The name of the counter, which has the labels `operation` and `stage`.
 pub(crate) const NAME: &str = "oxkeeper_slow_operations";

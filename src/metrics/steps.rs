@@ -16,9 +16,14 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::limits::{STEP_WARNING_EVERY_MS, STEP_WARNING_MS};
 use crate::os::clock;
 use crate::types::{Frequency, Instant, IntervalLimiter};
+
+/// Duration beyond which a step is logged as slow, in milliseconds. It is ten times the allowed duration.
+const STEP_WARNING_MS: u64 = 100;
+
+/// Minimum interval between two warnings about slow steps of the same kind, in milliseconds.
+const STEP_WARNING_EVERY_MS: u64 = 10_000;
 
 /// The name of the metric for the elapsed time, which has the label `step`.
 pub(crate) const NAME: &str = "oxkeeper_longest_step_seconds";

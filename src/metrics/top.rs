@@ -15,11 +15,26 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::limits::{
-    TOP_EXACT_FRAMES, TOP_FRAME_COST, TOP_GAP_STEP, TOP_KEYS, TOP_KEYS_KEPT, TOP_TEXT, TOP_WINDOW_SECONDS,
-};
+use crate::limits::{TOP_TEXT, TOP_WINDOW_SECONDS};
 use crate::types::Instant;
 use crate::types::load::{Load, LoadReport};
+
+/// Number of rows at which a table of one second's traffic is pruned. The whole window then needs at most
+/// about 8 MB.
+const TOP_KEYS: usize = 256;
+
+/// Number of rows that such pruning keeps for each of the three measures of traffic.
+const TOP_KEYS_KEPT: usize = 32;
+
+/// Number of frames per second that a thread counts exactly, before it begins to sample.
+const TOP_EXACT_FRAMES: u32 = 32;
+
+/// Bytes that sampling adds to the size of each frame, so that all small frames have about the same chance.
+const TOP_FRAME_COST: u64 = 1024;
+
+/// Bytes by which each sample increases the mean gap between samples. A thread that handles 100,000 small
+/// frames in a second takes about 200 samples.
+const TOP_GAP_STEP: u32 = 8192;
 
 /// Returns the longest prefix of `text` that has at most `most` bytes and ends at a character boundary.
 pub(crate) fn truncate(text: &str, most: usize) -> &str {

@@ -74,8 +74,15 @@ use super::frame::{FrameStatus, Leftover, peek_frame};
 use super::input::InputTurn;
 use super::registry::Registration;
 use super::service::{CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, Service, WordAnswer};
-use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READ_BUFFER, READS_PER_POLL, SCRATCH_OUT_KEPT};
+use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READ_BUFFER};
 use crate::types::Now;
+
+/// Maximum number of consecutive reads from one connection before the thread serves its other connections.
+const READS_PER_POLL: usize = 4;
+
+/// Maximum capacity of an output buffer that a worker thread keeps for reuse, in bytes. Larger buffers are
+/// freed.
+const SCRATCH_OUT_KEPT: usize = 1 << 20;
 
 /// Limits on request sizes, shared by all connections of a listener.
 #[derive(Debug, Clone)]

@@ -13,7 +13,12 @@ use std::time::Duration;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
 
-use crate::limits::{INPUT_SHARE, INPUT_TURN_MS};
+/// The large requests that are being received or processed may take the memory limit divided by this value.
+/// Each of them is copied several times on its way to the log and the tree.
+const INPUT_SHARE: u64 = 32;
+
+/// Time after which a client that is slow to send a large request stops delaying others, in milliseconds.
+const INPUT_TURN_MS: u64 = 1000;
 
 /// The budget that the connections of both client ports share.
 pub(crate) struct InputBudget {

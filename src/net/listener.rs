@@ -23,9 +23,14 @@ use super::service::{ClientEndpoint, NetEvent, Service};
 use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
 use crate::config::settings::IpStack;
-use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REPEATED_LOG_LINES};
+use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, REPEATED_LOG_LINES};
 use crate::os::rlimit::PortClass;
 use crate::types::{Instant, IntervalLimiter};
+
+/// If a timer fires more than this many milliseconds late, the server concludes that its own process was
+/// paused. It then restarts the clients' idle timeouts, because it could not read from the clients during the
+/// pause.
+const OWN_PAUSE_MS: u64 = 500;
 
 /// The address and socket options of a listening port.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,10 +18,23 @@ use parking_lot::Mutex;
 
 use super::waker::{KillReason, TaskWaker};
 use crate::limits::{
-    FLOW_CONTROLLED_BYTES, STOPPED_READER_CHECKS, UNREAD_OUTPUT_BYTES, UNREAD_OUTPUT_CEILING_SHARE,
-    UNREAD_OUTPUT_CHECK_MS, UNREAD_OUTPUT_IGNORED, UNREAD_OUTPUT_SHARE, WRITE_RETRY_CHECKS,
+    FLOW_CONTROLLED_BYTES, UNREAD_OUTPUT_BYTES, UNREAD_OUTPUT_CEILING_SHARE, UNREAD_OUTPUT_SHARE,
 };
 use crate::types::ConnId;
+
+/// Waiting output of a connection, in bytes, that is too little to be worth a disconnect.
+const UNREAD_OUTPUT_IGNORED: usize = 16 << 10;
+
+/// Interval between two checks while there is too much waiting output, in milliseconds.
+const UNREAD_OUTPUT_CHECK_MS: u64 = 100;
+
+/// Number of those checks without progress after which a client has stopped reading. Three seconds outlast
+/// several TCP retransmissions and most pauses for garbage collection.
+const STOPPED_READER_CHECKS: u32 = 30;
+
+/// Number of those checks between two attempts to write to a full socket. The last attempt comes shortly
+/// before [`STOPPED_READER_CHECKS`].
+const WRITE_RETRY_CHECKS: u32 = 7;
 
 /// The budget that the connections of both client ports share.
 pub(crate) struct OutputBudget {

@@ -16,12 +16,21 @@
 //!   Readers also use the page cache, and the kernel keeps it coherent with direct writes.
 
 use super::medium;
-use crate::limits::{APPEND_CLEARED, APPEND_SMALL};
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+
+/// Size in bytes up to which an append counts as small. Before a small append, the upcoming part of the log
+/// file is filled with zeros.
+///
+/// The first write to preallocated space also updates the file system's journal, and that cost dominates a
+/// small sync. Zeroing in advance avoids it. For larger appends, it is not worth writing every byte twice.
+const APPEND_SMALL: usize = 64 << 10;
+
+/// Number of bytes of log space that are filled with zeros at a time.
+const APPEND_CLEARED: usize = 1 << 20;
 
 /// The alignment of the offsets, lengths and buffer addresses of direct writes. It is the size of a memory
 /// page, and the block size of most devices.

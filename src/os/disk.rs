@@ -14,13 +14,16 @@ use super::append::Appender;
 use super::medium;
 use super::rlimit::{is_shortage, retry_during_shortage};
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, LOCK_FILE, OutOfDescriptors, Synced};
-use crate::limits::BACKGROUND_CLOSE_BYTES;
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// Minimum size, in bytes, of a deleted file that is closed on a background thread. The last close frees the
+/// file's blocks, which can be slow for a large file.
+const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 
 /// The local file system.
 #[derive(Clone, Default)]

@@ -15,10 +15,22 @@ use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-use crate::limits::{
-    DESCRIPTOR_RESERVE_DIVISOR, DESCRIPTOR_RESERVE_MAX, DESCRIPTOR_RESERVE_MIN, DESCRIPTOR_RETRY_MS,
-    DESCRIPTOR_WAIT_MS,
-};
+/// The reserve is the limit on open files divided by this number, within the two bounds below.
+const DESCRIPTOR_RESERVE_DIVISOR: u64 = 16;
+
+/// Minimum size of the reserve. It is enough for a change of leader in an ensemble of seven during a snapshot.
+const DESCRIPTOR_RESERVE_MIN: u64 = 64;
+
+/// Maximum size of the reserve. A quarter of it covers the connection limits of two HTTP ports, and another
+/// quarter the handshake limits of the election and quorum ports.
+const DESCRIPTOR_RESERVE_MAX: u64 = 1024;
+
+/// How long a disk operation waits for a free descriptor before it fails, in milliseconds. This is shorter
+/// than the unit's `WatchdogSec`, so that the server reports the cause instead of being killed.
+const DESCRIPTOR_WAIT_MS: u64 = 20_000;
+
+/// Delay between two attempts of such an operation, in milliseconds.
+const DESCRIPTOR_RETRY_MS: u64 = 20;
 
 /// The kinds of listening ports, in the order in which they stop accepting when descriptors run out.
 #[derive(Debug, Clone, Copy)]

@@ -16,9 +16,15 @@
 
 use super::{BadPacket, Packet, PacketKind};
 use crate::jute::{JuteError, Reader, Writer};
-use crate::limits::{PEER_AUTH_BYTES, PEER_AUTH_IDS};
 use crate::types::{Id, Zxid};
 use bytes::{Buf, Bytes, BytesMut};
+
+/// Maximum number of identities in a forwarded request. Beyond it, the link is closed. A client normally has
+/// one identity per scheme, plus any digest identities that it adds.
+const PEER_AUTH_IDS: usize = 4096;
+
+/// Maximum total size of the identities in a forwarded request, in bytes. Beyond it, the link is closed.
+const PEER_AUTH_BYTES: usize = 1 << 20;
 
 /// The size of the header before the payload, in bytes.
 const HEAD: usize = 16;

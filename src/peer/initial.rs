@@ -16,10 +16,13 @@
 
 use super::BadPacket;
 use crate::jute::Writer;
-use crate::limits::PEER_INITIAL_BYTES;
 use crate::types::ServerId;
 use std::fmt;
 use std::net::IpAddr;
+
+/// Maximum size of the address list in the first message of an election connection, in bytes. Beyond it, the
+/// connection is closed. The value is ZooKeeper's `QuorumCnxManager.maxBuffer`.
+const PEER_INITIAL_BYTES: usize = 2048;
 
 /// The format in which a connecting server identifies itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

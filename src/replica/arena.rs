@@ -3,8 +3,11 @@
 //! A block is freed only when the last string in it is dropped, so the arena is suitable only for short-lived
 //! strings.
 
-use crate::limits::ARENA_BYTES;
 use bytes::{Bytes, BytesMut};
+
+/// Size of the shared blocks from which requests for the core and entries for the log are allocated, in
+/// bytes. Anything larger than a quarter of a block gets its own allocation.
+const ARENA_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Arena {

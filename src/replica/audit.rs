@@ -18,12 +18,16 @@ use super::read::ask::{IdentitySource, ReadRequest};
 use super::request::{Origin, PendingTxn, Request, TxnSource};
 use super::shared::Shared;
 use crate::error::Code;
-use crate::limits::{AUDITED_PARTS, AUDITED_PARTS_PER_RECORD};
+use crate::limits::AUDITED_PARTS_PER_RECORD;
 use crate::proto::{CreateKind, EventKind, MultiCursor, MultiOp, OpCode, Request as Decoded};
 use crate::tree::{AclList, NodeChange, Tree, TxnResult};
 use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
 use crate::types::SessionId;
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
+
+/// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
+/// lists a range that includes the failed operation.
+const AUDITED_PARTS: usize = 1000;
 
 /// Returns the ACL that a `setACL` transaction is about to replace, or `None` for any other transaction.
 pub(super) fn acl_before_txn(tree: &Tree, txn: &Txn) -> Option<AclList> {

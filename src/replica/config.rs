@@ -8,10 +8,7 @@ use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::auth::policy::AccessControl;
 use crate::config::Settings;
-use crate::limits::{
-    APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, HELD_HISTORY_BYTES, IDENTITIES,
-    PARTS_AT_ONCE, SHORTEST_LAG_LIMIT_MS,
-};
+use crate::limits::{APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, IDENTITIES, PARTS_AT_ONCE};
 use crate::proto::ErrorCodes;
 use crate::session::SessionPasswords;
 use crate::tree::TreeConfig;
@@ -19,6 +16,19 @@ use crate::types::{ServerId, mutant};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
+
+/// Maximum number of notifications that one step queues for one transaction, which takes about 2 ms. The rest
+/// is queued in later steps.
+const EVENTS_AT_ONCE: usize = 4096;
+
+/// Maximum bytes of transactions that a member receives and leaves unapplied while it keeps client
+/// connections open during a change of leader. A member that has missed more than this closes the
+/// connections.
+const HELD_HISTORY_BYTES: usize = 128 << 20;
+
+/// A learner may lag by `syncLimit`, but at least by this many milliseconds, so that a short `tickTime` does
+/// not turn a burst of writes into disconnects.
+const SHORTEST_LAG_LIMIT_MS: u64 = 5000;
 
 /// The resolved settings of a replica.
 #[derive(Clone, Debug)]

@@ -3,12 +3,23 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::limits::{
-    ALL_WATCHERS_PERCENT, GUARANTEED_WATCH_BYTES, HEAVY_WATCHER_PERCENT, RESTORED_WATCHES_PERCENT,
-    WATCH_SHARE,
-};
 use crate::types::ConnId;
 use crate::watch::Watches;
+
+/// Watches may take the memory limit divided by this value.
+const WATCH_SHARE: u64 = 4;
+
+/// A connection with more than this share of the budget for watches is refused first.
+const HEAVY_WATCHER_PERCENT: u64 = 10;
+
+/// Share of the budget for watches from which other connections are refused too.
+const ALL_WATCHERS_PERCENT: u64 = 125;
+
+/// Share of the budget for watches up to which reconnecting clients may restore theirs.
+const RESTORED_WATCHES_PERCENT: u64 = 150;
+
+/// Memory for watches that a connection may always use, in bytes, so that elections keep working.
+const GUARANTEED_WATCH_BYTES: u64 = 16 << 10;
 
 #[derive(Debug)]
 pub(crate) struct WatchBudget {

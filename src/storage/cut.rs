@@ -14,10 +14,17 @@ use super::log::format;
 use super::log::write::LogEntry;
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
-use crate::limits::{CUT_FILE_BYTES, CUT_FILES};
 use crate::types::Zxid;
 use std::io;
 use std::path::{Path, PathBuf};
+
+/// Maximum number of files of each kind in `oxkeeper/cut`, where truncated history is saved. To make room for
+/// a new file, the one with the lowest zxid is removed.
+const CUT_FILES: usize = 8;
+
+/// Maximum size of a file in `oxkeeper/cut`, in bytes. If the truncated part of the log is longer, only its
+/// beginning is saved.
+const CUT_FILE_BYTES: usize = 16 << 20;
 
 /// Returns the directory that holds the copies.
 pub(crate) fn directory(dirs: &Dirs) -> PathBuf {

@@ -22,10 +22,14 @@ use super::error::{Result, StorageError};
 use super::log::format::HEADER;
 use super::names::{self, Dirs, log_name, log_zxid};
 use crate::disk::{Disk, DiskFile};
-use crate::limits::{MARK_FILE_BYTES, MARK_SEGMENTS};
+use crate::limits::MARK_FILE_BYTES;
 use crate::types::Zxid;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+
+/// Maximum number of log segments for which durable marks are kept. The marks of the oldest segments are
+/// dropped first.
+const MARK_SEGMENTS: usize = 24;
 
 /// The durable mark of one log segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

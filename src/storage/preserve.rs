@@ -17,10 +17,14 @@ use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile};
-use crate::limits::{RESYNC_COPIES, STORAGE_READ_BUFFER};
+use crate::limits::STORAGE_READ_BUFFER;
 use crate::types::{Generation, Zxid};
 use std::io;
 use std::path::{Path, PathBuf};
+
+/// Maximum number of `before-resync-<zxid>` directories that are kept. Each is as large as a snapshot with
+/// its logs. The oldest is removed once a new copy is complete.
+const RESYNC_COPIES: usize = 3;
 
 const README: &str = "This is a copy of this server's data from before it synchronized with a leader that may lack \
     some of it. Compare it with the ensemble using `oxkeeper diff`, then remove this directory.\n";

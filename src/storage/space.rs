@@ -10,8 +10,20 @@
 
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
-use crate::limits::{DISK_FULL_BELOW, DISK_GOOD_FROM, DISK_RESERVE};
 use std::path::PathBuf;
+
+/// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
+/// but still accepts deletes and session closes. The remaining space is enough to log about 200,000 deletes
+/// or closes.
+const DISK_FULL_BELOW: u64 = 32 << 20;
+
+/// Free space, in bytes, at which a full disk counts as usable again. It is higher than [`DISK_FULL_BELOW`],
+/// so that the state does not flap.
+const DISK_GOOD_FROM: u64 = 64 << 20;
+
+/// Size of the reserve file, in bytes. The file is deleted when the log can no longer grow, so that deletes
+/// and session closes can still be logged.
+const DISK_RESERVE: u64 = 8 << 20;
 
 /// The state of the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -26,6 +26,9 @@ use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
+/// Bytes of log after which the free disk space is checked again.
+const DISK_CHECK_BYTES: u64 = 1 << 20;
+
 /// Whether the server has a database. The last zxid does not show this, because it is [`Zxid::ZERO`] both for
 /// an empty database and for a missing one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -291,7 +294,7 @@ impl<D: Disk> Storage<D> {
         self.guarded(|s| {
             let appended = s.log.append(batch, &mut s.space)?;
             s.since_check += appended.bytes;
-            if s.since_check >= crate::limits::DISK_CHECK_BYTES {
+            if s.since_check >= DISK_CHECK_BYTES {
                 s.check_space();
             }
             Ok(appended)

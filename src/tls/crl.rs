@@ -10,7 +10,13 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::error::TlsError;
 use super::store::{pem, read_bounded};
-use crate::limits::{TLS_CRL_BYTES, TLS_CRLS};
+
+/// Maximum size of a file of certificate revocation lists, in bytes, which is enough for about 400,000
+/// revoked certificates. A larger file is rejected.
+const TLS_CRL_BYTES: usize = 16 << 20;
+
+/// Maximum number of certificate revocation lists in one TLS configuration. Configuring more is an error.
+const TLS_CRLS: usize = 64;
 
 /// Reads the revocation lists from all of `files`.
 ///

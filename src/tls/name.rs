@@ -10,8 +10,11 @@
 use std::fmt;
 use std::fmt::Write as _;
 
-use crate::limits::X509_NAME_BYTES;
 use crate::types::der::{Der, Malformed, OID, SEQUENCE, SET};
+
+/// Maximum size of a certificate's DER-encoded subject, in bytes. A longer subject is not accepted as an
+/// identity, because its text would be stored in ACLs.
+const X509_NAME_BYTES: usize = 4096;
 
 /// The attribute types for which RFC 2253 defines a keyword, as pairs of OID and keyword.
 const KEYWORDS: [(&[u8], &str); 9] = [

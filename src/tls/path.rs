@@ -18,7 +18,13 @@ use rustls::CertificateError;
 use super::certificate::Certificate;
 use super::refusal::Rejection;
 use super::weak::{self, WeakCertificate};
-use crate::limits::{TLS_CACHED_CHAIN_BYTES, TLS_CACHED_CHAINS};
+
+/// Maximum number of chains whose verification by OpenSSL is cached. A full cache is cleared, after which each
+/// chain is verified once more. An entry typically takes 6 KiB.
+const TLS_CACHED_CHAINS: usize = 2048;
+
+/// Maximum size of a cached chain, in bytes. A larger chain is verified in every handshake.
+const TLS_CACHED_CHAIN_BYTES: usize = 8 << 10;
 
 /// OpenSSL's security level for 112 bits, which excludes SHA-1 and RSA keys shorter than 2048 bits.
 const SECURITY_LEVEL: i32 = 2;

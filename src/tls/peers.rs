@@ -20,7 +20,10 @@ use super::certificate::Certificate;
 use super::pss;
 use super::signature::verify_handshake;
 use super::trust::{Purpose, Trust};
-use crate::limits::TLS_ISSUER_HINTS;
+
+/// Maximum number of certificate authority names that the server sends to help clients choose a certificate.
+/// If the trust store has more, no names are sent, because they would enlarge every handshake.
+const TLS_ISSUER_HINTS: usize = 64;
 
 /// Implements the methods for handshake signatures, which are identical in both verifier traits.
 macro_rules! signatures {

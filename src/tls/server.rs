@@ -38,8 +38,16 @@ use super::trust::{Purpose, Trust};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::{ClientAuth, TlsSide};
-use crate::limits::{TLS_HANDSHAKE_MS, TLS_HANDSHAKES, TLS_SESSIONS};
+use crate::limits::TLS_HANDSHAKE_MS;
 use crate::os::clock;
+
+/// Default maximum number of concurrent TLS handshakes. Further connections are closed. Each handshake takes
+/// about 20 KiB of memory, and `maxClientCnxns` limits the number from one address.
+const TLS_HANDSHAKES: usize = 4096;
+
+/// Maximum number of client TLS sessions cached for resumption. The oldest is evicted first. Each takes about
+/// 2 KiB, mostly for the client's certificates.
+const TLS_SESSIONS: usize = 8192;
 
 /// The kind of traffic on a TLS connection. It determines which settings apply and how host names are
 /// checked.

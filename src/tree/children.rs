@@ -13,11 +13,14 @@
 //! * The pieces of a parent are freed as soon as no reader holds its [`ChildNames`].
 
 use crate::jute::Writer;
-use crate::limits::NAMES_PER_PIECE;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
+
+/// Number of child names in one cached piece of a long listing, typically 15 KiB. Creating or deleting a
+/// child causes the affected pieces to be encoded again.
+const NAMES_PER_PIECE: usize = 1024;
 
 /// The encoded child names of one parent, possibly still incomplete. Each reader that is listing the parent
 /// keeps this alive.

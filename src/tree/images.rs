@@ -7,8 +7,12 @@
 //!
 //! A piece is freed when its last pre-image is released, unless it is the piece currently being filled.
 
-use crate::limits::IMAGE_PIECE_BYTES;
 use crate::types::StatPersisted;
+
+/// Minimum size, in bytes, of the buffers that hold the old data of znodes that change during a snapshot.
+///
+/// A buffer of this size has pages of its own, which go back to the operating system when it is freed.
+const IMAGE_PIECE_BYTES: usize = 4 << 20;
 
 /// The saved state of a node that changed before a snapshot could write it.
 #[derive(Debug)]

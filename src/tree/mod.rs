@@ -63,7 +63,6 @@ pub(crate) use snapshot::SnapshotCursor;
 pub(crate) use usage::{SessionScan, UsageScan};
 pub(crate) use view::{NodeView, PathBuffer};
 
-use crate::limits::DIGEST_LOG;
 use crate::types::{Owner, Zxid, mutant};
 use acl::AclTable;
 use apply::{CloseProgress, MultiProgress};
@@ -74,6 +73,10 @@ use snapshot::SnapshotTracker;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use store::NodeStore;
+
+/// Number of past tree digests kept for the admin command `hash`. The oldest is dropped first. The value is
+/// ZooKeeper's `DataTree.DIGEST_LOG_LIMIT`.
+const DIGEST_LOG: usize = 1024;
 
 /// Path of the znode that holds the ensemble's configuration.
 pub const CONFIG_PATH: &str = "/zookeeper/config";

@@ -3,8 +3,11 @@
 //! Sizes are rounded down to a multiple of [`SIZE_STEP`] to keep updates cheap. Nodes smaller than one step
 //! are not indexed at all, and a change that stays within the same step costs only a comparison.
 
-use crate::limits::SIZE_STEP;
 use std::collections::BTreeSet;
+
+/// Granularity, in bytes, of the indexes of the largest znodes and child lists. Sizes within the same step
+/// rank as equal, and anything smaller than one step is not tracked.
+const SIZE_STEP: u64 = 4096;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct SizeIndex(BTreeSet<(u64, u32)>);

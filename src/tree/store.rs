@@ -18,9 +18,12 @@ use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
 use super::size_index::SizeIndex;
 use super::slab::Slab;
-use crate::limits::COMPACTED_PER_CHANGE;
 use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
+
+/// Number of znodes that each change visits while the tree's memory is fragmented. Even if every change adds the
+/// largest payload that shares a chunk, a pass over all znodes ends before the tree has grown by half.
+const COMPACTED_PER_CHANGE: usize = 32;
 
 #[derive(Debug)]
 pub(super) struct NodeStore {

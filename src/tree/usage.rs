@@ -11,9 +11,17 @@ use std::collections::BTreeMap;
 use super::Tree;
 use super::node::ROOT;
 use super::size_index::SizeIndex;
-use crate::limits::{CONSOLE_LIST_BYTES, USAGE_STEP, USAGE_ZNODES};
+use crate::limits::CONSOLE_LIST_BYTES;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 use crate::types::{Subtree, Usage};
+
+/// Maximum number of znodes that a search for the largest subtrees examines before it releases the tree's
+/// lock.
+const USAGE_STEP: usize = 10_000;
+
+/// Maximum total number of znodes that a search for the largest subtrees examines. The search then stops and
+/// reports that its result is incomplete.
+const USAGE_ZNODES: usize = 1_000_000;
 
 /// An incremental search for the subtrees that hold the most data.
 #[derive(Debug)]

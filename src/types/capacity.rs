@@ -1,9 +1,15 @@
 //! The amount of memory that a server has for znodes and for buffers.
 
-use crate::limits::{
-    BUFFERED_REQUESTS, BUFFERS_SCALED_WITHIN, MEMORY_MIN_DATA_PERCENT, MEMORY_RESERVE_BYTES,
-    MEMORY_RESERVE_PERCENT,
-};
+use crate::limits::{BUFFERS_SCALED_WITHIN, MEMORY_RESERVE_BYTES};
+
+/// Further share of the memory limit that is left for what grows with a site: sessions, watches and replies.
+const MEMORY_RESERVE_PERCENT: u64 = 12;
+
+/// Share of the memory limit that znodes may take even if the limit is too small for the reserves.
+const MEMORY_MIN_DATA_PERCENT: u64 = 12;
+
+/// Number of requests of the maximum size below which such a buffer does not shrink.
+const BUFFERED_REQUESTS: usize = 8;
 
 /// The memory that znodes and their ACLs may take, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -22,7 +22,6 @@ mod tests;
 
 pub(crate) use listing::{Listing, ListingEntry};
 
-use crate::limits::{WATCHES_SWEPT_PER_ADD, WATCHES_SWEPT_PER_REMOVAL};
 use crate::proto::{EventKind, WatcherType};
 use crate::types::ConnId;
 use foldhash::fast::FixedState;
@@ -31,6 +30,16 @@ use slab::Slab;
 use std::hash::BuildHasher;
 use std::num::NonZeroU8;
 use table::{ConnWatches, WatchTable, Watcher};
+
+/// The watches of a closed connection are freed gradually. This is the number that are freed each time a
+/// watch or a connection is removed. Each takes about 1.5 microseconds. A connection with only a few watches
+/// is therefore freed as soon as it closes.
+const WATCHES_SWEPT_PER_REMOVAL: usize = 8;
+
+/// Number of watches of closed connections that are freed each time a watch is added. Freeing more than one
+/// ensures that memory is reclaimed faster than clients use it. The value is small because one `setWatches`
+/// request adds thousands of watches in one step.
+const WATCHES_SWEPT_PER_ADD: usize = 2;
 
 /// The kind of watch to register.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,9 +7,18 @@ use maud::{Markup, html};
 
 use super::html::{Cell, encode, facts, note, pager, table};
 use super::units;
-use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_PATH_CHARS, CONSOLE_ROWS};
+use crate::limits::{CONSOLE_PATH_CHARS, CONSOLE_ROWS};
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{Acl, Owner, SessionId, Stat, perms};
+
+/// Maximum total length of the paths in the links to a znode's ancestors, in bytes. Beyond it, only the
+/// direct parent is still linked. Each link repeats the path up to that ancestor, so the total would
+/// otherwise grow quadratically with the depth.
+const CONSOLE_ANCESTOR_BYTES: usize = 4 << 10;
+
+/// Maximum nesting depth of JSON data that the console pretty-prints. Deeper data is shown unformatted,
+/// because the indentation would be repeated on every line.
+const CONSOLE_JSON_DEPTH: usize = 16;
 
 /// The parts of a znode that the user is allowed to see.
 #[derive(Debug, Clone)]

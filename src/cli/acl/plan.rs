@@ -8,13 +8,16 @@
 use super::text::{PERMISSIONS, letters};
 use crate::cli::fault::{CommandError, sanitize};
 use crate::config::properties::byte_order_mark;
-use crate::limits::ACL_PLAN_BYTES;
 use crate::types::{Acl, Id, path, perms};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Read as _};
 use std::path::Path;
+
+/// Maximum size of an ACL plan, in bytes, which is enough for a million znodes. A larger plan is rejected and
+/// has to be split.
+const ACL_PLAN_BYTES: usize = 256 << 20;
 
 /// The JSON form of an ACL entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -10,9 +10,13 @@ use super::plan::grants_admin;
 use super::text::display_acl;
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::cli::fault::sanitize;
-use crate::limits::{AUDIT_EXAMPLES, AUDIT_IDENTITIES};
+use crate::limits::AUDIT_IDENTITIES;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};
+
+/// Number of example paths that an ACL audit prints for each finding. The plan that the audit produces
+/// contains all paths.
+const AUDIT_EXAMPLES: usize = 10;
 
 /// The permissions that allow changes. They should only be granted to specific identities.
 const MODIFY_PERMS: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;

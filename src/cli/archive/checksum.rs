@@ -9,13 +9,18 @@
 use super::manifest::{FileSums, hex};
 use crate::cli::fault::CommandError;
 use crate::disk::{Disk, DiskFile};
-use crate::limits::{ARCHIVE_BLOCK, BACKUP_SYNC_BYTES};
+use crate::limits::ARCHIVE_BLOCK;
 use crate::os::clock;
 use crate::types::{Instant, Rate, TokenBucket};
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// Number of bytes after which a backup or a restored file is synced while it is being written. As with
+/// snapshots, frequent syncs keep a sync of the transaction log on the same disk from waiting behind a large
+/// backlog.
+const BACKUP_SYNC_BYTES: u64 = 256 << 10;
 
 /// Incrementally computes the checksums of a member: a SHA-256 of the whole file, and a CRC-32 of each block.
 pub(crate) struct MemberHasher {

@@ -13,13 +13,17 @@ use super::verify::verify;
 use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk as _, DiskFile as _};
-use crate::limits::{BACKUP_ATTEMPTS, SMALL_FILE_BYTES};
+use crate::limits::SMALL_FILE_BYTES;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::storage::{Dirs, names};
 use crate::types::java::rfc3339;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+/// Maximum number of attempts at a backup when the server purges a file that the backup is reading. After the
+/// last one, the backup fails.
+const BACKUP_ATTEMPTS: usize = 4;
 
 /// Opens and verifies the backup or data directory `path`. `log_dir` is the `dataLogDir` of the latter.
 pub(crate) fn open_verified(

@@ -16,7 +16,7 @@
 //!   incomplete record before them as damage.
 
 use crate::disk::Disk;
-use crate::limits::{BACKUP_RESCANS, LOG_REPEATS};
+use crate::limits::LOG_REPEATS;
 use crate::storage::log::follows;
 use crate::storage::log::format::{FRAME, HEADER, entry_kind};
 use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
@@ -28,6 +28,10 @@ use crate::types::Zxid;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::path::Path;
+
+/// Number of times that a backup rereads the end of a live log segment if it finds records after a gap. If
+/// the gap persists, it counts as damage.
+const BACKUP_RESCANS: usize = 8;
 
 /// A transaction record and its position in the log.
 pub(crate) struct WalkedRecord<'a> {

@@ -5,12 +5,15 @@ use std::io::{self, Write};
 
 use crate::admin::console::units::span;
 use crate::cli::archive::Manifest;
-use crate::limits::BACKUP_CURRENT_MS;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::storage::backup_status::SyncPoint;
 use crate::types::java::rfc3339;
+
+/// Age up to which the data of a backup counts as current, in milliseconds. It allows for an election, and for
+/// a small difference between the clocks of the members.
+const BACKUP_CURRENT_MS: i64 = 60_000;
 
 /// The state of the server at the start of a backup.
 pub(super) struct BackupStart {

@@ -25,7 +25,6 @@ use super::fault::CommandError;
 use super::progress::Progress;
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
-use crate::limits::{BACKUP_BYTES_PER_SECOND, BACKUP_NICENESS};
 use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::storage::snapshot::find_valid;
@@ -34,6 +33,13 @@ use clap::{Args, Subcommand};
 use std::io::{self, Write};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+
+/// Default rate at which a backup reads, in bytes per second. It leaves disk and CPU capacity for the server.
+/// At this rate, a million znodes of 100 bytes take half a minute.
+const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
+
+/// The nice value of a backup process, so that a server on the same machine has priority.
+const BACKUP_NICENESS: i32 = 10;
 
 /// Exit status of a failed backup or verification.
 const FAILED: i32 = 1;

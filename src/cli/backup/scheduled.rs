@@ -26,10 +26,16 @@ use crate::cli::fault::CommandError;
 use crate::cli::output;
 use crate::cli::progress::Progress;
 use crate::disk::Disk as _;
-use crate::limits::{BACKUP_RESERVE_BYTES, BACKUP_RESERVE_PERCENT};
 use crate::storage::{backup_status, names};
 use crate::types::backup::LastBackup;
 use crate::types::java::rfc3339;
+
+/// Share of a file system that a scheduled backup leaves free if the server keeps its data there. It is below
+/// the threshold of the alert on disk space, so that the alert fires before backups stop.
+const BACKUP_RESERVE_PERCENT: u64 = 5;
+
+/// Upper bound of that reserve, in bytes, so that a large disk that is nearly full does not prevent backups.
+const BACKUP_RESERVE_BYTES: u64 = 4 << 30;
 
 /// Marks an archive that has failed a verification. It is kept, because parts of it may still be of use.
 const DAMAGED_MARKER: &str = ".oxkeeper-backup-damaged";

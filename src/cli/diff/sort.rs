@@ -10,13 +10,15 @@
 
 use super::row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths};
 use crate::cli::fault::CommandError;
-use crate::limits::DIFF_RUN_BYTES;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+
+/// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
+const DIFF_RUN_BYTES: usize = 12 << 20;
 
 /// Collects znodes in any order and sorts them.
 pub(crate) struct Sorter {

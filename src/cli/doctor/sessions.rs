@@ -17,8 +17,12 @@ use super::context::DoctorContext;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
 use crate::cli::output::counted;
-use crate::limits::{RESCUE_TIMEOUT_MS, SESSION_ROW_BYTES, SESSIONS_LISTED};
+use crate::limits::{RESCUE_TIMEOUT_MS, SESSIONS_LISTED};
 use crate::server::telemetry::sessions::{SessionRow, Sessions};
+
+/// Number of bytes allowed per connection when a tool reads the rescue socket's list of connections. This
+/// fits a principal of the maximum length, an address and a few numbers.
+const SESSION_ROW_BYTES: usize = 2 << 10;
 
 /// Maximum number of sessions to list individually.
 const MAX_LISTED_SESSIONS: usize = 200;

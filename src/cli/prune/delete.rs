@@ -21,8 +21,15 @@ use crate::cli::progress::Progress;
 use crate::cli::walking::pipeline;
 use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::error::Code;
-use crate::limits::{PRUNE_BATCH, PRUNE_DENIALS, PRUNE_SYNC_BYTES, WALK_AHEAD};
+use crate::limits::{PRUNE_BATCH, WALK_AHEAD};
 use crate::types::path;
+
+/// Bytes of undo records that share one sync, so that `prune` rarely competes with a server for the disk.
+const PRUNE_SYNC_BYTES: u64 = 256 << 10;
+
+/// Number of denied deletions after which `prune` stops if none has succeeded. Each one adds to the transaction
+/// log and the audit log.
+const PRUNE_DENIALS: usize = 1000;
 
 /// A subtree that is being saved or deleted.
 struct Subtree<'p> {

@@ -19,9 +19,7 @@ use super::output::{self, counted};
 use super::pacer::Pacer;
 use super::recreate::RecreateOptions;
 use crate::client::Blocking;
-use crate::limits::{
-    BULK_WRITE_RATE, PRUNE_EXAMPLES, PRUNE_READS_PER_DELETE, PRUNE_SUBTREE_BYTES, RESTORE_SEQUENCE_STEPS,
-};
+use crate::limits::{BULK_WRITE_RATE, PRUNE_EXAMPLES, RESTORE_SEQUENCE_STEPS};
 use crate::os::clock;
 use crate::types::java::rfc3339;
 use crate::types::path;
@@ -29,6 +27,13 @@ use delete::Deletion;
 use plan::{Criteria, KeepReason, KeptByReason, Plan};
 use restore::Restoration;
 use undo::{EarlierRuns, Record, UndoReader, UndoWriter};
+
+/// Maximum estimated size of a multi that deletes a subtree atomically, in bytes. It is half of the default
+/// `jute.maxbuffer`.
+const PRUNE_SUBTREE_BYTES: usize = 512 << 10;
+
+/// Factor by which `prune` may read faster than it deletes. Reads involve neither the leader nor a disk.
+const PRUNE_READS_PER_DELETE: u32 = 4;
 
 /// Delete the stale children of a znode, and save them in an undo file
 ///

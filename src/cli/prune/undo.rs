@@ -18,8 +18,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::fault::{CommandError, sanitize};
 use crate::client::{Client, ClientError};
-use crate::limits::PRUNE_RECORD_BYTES;
 use crate::types::{Acl, Id, Stat};
+
+/// Maximum size of an undo record, in bytes. It has room for 190 times the default `jute.maxbuffer`.
+const PRUNE_RECORD_BYTES: u64 = 256 << 20;
 
 const HEADER: &[u8] = b"oxkeeper prune undo 1\n";
 

@@ -11,9 +11,11 @@ use jiff::Timestamp;
 use super::bundle::Bundle;
 use crate::cli::configuration::OnDisk;
 use crate::config::{ConfigFileReader as _, LoadRequest, load};
-use crate::limits::REPORT_LISTED_FILES;
 use crate::os::clock;
 use crate::types::version::LONG_VERSION;
+
+/// Maximum number of files that a report lists for one directory, which may never have been purged.
+const REPORT_LISTED_FILES: usize = 10_000;
 
 /// Reads a file of the operating system. Which of them exist depends on its version.
 fn system_file(path: impl AsRef<Path>) -> String {

@@ -30,10 +30,15 @@ use super::status::survey::SurveyOptions;
 use super::status::{default_config, parse_member};
 use crate::client::HostPort;
 use crate::config::Settings;
-use crate::limits::{REPORT_LOG_MAX_MIB, REPORT_LOG_MIB};
 use bundle::Bundle;
 use host::ServerProcess;
 use redact::Redactor;
+
+/// How much of each log `oxkeeper report` includes by default, in MiB. Compressed, this fits into an email.
+const REPORT_LOG_MIB: u64 = 16;
+
+/// Maximum of `oxkeeper report --log-size`, in MiB. The report is built in memory, on a server's host.
+const REPORT_LOG_MAX_MIB: u64 = 128;
 
 /// Write an archive for a bug report, without secrets or znode data
 ///

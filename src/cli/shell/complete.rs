@@ -7,7 +7,6 @@ use super::table::COMMANDS;
 use super::walk::child;
 use super::walk::sort;
 use crate::client::Client;
-use crate::limits::SHELL_COMPLETION_MS;
 use crate::types::text::is_control;
 use rustyline::completion::Completer;
 use rustyline::highlight::Highlighter;
@@ -16,6 +15,9 @@ use rustyline::validate::Validator;
 use rustyline::{Context, Helper};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+/// How long tab completion waits for a list of children, in milliseconds. After it, nothing is suggested.
+const SHELL_COMPLETION_MS: u64 = 1000;
 
 /// A function that lists the children of a path through the current session.
 pub(crate) type ChildLister = Box<dyn Fn(&str) -> Vec<String> + Send>;

@@ -8,13 +8,15 @@
 use super::complete::{ShellCompleter, children_of};
 use super::{LoopAction, Shell};
 use crate::cli::output;
-use crate::limits::SHELL_HISTORY_LINES;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{ColorMode, CompletionType, Config, Editor, ExternalPrinter as _};
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+
+/// Maximum number of lines in the shell's history file.
+const SHELL_HISTORY_LINES: usize = 1000;
 
 /// Reads and executes lines until `quit` or the end of the input.
 pub(crate) fn run(shell: &mut Shell) {

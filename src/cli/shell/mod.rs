@@ -25,7 +25,6 @@ mod writes;
 
 use crate::cli::output::report_write_error;
 use crate::client::{Client, ClientError};
-use crate::limits::SHELL_SETTLE_MS;
 use answer::{ShellError, ShellOutput, ShellPrinter};
 use link::{EventPrinter, ShellSession};
 pub(super) use startup::EXAMPLES;
@@ -34,6 +33,10 @@ use std::cell::Cell;
 use std::future::Future;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// How long the shell waits for its session to be established before it shows the first prompt anyway, in
+/// milliseconds.
+const SHELL_SETTLE_MS: u64 = 300;
 
 /// Exit code for an unknown command.
 const NOT_FOUND: i32 = 127;

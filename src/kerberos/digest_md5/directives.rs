@@ -11,7 +11,12 @@
 //! * Parsing takes a single pass and never panics. Input is limited to [`DIGEST_TOKEN`] bytes and
 //!   [`DIGEST_DIRECTIVES`] directives.
 
-use crate::limits::{DIGEST_DIRECTIVES, DIGEST_TOKEN};
+/// Maximum size of a DIGEST-MD5 token, in bytes, as in Java. With a larger token, the authentication fails.
+const DIGEST_TOKEN: usize = 4096;
+
+/// Maximum number of directives in a DIGEST-MD5 token. A token with more is rejected as malformed. RFC 2831
+/// defines 14.
+const DIGEST_DIRECTIVES: usize = 32;
 
 /// The reason why a token is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -20,7 +20,14 @@ use super::HostNaming;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::{Conversation, Initiator, ServiceRule};
 use crate::kerberos::tickets::{ServiceTicket, TicketOffer, ValidTicket, unix_seconds};
-use crate::limits::{PEER_TICKET_CHECK_MAX_S, PEER_TICKET_RENEWALS, TICKET_REPLACE_PAUSE_S};
+use crate::limits::TICKET_REPLACE_PAUSE_S;
+
+/// Number of times per ticket lifetime that a member replaces its tickets for the other members. With four,
+/// elections work during a KDC outage of up to three quarters of that lifetime.
+const PEER_TICKET_RENEWALS: i64 = 4;
+
+/// Maximum interval between two checks of those tickets, and between two attempts to obtain one, in seconds.
+const PEER_TICKET_CHECK_MAX_S: u64 = 60;
 
 /// Maps the host of a member to its principal.
 #[derive(Debug)]

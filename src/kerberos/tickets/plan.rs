@@ -1,7 +1,11 @@
 //! Decides when to renew or replace a ticket-granting ticket. The decision depends only on the times that the
 //! caller passes in.
 
-use crate::limits::{TICKET_CHECK_MAX_S, TICKET_CHECK_MIN_S};
+use crate::limits::TICKET_CHECK_MIN_S;
+
+/// Maximum interval between two checks of whether a Kerberos ticket needs renewal, in seconds. It ensures
+/// that a change of the system clock does not let a ticket expire unnoticed.
+const TICKET_CHECK_MAX_S: u64 = 600;
 
 /// The validity of a ticket. Times are in seconds since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -25,12 +25,16 @@ use super::ElectionContext;
 use super::address_book::verified_addresses;
 use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
-use crate::limits::{ELECTION_BIND_PAUSE_MS, NAME_PATIENCE_MS};
+use crate::limits::NAME_PATIENCE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
+
+/// Delay between two attempts to bind the election port, in milliseconds, as in ZooKeeper's
+/// `QuorumCnxManager.Listener`.
+const ELECTION_BIND_PAUSE_MS: u64 = 1000;
 
 /// The wildcard id sent by observers from before ZooKeeper 3.5, which have no id of their own.
 const WILDCARD_OBSERVER_ID: ServerId = ServerId(i64::MAX);

@@ -34,11 +34,19 @@ use tokio::time::timeout;
 use super::config::election_addresses;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::quorum::{ConfiguredMember, Ensemble};
-use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_ANSWER_BYTES, INQUIRY_MS, INQUIRY_QUESTION_BYTES};
+use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_MS};
 use crate::net::peering::dial::{Unreachable, connect};
 use crate::net::peering::history::AddressHistory;
 use crate::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
 use crate::types::ServerId;
+
+/// Maximum size of an inquiry, in bytes. A larger one is rejected. The value leaves room for the identities
+/// from the head of one HTTP request.
+const INQUIRY_QUESTION_BYTES: usize = 64 << 10;
+
+/// Maximum size of the answer to an inquiry, in bytes. A larger one is rejected. The value fits a page of
+/// sessions even if every character of their names has to be escaped.
+const INQUIRY_ANSWER_BYTES: usize = 256 << 10;
 
 /// The first bytes of an inquiry. Read as the first field of an election connection, they form a negative
 /// number that is not a valid protocol version.

@@ -42,7 +42,6 @@ use super::peering::listen::PeerAddress;
 use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::jute::Writer;
-use crate::limits::ELECTION_THREADS;
 use crate::peer::{Heartbeat, Notification, Probe};
 use crate::types::ServerId;
 
@@ -51,6 +50,10 @@ pub use config::ElectionConfig;
 use config::election_addresses;
 pub(crate) use inquiry::{Inquiries, InquiryError, Protection};
 use peers::PeerTable;
+
+/// Number of threads that serve election connections. One is enough, because an election takes only a few
+/// short messages.
+const ELECTION_THREADS: usize = 1;
 
 /// An event that the election network reports to the member.
 #[derive(Clone, PartialEq, Eq, Debug)]

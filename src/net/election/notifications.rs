@@ -19,13 +19,16 @@ use tracing::{debug, info, warn};
 use super::config::ElectionConfig;
 use super::{ElectionContext, ElectionEvent};
 use crate::limits::{
-    ELECTION_KEEPALIVE_SECONDS, ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS,
-    PEER_NOTIFICATION_BYTES,
+    ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
 };
 use crate::net::peering::{PeerConnection, describe_io_error};
 use crate::os::clock;
 use crate::peer::{BadPacket, Heartbeat, Notification, Probe};
 use crate::types::{Rate, ServerId, TokenBucket};
+
+/// How long an election connection may be idle before TCP sends a keepalive, in seconds. Firewalls and NAT gateways
+/// forget idle connections after a few minutes, or after one minute at the earliest.
+const ELECTION_KEEPALIVE_SECONDS: u64 = 30;
 
 /// The reason why an election connection ended.
 enum ElectionDisconnect {

@@ -17,12 +17,18 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::task::AbortHandle;
 
-use crate::limits::{CROSSED_DIALS_MS, PEER_UNCONFIGURED_SERVERS};
 use crate::net::peering::clock::Clock;
 use crate::net::peering::history::AddressHistory;
 use crate::peer::ElectionAddress;
 use crate::types::{Instant, ServerId};
 use crate::zab::dialling::{Channel, DialStep, Incoming};
+
+/// Maximum number of servers outside the configuration that may have an election connection. Further ones are
+/// refused. Such connections come from servers that are about to join the ensemble.
+const PEER_UNCONFIGURED_SERVERS: usize = 32;
+
+/// Age below which an election connection may have crossed with the peer's own dial, in milliseconds.
+const CROSSED_DIALS_MS: u64 = 2000;
 
 /// The current connection to a peer.
 #[derive(Debug)]

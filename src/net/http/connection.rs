@@ -35,10 +35,24 @@ use super::request::{Body, HttpRequest};
 use super::target;
 use super::{HttpHandler, TransferMode};
 use crate::limits::{
-    HTTP_ANSWERS, HTTP_BODY_BYTES, HTTP_BODY_MS, HTTP_CHUNK, HTTP_CHUNKS_AHEAD, HTTP_HEAD_BYTES,
-    HTTP_HEADERS, HTTP_LARGE, HTTP_LARGE_ANSWERS, HTTP_QUEUE_TIMEOUT_MS, HTTP_STALL_MS,
+    HTTP_ANSWERS, HTTP_BODY_BYTES, HTTP_BODY_MS, HTTP_HEAD_BYTES, HTTP_HEADERS, HTTP_QUEUE_TIMEOUT_MS,
+    HTTP_STALL_MS,
 };
 use crate::tls::X509Identity;
+
+/// Minimum size, in bytes, of a response that counts toward [`HTTP_LARGE_ANSWERS`].
+const HTTP_LARGE: usize = 256 << 10;
+
+/// Maximum number of large responses that may be held in memory while their clients read them. A request for
+/// a further one gets status 503.
+const HTTP_LARGE_ANSWERS: usize = 8;
+
+/// Maximum number of bytes of a response body that are passed to the connection at a time.
+const HTTP_CHUNK: usize = 64 << 10;
+
+/// Maximum number of buffered chunks of a streamed body, such as a snapshot upload or download. When the
+/// buffer is full, the producer waits.
+const HTTP_CHUNKS_AHEAD: usize = 4;
 
 /// The value of the `Strict-Transport-Security` header, the same as in ZooKeeper's admin server.
 const HSTS_POLICY: &str = "max-age=86400; includeSubDomains";

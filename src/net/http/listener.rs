@@ -16,12 +16,16 @@ use tracing::debug;
 
 use super::HttpHandler;
 use super::connection::{PortContext, run};
-use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
+use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::net::sockets::{Listener, Listening};
 use crate::os::rlimit::PortClass;
 use crate::tls::ServerTls;
 use crate::tls::unify::{DetectedProtocol, detect_within};
+
+/// Maximum number of connections per HTTP port. Further connections are closed immediately. Scrapers, probes
+/// and operators together need a few dozen.
+const HTTP_CONNECTIONS: usize = 128;
 
 /// Whether a port accepts HTTP, HTTPS or both.
 #[derive(Debug, Clone)]

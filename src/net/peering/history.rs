@@ -15,7 +15,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::info;
 
-use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
+use crate::limits::SILENT_ADDRESS_DELAY_MS;
+
+/// Maximum number of unresponsive addresses remembered for one port of a member. The oldest is forgotten
+/// first. The limit is needed because a name may keep resolving to new addresses.
+const SILENT_ADDRESSES: usize = 16;
 
 /// The silent addresses of one port of one member.
 #[derive(Debug, Default)]

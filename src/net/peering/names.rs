@@ -21,8 +21,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
-use crate::limits::{NAME_PATIENCE_MS, NAME_REFRESH_MS, NAME_RETRY_MS};
+use crate::limits::{NAME_PATIENCE_MS, NAME_RETRY_MS};
 use crate::net::sockets::resolve;
+
+/// Interval at which the names of all members are looked up, in milliseconds. It limits the age of the
+/// addresses that are used if DNS fails. A JVM caches addresses for three times as long.
+const NAME_REFRESH_MS: u64 = 10_000;
 
 static HOSTS: Mutex<BTreeMap<String, Weak<KnownHost>>> = Mutex::new(BTreeMap::new());
 

@@ -21,7 +21,11 @@ use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::error::PortError;
-use crate::limits::{PEER_BLOCKING_THREADS, PEER_PRIORITY};
+use crate::limits::PEER_BLOCKING_THREADS;
+
+/// The amount subtracted from the nice value of the link and election threads, so that they run before other
+/// threads. It has no effect if the process is not allowed to raise its priority.
+const PEER_PRIORITY: i32 = 5;
 
 thread_local! {
     /// The normal nice value of the process. It is set only while this thread runs at a raised priority.

@@ -23,12 +23,16 @@ use super::error::LinkError;
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinkPort, LinksContext, same_id, send};
-use crate::limits::{LINK_FIRST_PACKET_BYTES, NAME_RETRY_MS};
+use crate::limits::NAME_RETRY_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::names::KnownHost;
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
+
+/// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. A valid
+/// first packet has a payload of 20 bytes.
+const LINK_FIRST_PACKET_BYTES: usize = 1024;
 
 /// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
 pub(crate) fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {

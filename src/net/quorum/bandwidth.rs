@@ -19,9 +19,12 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::limits::BANDWIDTH_BURST_MS;
 use crate::os::clock;
 use crate::types::{Rate, TokenBucket};
+
+/// The burst size of a link with a bandwidth limit, expressed as milliseconds' worth of that bandwidth. Data
+/// has to be sent in bursts, because timers have a resolution of only one millisecond.
+const BANDWIDTH_BURST_MS: u64 = 20;
 
 const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
 

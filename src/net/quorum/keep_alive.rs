@@ -3,8 +3,11 @@
 //! They are sent only to a peer that has shown that it understands them. They stop [`KEEP_ALIVE_TICKS`] ticks
 //! after the core loop's last packet, so that the peer still detects a core loop that hangs permanently.
 
-use crate::limits::KEEP_ALIVE_TICKS;
 use crate::peer::{Packet, PacketKind, Ping, Pong};
+
+/// Number of timer periods, four seconds in total, for which a link sends keep-alives on behalf of a silent
+/// core. It then stops, so that the peer notices a core that is stuck.
+const KEEP_ALIVE_TICKS: u32 = 32;
 
 /// Returns whether `packet` shows that its sender understands keep-alives. `learns` is true if this member is
 /// the learner on the link, so that the packet came from its leader or from the follower that serves it.

@@ -59,7 +59,7 @@ use super::peering::listen::{PeerAddress, Reserved};
 use super::peering::names::MemberHosts;
 use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
-use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_SENT_INLINE};
+use crate::limits::LINK_HANGUP_MS;
 use crate::metrics::Metrics;
 use crate::types::{LinkId, ServerId};
 
@@ -70,6 +70,14 @@ pub use error::StreamError;
 use outbox::{LinkOutbox, QueueMeter};
 pub(crate) use types::{Chunks, InboxPermit, LinkEvents};
 pub use types::{LinkEvent, LinkOut, Staging, StagingProvider};
+
+/// Maximum number of links for which the producing thread writes directly to the sockets. With more links,
+/// all writes are left to the links' tasks, because the core would have to make them one after another.
+const LINKS_SENT_INLINE: usize = 8;
+
+/// Number of threads that serve the links between a leader and its learners. While one thread processes a
+/// packet that it has read, the other keeps reading and writing. Additional threads would be idle.
+const LINK_THREADS: usize = 2;
 
 /// A link that is established or still connecting.
 struct LinkEntry {

@@ -17,9 +17,12 @@ use tokio::sync::Notify;
 use super::error::LinkError;
 use super::sender::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
-use crate::limits::LINK_MARK_EVERY;
 use crate::metrics::Metrics;
 use crate::types::ServerId;
+
+/// One in this many entries in a learner's send queue is timed, to measure the queueing delay. Reading the
+/// clock for every entry would be too expensive.
+const LINK_MARK_EVERY: u32 = 64;
 
 /// The packets and streams that are waiting to be sent on one link.
 pub(crate) struct LinkOutbox {

@@ -23,10 +23,13 @@ use tokio::time::{Instant, timeout};
 use super::error::LinkError;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinksContext, keep_alive};
-use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS, LINK_READ_BYTES};
+use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS};
 use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
+
+/// Size of the buffer that a link allocates for reading, in bytes.
+const LINK_READ_BYTES: usize = 256 << 10;
 
 /// The read half of a link's connection.
 pub(crate) type LinkReadHalf = Box<dyn AsyncRead + Send + Unpin>;

@@ -10,8 +10,11 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::LinksContext;
-use crate::limits::{SAME_ID_POLL_MS, SAME_ID_SILENCE_MS};
+use crate::limits::SAME_ID_SILENCE_MS;
 use crate::types::ServerId;
+
+/// Interval at which such a connection checks the existing link, in milliseconds.
+const SAME_ID_POLL_MS: u64 = 20;
 
 /// Completes when no link from another address is active under the id `server`.
 pub(super) async fn wait_until_free(shared: &LinksContext, server: ServerId, from: SocketAddr) {

@@ -28,12 +28,17 @@ use super::error::LinkError;
 use super::outbox::{LinkOutbox, OutboxBatch};
 use super::sender::LinkSender;
 use super::types::{Chunks, LinkEvent};
-use crate::limits::{
-    KEEP_ALIVE_TICK_MS, LINK_HANGUP_MS, LINK_INLINE_SEND_BYTES, LINK_PROGRESS_MS, LINK_WRITE_BYTES,
-};
+use crate::limits::{KEEP_ALIVE_TICK_MS, LINK_HANGUP_MS, LINK_PROGRESS_MS};
 use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
+
+/// Maximum number of bytes that a link takes from its queue, or from a stream, for one write.
+const LINK_WRITE_BYTES: usize = 256 << 10;
+
+/// Maximum number of queued bytes that the producing thread writes directly to a link's socket. Larger
+/// amounts are left to the link's task.
+const LINK_INLINE_SEND_BYTES: usize = 8 << 10;
 
 /// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
 /// caller must notify the link's task.

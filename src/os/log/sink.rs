@@ -14,8 +14,11 @@ use parking_lot::{Condvar, Mutex};
 
 use super::format::LogFormat;
 use super::rolling::RollingFile;
-use crate::limits::LOG_QUEUE;
 use crate::types::text::escape_lines;
+
+/// Maximum bytes of log lines queued for the log writer. Further lines are dropped and counted, so that a
+/// slow disk or terminal cannot block the server.
+const LOG_QUEUE: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 struct LogQueueState {

@@ -11,11 +11,21 @@
 
 use super::pending_memory::{RequestGrowth, WritePriority};
 use super::{Admission, AdmissionError, NO_SPACE, parent_of};
-use crate::limits::{
-    ELECTION_ZNODES, MEMORY_LOCK_HOLDER_PERCENT, MEMORY_SMALL_WRITES_PERCENT, SMALL_ZNODE_BYTES,
-};
 use crate::tree::znode_bytes;
 use crate::types::capacity::DataCapacity;
+
+/// Share of the capacity up to which small updates and registrations of services are still accepted.
+const MEMORY_SMALL_WRITES_PERCENT: u64 = 105;
+
+/// Share of the capacity up to which the holder of a lock may write small znodes beside it.
+const MEMORY_LOCK_HOLDER_PERCENT: u64 = 110;
+
+/// Maximum memory of a znode that counts as small, in bytes. Hadoop's locks take less than 1 KiB.
+const SMALL_ZNODE_BYTES: u64 = 2 << 10;
+
+/// A session with this many ephemerals, or a parent with this many children, is not taken to be part of an
+/// election. Hadoop's elector has one ephemeral, and two znodes under its parent.
+const ELECTION_ZNODES: usize = 16;
 
 /// The znode that Hadoop's `ActiveStandbyElector` must write before it becomes active.
 const BREADCRUMB: &str = "/ActiveBreadCrumb";

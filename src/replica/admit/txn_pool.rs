@@ -2,8 +2,16 @@
 //!
 //! Both the number and the capacity of the pooled lists and strings are limited.
 
-use crate::limits::{PARTS_KEPT, PATH_KEPT, PATHS_KEPT};
+use crate::limits::PARTS_KEPT;
 use crate::txn::{CreateTxn, SubTxn, Txn};
+
+/// Maximum number of path buffers from finished transactions that are pooled for reuse. Further ones are
+/// freed. The value matches the number of requests in flight under full pipelined load.
+const PATHS_KEPT: usize = 4096;
+
+/// Maximum capacity of a pooled path buffer, in bytes. Larger buffers are freed. This limits the pool to 1
+/// MiB.
+const PATH_KEPT: usize = 256;
 
 /// A pool of lists for the parts of a multi, and of strings for paths.
 #[derive(Default)]

@@ -8,13 +8,17 @@
 //! The estimate is too low if another session enlarges a znode while reads of it are queued. Their replies
 //! then share one copy of the data.
 
-use crate::limits::{EXPECTED_REPLY_BYTES, REPLY_ITEM_BYTES};
+use crate::limits::REPLY_ITEM_BYTES;
 use crate::proto::{MultiCursor, OpCode, Request};
 use crate::replica::store::Store;
 use crate::tree::{NodeView, Tree};
 use crate::types::{SessionId, mutant};
 use parking_lot::RwLockReadGuard;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+/// Expected size of the replies to a connection's queued reads, in bytes, at which the server stops reading
+/// from that connection. A client that alternates writes and large reads gets this much per commit.
+const EXPECTED_REPLY_BYTES: u32 = 1 << 20;
 
 #[derive(Default)]
 pub(in crate::replica) struct ExpectedReplies {

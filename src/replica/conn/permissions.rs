@@ -13,9 +13,16 @@
 use super::verdicts::VerdictCache;
 use super::{Conn, free_if_unused};
 use crate::auth::{AclCaller, CheckOutcome, Identities, Providers};
-use crate::limits::{ACL_CACHED_FROM_ENTRIES, ACL_WORK_BEFORE_YIELD};
 use crate::tree::AclList;
 use std::sync::atomic::Ordering;
+
+/// Minimum number of entries an ACL must have for a connection to cache the result of checking it. Shorter
+/// ACLs are checked every time.
+const ACL_CACHED_FROM_ENTRIES: usize = 64;
+
+/// Work units that a connection may spend on ACL checks before it yields its thread to other connections.
+/// This corresponds to about 4,000 ACL entries.
+const ACL_WORK_BEFORE_YIELD: u32 = 256;
 
 impl Conn {
     /// Checks whether `list` grants `identities` at least one of the permission bits in `perms`.

@@ -5,11 +5,14 @@
 //! reaching another one by then, so the member closes the connection for it.
 
 use super::Node;
-use crate::limits::RECONNECT_SHARE_OF_TIMEOUT;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::types::{Instant, mutant};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// A member without a leader closes a client's connection while the session timeout divided by this value is
+/// still left before the session can expire. ZooKeeper's clients allow themselves the same time to reconnect.
+const RECONNECT_SHARE_OF_TIMEOUT: u32 = 3;
 
 const CUT_OFF: &str = "this server has lost contact with the ensemble; the client must try another server";
 

@@ -29,7 +29,6 @@
 use super::hold_state::{HoldStage, HoldState};
 use super::{Node, Parts};
 use crate::disk::Durable;
-use crate::limits::LOCAL_HOLD_SHARE_OF_TIMEOUT;
 use crate::proto::OpCode;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
@@ -43,6 +42,11 @@ use crate::types::{Instant, Now, Zxid, mutant};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The hold of a local session also ends when the member's last confirmed contact with the ensemble is as old
+/// as the session timeout divided by this value. A client that has had no reply since that contact may time
+/// out from then on, because its last reply can be another third of the timeout older.
+const LOCAL_HOLD_SHARE_OF_TIMEOUT: u32 = 3;
 
 const TOOK_TOO_LONG: &str = "no leader was elected in time; the client must try another server";
 

@@ -8,10 +8,13 @@
 //! the backlog then stays with the leader, which limits the queue of each link.
 
 use super::{Node, Parts};
-use crate::limits::PROPOSAL_BYTES_PER_STEP;
 use crate::replica::role::{ApplyLag, LagLevel};
 use crate::replica::session;
 use crate::types::{Now, mutant};
+
+/// Above that limit, a learner runs one step of applying for this many bytes of each proposal. Without
+/// watchers, a step applies several times as much.
+const PROPOSAL_BYTES_PER_STEP: usize = 4 << 10;
 
 impl Node {
     /// Returns the lag of a learner. It is zero in any other role.

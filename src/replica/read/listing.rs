@@ -16,7 +16,7 @@ use crate::auth::AclChecks;
 use crate::auth::rules::rule;
 use crate::jute::records::write_stat;
 use crate::jute::{Reader, Writer};
-use crate::limits::{CHILDREN_COPIED, PIECES_AT_ONCE};
+use crate::limits::CHILDREN_COPIED;
 use crate::proto::{FrameBuilder, OpCode, ReplyHeader, Request, RequestHeader};
 use crate::replica::conn::login::meets_auth_requirement;
 use crate::replica::conn::{Conn, ConnPhase};
@@ -26,6 +26,10 @@ use crate::tree::NodeView;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
 use std::sync::Arc;
+
+/// Number of pieces of a long listing that are encoded before the tree's lock is released. This takes about
+/// 0.3 ms.
+const PIECES_AT_ONCE: usize = 4;
 
 /// Encodes the next few pieces in advance if the frame `body` requests a large listing.
 ///

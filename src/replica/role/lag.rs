@@ -3,11 +3,14 @@
 //! A learner acknowledges a proposal when it is logged, so nothing in the protocol slows the leader down for
 //! a learner that applies too slowly. [`crate::replica::node`] acts on the measurement.
 
-use crate::limits::LAG_GAP_MS;
 use crate::replica::config::ReplicaConfig;
 use crate::types::{Instant, Zxid, mutant};
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// The longest gap between two steps that counts fully as lag, in milliseconds. A learner with a backlog
+/// never sleeps, so a longer gap is a pause of its process.
+const LAG_GAP_MS: u64 = 500;
 
 /// The discriminants are the values of the metric `oxkeeper_lagging`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

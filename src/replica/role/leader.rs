@@ -5,13 +5,20 @@
 //! through any other server was sent before the client moved. Applying it could reorder it after the client's
 //! newer writes, so the leader refuses it with `SessionMoved`.
 
-use crate::limits::LEADER_ENDED_SESSIONS;
 use crate::peer::{Revalidation, Touch};
 use crate::replica::admit::ReconfigState;
 use crate::session::{SessionSilence, SessionTracker};
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
 use std::collections::{HashMap, HashSet, VecDeque};
+
+/// Number of recently ended sessions that a leader remembers when local sessions are enabled. The oldest is
+/// forgotten first.
+///
+/// The leader uses this list to refuse requests that a learner forwarded before it knew that the session had
+/// ended. A learner finds out within one round trip, and no server holds enough sessions for this many to end
+/// in that time.
+const LEADER_ENDED_SESSIONS: usize = 65_536;
 
 /// The server to which a session's client is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

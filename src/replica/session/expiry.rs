@@ -12,9 +12,7 @@
 
 use super::local;
 use super::table::SessionRegistry;
-use crate::limits::{
-    EXPIRED_NODES_LISTED, EXPIRY_SCAN_NODES, REAPED_AT_ONCE, REAPED_IN_FLIGHT, SESSIONS_AT_ONCE,
-};
+use crate::limits::{REAPED_AT_ONCE, REAPED_IN_FLIGHT};
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::StorageState;
@@ -26,6 +24,16 @@ use crate::replica::work::{AT_ONCE, Budget};
 use crate::tree::ExpiryScan;
 use crate::types::{Instant, SessionEnd, SessionId, Zxid, mutant};
 use std::collections::VecDeque;
+
+/// Maximum number of sessions that one step checks for expiry. The rest is checked in later steps.
+const SESSIONS_AT_ONCE: usize = 1024;
+
+/// Maximum number of container and TTL nodes that one step of the expiry scan examines.
+const EXPIRY_SCAN_NODES: usize = 2048;
+
+/// Number of expired container and TTL nodes that may be queued for deletion. The expiry scan pauses while
+/// the queue is this long.
+const EXPIRED_NODES_LISTED: usize = 16_384;
 
 /// Finds expired sessions and znodes, and keeps them until their removal can be proposed. A new instance is
 /// created whenever the server's role changes.

@@ -22,8 +22,17 @@ use crate::admin::console::report::{ConsoleResponse, MemberReport, ReportRequest
 use crate::admin::facts::MemberFacts;
 use crate::client::{four_letter_word, parse_pairs};
 use crate::config::quorum::ConfiguredMember;
-use crate::limits::{INQUIRY_MS, INQUIRY_RETRY_MS, INQUIRY_THREADS};
+use crate::limits::INQUIRY_MS;
 use crate::net::election::{Inquiries, InquiryError};
+
+/// How long to wait before sending another inquiry to a member that did not support the last one, in
+/// milliseconds.
+const INQUIRY_RETRY_MS: u64 = 60_000;
+
+/// Maximum number of threads that send inquiries to other members for the console. The value allows for four
+/// page loads at once, plus threads that are still waiting for a slow DNS lookup. If no thread is available,
+/// the member is shown as not having answered in time.
+const INQUIRY_THREADS: usize = 64;
 
 /// Timeout for `srvr`, which is the fallback for members that do not support inquiries.
 const SRVR_TIMEOUT: Duration = Duration::from_millis(500);

@@ -61,7 +61,6 @@ use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
 use crate::kerberos::{self, GssapiConfig};
-use crate::limits::{HISTORY_EVERY_MS, WRONG_PASSWORDS_FORGIVEN, WRONG_PASSWORDS_IN_A_ROW};
 use crate::metrics::Metrics;
 use crate::net::election::Inquiries;
 use crate::net::http::{HttpListener, HttpSecurity, serve};
@@ -73,6 +72,15 @@ use identity::Authenticator;
 use site::AdminSite;
 use snapshots::SnapshotCommands;
 use source::RedactedConfig;
+
+/// Interval between two data points in the console's charts, in milliseconds.
+const HISTORY_EVERY_MS: u64 = 15_000;
+
+/// Number of wrong passwords for one user from one address after which further attempts get status 429.
+const WRONG_PASSWORDS_IN_A_ROW: u64 = 30;
+
+/// Number of attempts per second that are still checked after [`WRONG_PASSWORDS_IN_A_ROW`].
+const WRONG_PASSWORDS_FORGIVEN: u64 = 1;
 
 /// Name of the Kerberos replay cache for HTTP authentication. The file is in the data directory, and no other
 /// server uses it.

@@ -33,7 +33,7 @@ use tracing::{info, warn};
 
 use super::actions;
 use crate::error::{Code, ExitCode};
-use crate::limits::{RESCUE_LINE, RESCUE_MINUTES, RESCUE_POLL_MS, RESCUE_TIMEOUT_MS};
+use crate::limits::RESCUE_TIMEOUT_MS;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
@@ -46,6 +46,17 @@ use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{ServerId, SessionId};
 use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
+
+/// Maximum time for which the rescue socket grants superuser rights to a session, in minutes. A request for
+/// longer is refused. This is enough for a repair, and ensures that forgotten rights expire within an hour.
+const RESCUE_MINUTES: u64 = 60;
+
+/// Maximum number of bytes that the server reads for one command on the rescue socket.
+const RESCUE_LINE: u64 = 512;
+
+/// Interval at which the server checks whether a session with temporary superuser rights is still connected,
+/// in milliseconds. The rights end when its connection closes.
+const RESCUE_POLL_MS: u64 = 500;
 
 /// Binds the socket and spawns a task that answers requests until it is aborted.
 ///

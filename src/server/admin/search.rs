@@ -8,9 +8,17 @@
 //!   names.
 
 use super::browse::TreeReader;
-use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_PER_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
+use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_STEP};
 use crate::replica::Shared;
 use crate::types::perms;
+
+/// Maximum total number of znodes that a search by name examines. The search then stops and reports that its
+/// result is incomplete.
+const SEARCH_ZNODES: usize = 1_000_000;
+
+/// A search counts one additional znode for every this many bytes of a path, because it has to copy and hash
+/// those bytes.
+const SEARCH_BYTES_PER_ZNODE: usize = 256;
 
 /// The result of a search.
 #[derive(Debug)]

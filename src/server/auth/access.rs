@@ -16,9 +16,12 @@ use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::pool::AuthThreadPool;
 use crate::kerberos::server::{KerberosMetrics, SaslServer};
 use crate::kerberos::{self, KerberosError};
-use crate::limits::SKEW_WARNING_MS;
 use crate::metrics::Metrics;
 use crate::server::failure::ServerFailure;
+
+/// Minimum clock skew of a client that causes a warning, in milliseconds. Kerberos rejects clients at a skew
+/// of 300 seconds.
+const SKEW_WARNING_MS: i64 = 60_000;
 
 /// Builds the policy that maps authenticated names to ACL ids.
 ///

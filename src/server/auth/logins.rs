@@ -26,13 +26,16 @@ use crate::auth::policy::Client;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslStep};
 use crate::kerberos::pool::{Job, Lane};
-use crate::limits::LATE_REFUSAL_MS;
 use crate::os::clock;
 use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_refusal};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::ConnId;
 use crate::types::problem::Problem;
+
+/// Delay before closing a connection whose authentication was refused in the last step of the exchange, in
+/// milliseconds. Such a client believes that it has authenticated, and would reconnect immediately.
+const LATE_REFUSAL_MS: u64 = 1000;
 
 /// The SASL exchange of one connection. Each call processes one token from the client and returns the next
 /// step. A call may block.

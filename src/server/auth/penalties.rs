@@ -15,8 +15,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::limits::{REFUSAL_SOURCES, REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW};
+use crate::limits::{REFUSAL_SOURCES, REFUSALS_IN_A_ROW};
 use crate::types::{Instant, Rate, TokenBucket};
+
+/// Rate at which an address's count of failed authentications decreases, per second.
+const REFUSALS_FORGIVEN: u64 = 50;
 
 /// The recent authentication failures of each source, which by default is an address.
 #[derive(Debug)]

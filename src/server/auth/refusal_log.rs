@@ -14,8 +14,12 @@ use std::net::IpAddr;
 use parking_lot::Mutex;
 
 use crate::auth::reason::Reason;
-use crate::limits::{REFUSAL_LINE_MS, REFUSAL_SOURCES, REPEATED_LOG_LINES};
+use crate::limits::{REFUSAL_SOURCES, REPEATED_LOG_LINES};
 use crate::types::{Instant, IntervalLimiter};
+
+/// Minimum interval between two log lines about the same refusal reason for the same address, in
+/// milliseconds. Refusals in between are only counted.
+const REFUSAL_LINE_MS: u128 = 1000;
 
 /// The time of the last log line for one peer and reason, and the number of failures that were suppressed
 /// since then.

@@ -13,11 +13,14 @@ use super::fair_share::request;
 use super::listeners::session_timeout;
 use crate::audit::Trail;
 use crate::audit::queue::AuditBacklog;
-use crate::limits::AUDIT_PAUSED_TOUCH_MS;
 use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::Conn;
 use crate::types::{ConnId, Instant};
+
+/// Interval at which the sessions of clients that wait for the audit disk are marked as active, in
+/// milliseconds. It is well below any practical session timeout.
+const AUDIT_PAUSED_TOUCH_MS: u64 = 100;
 
 struct PausedConnection {
     conn: Arc<Conn>,

@@ -30,7 +30,7 @@ use crate::auth::enforce::Enforcement;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::error::Code;
-use crate::limits::{CLOSED_APART_MS, READ_SAMPLE, WITHOUT_LOGIN_SWEEP_MS};
+use crate::limits::CLOSED_APART_MS;
 use crate::metrics::Metrics;
 use crate::net::{
     ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, InputBudget, LargeBudget, NetEvent,
@@ -54,6 +54,12 @@ use crate::server::telemetry::source::WordSource;
 use crate::server::telemetry::traffic;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
+
+/// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
+const WITHOUT_LOGIN_SWEEP_MS: u64 = 250;
+
+/// One in this many reads on a connection's thread is timed for the `read_final_proc_time_ms` metric.
+const READ_SAMPLE: u32 = 64;
 
 thread_local! {
     static FRAMES: Cell<u32> = const { Cell::new(0) };

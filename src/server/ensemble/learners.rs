@@ -9,10 +9,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::status::{EnsembleStatus, LearnerSummary};
-use crate::limits::LEARNER_STATUS_INTERVAL_MS;
 use crate::os::clock;
 use crate::replica::member::{Member, MemberInput};
 use crate::types::{Instant, LinkId};
+
+/// Minimum interval at which a leader publishes the progress of its learners to the admin server, in
+/// milliseconds. The values are meant for people to read, so they need not be more current.
+const LEARNER_STATUS_INTERVAL_MS: u64 = 250;
 
 /// Statistics of one learner connection.
 #[derive(Debug)]

@@ -22,7 +22,6 @@ use crate::config::quorum::MemberKind;
 use crate::config::settings;
 use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
-use crate::limits::SUBMITTED_PACKETS;
 use crate::limits::{
     APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES,
     LINK_OUTBOX_BYTES, STALLED_BACKLOG_BYTES,
@@ -46,6 +45,11 @@ use crate::types::ServerId;
 use crate::types::capacity::buffer_within;
 use crate::zab::leader::LagLimits;
 use crate::zab::quorum::Quorum;
+
+/// Maximum number of packets from another member that a link's receiving thread processes itself if the core
+/// is idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
+/// core thread, so that reading continues while they are processed.
+const SUBMITTED_PACKETS: usize = 8;
 
 /// Returns this server's id, as read from the `myid` file.
 ///

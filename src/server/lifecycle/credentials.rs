@@ -14,7 +14,6 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::session_secrets;
 use crate::config::Settings;
 use crate::kerberos::poll_keytabs;
-use crate::limits::TLS_RELOAD_MS;
 use crate::os::clock;
 use crate::os::secrecy::exposed;
 use crate::replica::{close_if_denied, survey_watches};
@@ -24,6 +23,9 @@ use crate::server::clients::keys::TlsKeys;
 use crate::server::state::ServerState;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
 use crate::types::problem::{Problem, ProblemKind};
+
+/// Interval at which key stores, trust stores and revocation lists are checked for changes, in milliseconds.
+const TLS_RELOAD_MS: u64 = 1000;
 
 /// The number of checks of the connections from one survey of their watches to the next.
 const SURVEY_ROUNDS: u64 = 60;

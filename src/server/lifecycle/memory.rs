@@ -9,7 +9,6 @@ use parking_lot::RwLockWriteGuard;
 use tracing::{info, warn};
 
 use crate::config::Settings;
-use crate::limits::{MEMORY_CHECK_MS, MEMORY_WARNING_MS, MEMORY_WARNING_PERCENT};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::os::memory::MemoryLimits;
@@ -17,6 +16,15 @@ use crate::replica::{MemoryGuard, Shared};
 use crate::server::state::ServerState;
 use crate::types::capacity::DataCapacity;
 use crate::types::{Frequency, IntervalLimiter};
+
+/// Share of the capacity for znodes from which the server warns. The packaged alert has the same threshold.
+const MEMORY_WARNING_PERCENT: u64 = 80;
+
+/// Interval at which the memory limit and the use of memory are read, in milliseconds.
+const MEMORY_CHECK_MS: u64 = 2000;
+
+/// Minimum interval between two warnings of the same kind about memory, in milliseconds.
+const MEMORY_WARNING_MS: u64 = 60_000;
 
 const WARNINGS: Frequency = Frequency::once_every_ms(MEMORY_WARNING_MS);
 const REMEDY: &str = "find large subtrees with oxkeeper du and delete znodes, or add memory";

@@ -7,10 +7,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits::{READY_POLL_MS, STATUS_POLL_MS, STATUS_POLLS_PER_UPDATE};
 use crate::os::notify::Notify;
 use crate::server::state::ServerState;
 use crate::types::ServerRole;
+
+/// Interval at which the server checks whether the status line for the service manager has changed, in
+/// milliseconds.
+const STATUS_POLL_MS: u64 = 1000;
+
+/// Minimum number of status checks between two updates to the service manager when only the numbers in the
+/// status have changed. This avoids flooding the service manager. A change of role is reported immediately.
+const STATUS_POLLS_PER_UPDATE: u32 = 10;
+
+/// Interval at which a member checks whether it is serving clients, in milliseconds. This applies only if the
+/// member delays its readiness notification until it has a quorum.
+const READY_POLL_MS: u64 = 50;
 
 /// The two parts of the status line.
 #[derive(Debug, Clone, PartialEq, Eq)]

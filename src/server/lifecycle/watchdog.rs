@@ -8,9 +8,13 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::limits::{CORE_TICK_MS, WATCHDOG_FEEDS};
+use crate::limits::CORE_TICK_MS;
 use crate::os::notify::Notify;
 use crate::types::Instant;
+
+/// Number of keep-alives sent to the service manager's watchdog per watchdog timeout. With three, two may be
+/// late without triggering the watchdog.
+const WATCHDOG_FEEDS: u32 = 3;
 
 /// Sends keep-alive notifications at a fixed interval. Does nothing if systemd has no watchdog configured.
 #[derive(Debug)]

@@ -42,7 +42,7 @@ use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
-use crate::limits::{CORE_TICK_MS, SENT_BY_CORE, WOKEN_AT_ONCE, WRITTEN_BY_CORE};
+use crate::limits::{CORE_TICK_MS, WOKEN_AT_ONCE};
 use crate::metrics::{Metrics, Step};
 use crate::net::{KillReason, LargeGuard};
 use crate::os::clock;
@@ -50,6 +50,18 @@ use crate::replica::{Conn, DiskDone, DiskOp, StorageState};
 use crate::server::lifecycle::watchdog::Watchdog;
 use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
+
+/// Maximum number of transactions that the core thread of a standalone server writes to the log itself.
+/// Larger batches go to the disk thread.
+///
+/// The value is the default of `globalOutstandingLimit`. Normally, therefore, all requests that arrive while
+/// the core waits for the disk form one batch, and no handover between threads is needed.
+const WRITTEN_BY_CORE: usize = 1000;
+
+/// Maximum number of connections to which the core thread writes replies itself after a batch. This saves a
+/// thread switch for each of a few synchronous clients. If more connections have replies, the network threads
+/// write them.
+const SENT_BY_CORE: usize = 4;
 
 /// The state machine, and the handles through which the core loop reaches other threads.
 pub(crate) struct Core<M, D: Disk> {

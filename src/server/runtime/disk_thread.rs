@@ -25,13 +25,24 @@ use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
 use crate::driver::{MemberWorker, StagedSnapshot};
-use crate::limits::{LOG_BATCH_BYTES, LOG_IDLE_MS, SETTLE_DELAY_FACTOR, SETTLE_DELAY_MAX_MS};
+use crate::limits::LOG_BATCH_BYTES;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::{DiskDone, DiskOp, RecoveredDatabase};
 use crate::storage::StorageError;
 use crate::storage::log::format::FRAME;
 use crate::types::{Instant, LinkId};
+
+/// Idle time after which the disk thread brings the log's durable marks up to date and checks the free disk
+/// space, in milliseconds.
+const LOG_IDLE_MS: u64 = 1000;
+
+/// For how many times the duration of a write the log must be idle before its marks are synced. An election takes
+/// fewer writes than this.
+const SETTLE_DELAY_FACTOR: u32 = 10;
+
+/// Upper bound of that idle time, in milliseconds. By then Linux writes the marks back by itself.
+const SETTLE_DELAY_MAX_MS: u64 = 30_000;
 
 /// A message to the disk thread.
 pub(crate) enum DiskWork<D: Disk> {

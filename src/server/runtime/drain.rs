@@ -7,12 +7,16 @@
 
 use std::time::Duration;
 
-use crate::limits::{DRAIN_BUSY_MS, DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
+use crate::limits::{DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
 use crate::net::KillReason;
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase};
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::state::ServerState;
+
+/// How long a stopping member waits for a connection to have no requests in flight before closing it anyway,
+/// in milliseconds. A client that pipelines its requests may never become idle.
+const DRAIN_BUSY_MS: u64 = 250;
 
 /// Returns whether the member has enough clients to make draining useful, and other members can take them
 /// over.

@@ -31,7 +31,7 @@ use super::snapshot_service::{
 use super::{CoreMessage, Queue};
 use crate::config::settings::Compression;
 use crate::driver::{HistoryLock, StagedSnapshot};
-use crate::limits::{RESTORE_ZXIDS, SNAPSHOT_STEP};
+use crate::limits::SNAPSHOT_STEP;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::replica::{Rebuild, RebuildError, RecoveredDatabase, Shared};
@@ -44,6 +44,11 @@ use crate::tree::Tree;
 use crate::txn::DIGEST_VERSION;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
+
+/// How far a restored state's zxid is set ahead of the current zxid, if the snapshot's own zxid is not
+/// already higher. The margin covers transactions that are committed while the restore is being prepared. It
+/// is small compared to the four billion zxids of an epoch.
+const RESTORE_ZXIDS: i64 = 1_000_000;
 
 /// The [`SnapshotService`] of a running server.
 pub(crate) struct SnapshotRequests {

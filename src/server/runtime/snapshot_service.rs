@@ -10,11 +10,14 @@ use parking_lot::Mutex;
 use tracing::info;
 
 use crate::driver::HistoryLock;
-use crate::limits::RESTORE_QUIET_MS;
 use crate::os::clock;
 use crate::replica::{Node, RebuildError, RecoveredDatabase};
 use crate::storage::StorageError;
 use crate::types::{Instant, Now, Zxid};
+
+/// How long a restore waits for requests in flight to finish, in milliseconds. After it, the restore fails
+/// without changing anything.
+const RESTORE_QUIET_MS: u64 = 30_000;
 
 /// The reason why a requested snapshot was not written.
 #[derive(Debug, thiserror::Error)]

@@ -17,12 +17,20 @@ use super::queue::{Queue, TakeOutcome};
 use super::snapshot_service::{SnapshotError, SnapshotWaiters, WrittenSnapshot};
 use crate::disk::Disk;
 use crate::driver::{HistoryLock, SnapshotJob};
-use crate::limits::{SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_STEP, SNAPSHOT_YIELD_MS};
+use crate::limits::SNAPSHOT_STEP;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::Shared;
 use crate::storage::{Dirs, Result, StorageRules};
 use crate::types::Instant;
+
+/// Maximum rate at which a snapshot is written, in bytes per second. It leaves disk bandwidth for the
+/// transaction log.
+const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 << 20;
+
+/// Maximum time for which a snapshot pauses before each step while the log is syncing or the core has a
+/// backlog, in milliseconds. It then continues anyway, so that writes cannot starve it.
+const SNAPSHOT_YIELD_MS: u64 = 20;
 
 /// The operations on the transaction log that the snapshot thread and the shutdown code need.
 pub(crate) trait LogService: Send + Sync {

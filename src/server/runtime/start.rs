@@ -41,7 +41,7 @@ use crate::driver::{
     SnapshotPolicy,
 };
 use crate::error::ExitCode;
-use crate::limits::{BLOCKING_THREADS, FLUSH_MS, PROGRESS_LOGGED_MS};
+use crate::limits::{BLOCKING_THREADS, FLUSH_MS};
 use crate::metrics::{Metrics, Provider};
 use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
@@ -79,6 +79,9 @@ use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
 use crate::storage::{Dirs, LogReader, StorageError, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
+
+/// Interval at which a slow startup logs its progress, in milliseconds.
+const PROGRESS_LOGGED_MS: u64 = 5000;
 
 /// Rejects settings with which the server cannot run, before anything is started.
 pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {

@@ -32,7 +32,7 @@ use super::queue::Queue;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
 use crate::error::ExitCode;
-use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
+use crate::limits::{DRAIN_STEP_MS, FLUSH_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
@@ -43,6 +43,14 @@ use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::types::decision::{Operation, Outcome};
 use crate::types::{Instant, ServerRole};
+
+/// How long a leader tries to transfer its leadership after SIGTERM, in milliseconds. It then shuts down
+/// anyway. A transfer normally takes two round trips and one sync.
+const HAND_OVER_MS: u64 = 1500;
+
+/// How long the server waits for requests in flight to finish after SIGTERM, in milliseconds. It then closes
+/// all connections.
+const FINISH_MS: u64 = 4000;
 
 // The waits in steps 3 to 5 are never cut short, so they must leave enough time for step 7.
 const _: () = assert!(HAND_OVER_MS + FLUSH_MS + FINISH_MS <= SHUTDOWN_DEADLINE_MS - FLUSH_MS);

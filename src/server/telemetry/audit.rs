@@ -26,12 +26,16 @@ use crate::audit::{Trail, TrailListener, shorten};
 use crate::auth::Providers;
 use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
-use crate::limits::{AUDIT_WAIT_MS, FLUSH_MS};
+use crate::limits::FLUSH_MS;
 use crate::os::clock;
 use crate::replica::{AfterSend, Conn, Input, SessionEvent, describe_write};
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{Id, SessionId};
+
+/// How long an administrative action waits for its audit record to become durable, in milliseconds. After it,
+/// the action is refused.
+const AUDIT_WAIT_MS: u64 = 20_000;
 
 /// The error returned when an administrative action is refused because its audit record did not reach the
 /// disk.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-use crate::limits::DIRECTORY_CHECK_MS;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
@@ -15,6 +14,10 @@ use crate::server::state::ServerState;
 use crate::storage::backup_status::{self, SyncPoint};
 use crate::storage::{Dirs, cut, set_aside};
 use crate::types::ServerRole;
+
+/// Interval at which a server notes that it is in sync, and looks for the result of a backup and for damaged
+/// files, in milliseconds.
+const DIRECTORY_CHECK_MS: u64 = 1000;
 
 /// Starts a thread that runs until the server has stopped.
 pub(crate) fn watch(dirs: &Dirs, state: &Arc<ServerState>, metrics: &Arc<Metrics>) -> io::Result<()> {

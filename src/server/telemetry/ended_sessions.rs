@@ -17,12 +17,23 @@ use parking_lot::Mutex;
 use tracing::{debug, info};
 
 use crate::admin::console::report::{EndedSession, LastHeard, truncate_name};
-use crate::limits::{CLOSED_SESSIONS_KEPT, ENDED_SESSIONS_KEPT, SESSION_CLIENTS_KEPT};
 use crate::os::clock;
 use crate::replica::{Conn, SessionEnded};
 use crate::server::runtime::dispose::dispose;
 use crate::types::java::java_iso8601;
 use crate::types::{Id, Instant, SessionEnd, SessionId};
+
+/// Number of ended sessions that a member remembers, counting those that expired or were ended by a server or
+/// an operator. The oldest is forgotten first. With typical names, these records take about 3 MB.
+const ENDED_SESSIONS_KEPT: usize = 10_000;
+
+/// Number of sessions closed by their own clients that a member remembers. The oldest is forgotten first.
+const CLOSED_SESSIONS_KEPT: usize = 1000;
+
+/// Number of live sessions whose client details a member remembers after the client has disconnected from it.
+/// The details are kept in two generations of this size, so the member remembers at least this many and at
+/// most twice as many.
+const SESSION_CLIENTS_KEPT: usize = 110_000;
 
 /// What is known about a session that has not ended yet.
 #[derive(Debug, Default)]

@@ -15,9 +15,7 @@ use crate::auth::sasl::Mechanism;
 use crate::auth::{AclCaller, Providers, is_super, names};
 use crate::driver::SplitMix64;
 use crate::error::Code;
-use crate::limits::{
-    TOP_LOOKUPS_AT_ONCE, TOP_REPORT_KEPT_MS, TOP_REPORT_REUSED_MS, TOP_REPORTED, TOP_TEXT, TOP_WATCH_SAMPLES,
-};
+use crate::limits::{TOP_REPORTED, TOP_TEXT};
 use crate::metrics::top::truncate;
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
@@ -25,6 +23,19 @@ use crate::server::admin::roles::AdminRoles;
 use crate::types::load::{Load, LoadReport};
 use crate::types::{Id, Instant};
 use crate::watch::Watches;
+
+/// Maximum number of records in each watch table that a load report examines. This measures a subtree that has
+/// 1% of the watches to within a few percent.
+const TOP_WATCH_SAMPLES: u32 = 65_536;
+
+/// Number of connections or watches that a load report looks up before it releases the watch tables.
+const TOP_LOOKUPS_AT_ONCE: usize = 512;
+
+/// How long a load report waits for its first reader, which may be slow on an overloaded server, in milliseconds.
+const TOP_REPORT_KEPT_MS: u64 = 10_000;
+
+/// How long further readers get the same load report, in milliseconds. This limits the work that they cause.
+const TOP_REPORT_REUSED_MS: u64 = 1000;
 
 pub(crate) fn load_report(monitor: &ServerMonitor) -> LoadReport {
     let mut report = monitor.metrics().traffic.report(clock::mono());

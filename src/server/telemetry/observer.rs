@@ -20,7 +20,7 @@ use crate::auth::Providers;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
-use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS, REPEATED_LOG_LINES};
+use crate::limits::{FREED_AT_ONCE, REPEATED_LOG_LINES};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
@@ -30,6 +30,10 @@ use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::{Frequency, IntervalLimiter, SessionId};
+
+/// Minimum interval between two log lines about output that is withheld because a lease has run out, in
+/// milliseconds.
+const OUTPUT_HELD_LOGGED_MS: u64 = 10_000;
 
 /// The server's implementation of [`Observe`].
 pub(crate) struct Observer {

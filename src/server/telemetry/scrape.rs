@@ -20,7 +20,7 @@ use crate::config::Settings;
 use crate::disk::Disk as _;
 use crate::kerberos::keytab::{self, Keytab};
 use crate::kerberos::keytab_of as keytab_of_module;
-use crate::limits::{KEYTAB_CACHE_MS, TOP_PRINTED};
+use crate::limits::TOP_PRINTED;
 use crate::metrics::server_facts::{DirectorySpace, JvmAliasFigures, KeytabKey, LimitFacts, ServerFacts};
 use crate::metrics::{Metrics, QuantileWindow};
 use crate::os::disk::RealDisk;
@@ -30,6 +30,10 @@ use crate::server::clients::fair_share::FairShare;
 use crate::server::clients::fair_share::meter::ActiveLimit;
 use crate::tree::UsageScan;
 use crate::types::{Instant, Subtree};
+
+/// How long the contents of the keytab are cached for metrics, in milliseconds. Scrapes are much more
+/// frequent than key changes.
+const KEYTAB_CACHE_MS: u64 = 30_000;
 
 /// Seconds per day.
 const DAY: i64 = 86_400;

@@ -15,9 +15,7 @@ use super::follows;
 use super::format::{self, FRAME, HEADER};
 use super::index::{LogIndex, LogIndexEntry};
 use crate::disk::{Disk, DiskFile, Durable, Synced};
-use crate::limits::{
-    DISK_SMALL_STEP, LOG_BATCH_BYTES, LOG_ENTRY_MIN_BYTES, LOG_INDEX_BYTES, MARK_LAZY_BYTES, MARK_SYNC_BYTES,
-};
+use crate::limits::{LOG_BATCH_BYTES, LOG_ENTRY_MIN_BYTES, LOG_INDEX_BYTES};
 use crate::storage::error::{Result, StorageError};
 use crate::storage::mark::{MarkFiles, MarkSet, SegmentMark};
 use crate::storage::names::{Dirs, log_name};
@@ -25,6 +23,16 @@ use crate::storage::space::SpaceMonitor;
 use crate::types::{Zxid, mutant};
 use simd_adler32::Adler32;
 use std::path::PathBuf;
+
+/// Bytes of log after which the durable marks are rewritten without a sync. They are synced when a new log
+/// segment is created, when the log has been idle, at a clean shutdown, and after [`MARK_SYNC_BYTES`].
+const MARK_LAZY_BYTES: u64 = 256 << 10;
+
+/// Bytes of log after which the durable marks are rewritten and synced.
+const MARK_SYNC_BYTES: u64 = 16 << 20;
+
+/// Number of bytes by which the log file grows when there is no room to preallocate the full `preAllocSize`.
+const DISK_SMALL_STEP: u64 = 1 << 20;
 
 /// The settings of the log writer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

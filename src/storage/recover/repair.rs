@@ -10,13 +10,15 @@
 
 use super::replay::{Replay, ReplayedSegment};
 use crate::disk::{Disk, DiskFile, Synced};
-use crate::limits::REWRITE_STEP;
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::format::HEADER;
 use crate::storage::mark::{MarkSet, SegmentMark};
 use crate::storage::names::{self, Dirs, SnapshotFile, TEMP_PREFIX};
 use crate::types::mutant;
 use std::path::Path;
+
+/// Size of the chunks in which recovery rewrites the end of a log, in bytes.
+const REWRITE_STEP: usize = 1 << 20;
 
 /// Removes the remains of interrupted writes and syncs the recovered files.
 ///

@@ -5,9 +5,12 @@
 
 use super::SNAPPY_MAGIC;
 use crate::config::settings::Compression;
-use crate::limits::SNAPPY_BLOCK_BYTES;
 use flate2::write::GzEncoder;
 use std::io::{self, Write};
+
+/// Uncompressed size of the blocks in which Snappy snapshots are written, in bytes. This is the default of
+/// snappy-java.
+const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 
 /// Compresses snapshot data into an in-memory buffer, which the caller writes to the file.
 pub(crate) enum SnapshotCompressor {

@@ -13,10 +13,7 @@ use super::unpack::SnapshotDecompressor;
 use super::{MAGIC, SEAL, VERSION, ZxidDigest};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
-use crate::limits::{
-    SNAPSHOT_ACL_ENTRIES, SNAPSHOT_RECORD_BYTES, SNAPSHOT_UNVERIFIED_BYTES, SNAPSHOT_UNVERIFIED_RATIO,
-    STORAGE_READ_BUFFER,
-};
+use crate::limits::{SNAPSHOT_ACL_ENTRIES, SNAPSHOT_RECORD_BYTES, STORAGE_READ_BUFFER};
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::SnapshotFile;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode, decode_acl, decode_node, decode_session};
@@ -25,6 +22,17 @@ use simd_adler32::Adler32;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+
+/// The compression ratio up to which a snapshot is loaded without being verified first.
+///
+/// Once a snapshot has expanded to this multiple of its file size plus [`SNAPSHOT_UNVERIFIED_BYTES`], the
+/// whole file is verified in constant memory before loading continues. Such a file is decompressed twice, so
+/// the value is set above typical compression ratios.
+const SNAPSHOT_UNVERIFIED_RATIO: u64 = 32;
+
+/// Number of decompressed bytes that any snapshot may load without verification, in addition to those allowed
+/// by [`SNAPSHOT_UNVERIFIED_RATIO`].
+const SNAPSHOT_UNVERIFIED_BYTES: u64 = 4 << 20;
 
 /// Size of a session record: the session id and the timeout.
 const SESSION_BYTES: usize = 8 + 4;

@@ -8,9 +8,13 @@
 use super::SNAPPY_MAGIC;
 use crate::config::settings::Compression;
 use crate::disk::DiskFile;
-use crate::limits::{SNAPPY_MAX_BLOCK_BYTES, STORAGE_READ_BUFFER};
+use crate::limits::STORAGE_READ_BUFFER;
 use flate2::read::MultiGzDecoder;
 use std::io::{self, Read};
+
+/// Maximum uncompressed size of a block when a Snappy snapshot is read, in bytes. A snapshot with a larger
+/// block counts as damaged.
+const SNAPPY_MAX_BLOCK_BYTES: usize = 64 << 20;
 
 /// A reader that yields the uncompressed bytes of a snapshot file.
 pub(crate) enum SnapshotDecompressor<F: DiskFile> {

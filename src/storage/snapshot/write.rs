@@ -12,12 +12,20 @@ use super::pack::SnapshotCompressor;
 use super::{SEAL, ZxidDigest, header};
 use crate::config::settings::Compression;
 use crate::disk::{Disk, DiskFile, Durable};
-use crate::limits::{SNAPSHOT_SYNC_BYTES, SNAPSHOT_WRITE_BUFFER};
+use crate::limits::SNAPSHOT_WRITE_BUFFER;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::{SnapshotFile, TEMP_PREFIX, snapshot_name};
 use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
+
+/// Number of bytes after which a snapshot is synced while it is being written. Frequent syncs keep a sync of
+/// the transaction log from waiting behind a large backlog of snapshot data.
+///
+/// With 500 `setData` requests per second during snapshots of a million znodes, the measured p99 latency was
+/// 3.9 ms for a value of 8 MiB, 1.4 ms for 1 MiB and 0.7 ms for 256 KiB. Without a snapshot it was also 0.7
+/// ms.
+const SNAPSHOT_SYNC_BYTES: u64 = 256 << 10;
 
 /// A snapshot that is being written.
 pub struct SnapshotWriter<D: Disk> {

@@ -34,7 +34,10 @@ use super::error::TlsError;
 use super::fips::FIPS;
 use crate::config::Secret;
 use crate::config::settings::TlsStoreSettings;
-use crate::limits::{TLS_PASSWORD_BYTES, TLS_STORE_BYTES};
+use crate::limits::TLS_STORE_BYTES;
+
+/// Maximum size of a password file, in bytes. A larger file is rejected.
+const TLS_PASSWORD_BYTES: usize = 4096;
 
 /// A private key with its certificate chain.
 pub struct KeyEntry {

@@ -17,11 +17,18 @@
 //!   without this member's vote.
 //! * Only the newest notification is sent. A notification that is replaced while it is queued is dropped.
 
-use crate::limits::{ELECTION_REDIALS, ELECTION_RENEWAL_MS};
 use crate::peer::PeerState;
 use crate::types::{Instant, ServerId, mutant};
 use bytes::Bytes;
 use std::time::Duration;
+
+/// Number of times that an unreachable member is redialed, which takes about three seconds. After that, it
+/// is not dialed again until there is a new notification for it.
+const ELECTION_REDIALS: u32 = 5;
+
+/// The shortest and the longest time for which a question of the pre-vote may stay unanswered before its connection
+/// is renewed, in milliseconds.
+const ELECTION_RENEWAL_MS: [u64; 2] = [1000, 16_000];
 
 /// What the driver of a [`Channel`] does next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

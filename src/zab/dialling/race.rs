@@ -4,9 +4,22 @@
 //! neither succeeds nor fails before the dial times out, so it must not hold up the other addresses. Each
 //! address therefore has its own schedule of attempts, and the first connection wins.
 
-use crate::limits::{ADDRESS_HEAD_START_MS, AFTER_REFUSAL_MS, LINK_DIAL_FIRST_MS, LINK_DIALS};
+use crate::limits::AFTER_REFUSAL_MS;
 use crate::types::{Instant, mutant};
 use std::time::Duration;
+
+/// When a name resolves to several addresses, the delay between starting to connect to one and to the next,
+/// in milliseconds. This is the "connection attempt delay" of RFC 8305. The delay avoids a second connection
+/// if the first address works.
+const ADDRESS_HEAD_START_MS: u64 = 100;
+
+/// Initial delay before a learner retries a failed connection to its leader, in milliseconds. The delay
+/// doubles up to `leaderConnectDelayDuringRetryMs`.
+const LINK_DIAL_FIRST_MS: u64 = 5;
+
+/// Number of attempts to reach a leader that are spaced by the full `leaderConnectDelayDuringRetryMs`, as in
+/// ZooKeeper's `Learner.connectToLeader`. The dial fails after the last one.
+const LINK_DIALS: usize = 5;
 
 /// Returns the pauses between failed attempts to reach a leader. `configured` is
 /// `leaderConnectDelayDuringRetryMs`.

@@ -31,13 +31,27 @@ pub(crate) use claim::ElectionClaim;
 use super::quorum::Quorums;
 use super::types::{DurableState, Vote};
 use crate::config::quorum::Ensemble;
-use crate::limits::{FINALIZE_WAIT_MS, NON_VOTER_INTERVAL_MS, RECENTLY_LOST_MS};
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId};
 use ballot::Candidate;
 use look::ElectionRound;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+
+/// How long a server waits for a better vote once a quorum agrees with its own, in milliseconds. If none
+/// arrives, the election is over. The value is ZooKeeper's `finalizeWait`.
+const FINALIZE_WAIT_MS: u64 = 200;
+
+/// How long a voter counts as recently lost after the connection to it broke, in milliseconds. During this
+/// time, an election does not wait for a better vote from that voter.
+///
+/// The value is long enough for all followers to notice that their leader has failed, and short enough that a
+/// voter that has since come back is waited for again.
+const RECENTLY_LOST_MS: u64 = 2000;
+
+/// Maximum interval between the election notifications of a non-voting member, in milliseconds. This bounds
+/// how long such a member can take to find a new leader.
+const NON_VOTER_INTERVAL_MS: u64 = 10_000;
 
 /// The settings of the local member that affect elections.
 #[derive(Clone, PartialEq, Debug)]

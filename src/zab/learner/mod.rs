@@ -48,13 +48,16 @@ pub(crate) use relay::RelayConfig;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::config::quorum::Ensemble;
-use crate::limits::LEARNER_HELD_BYTES;
 use crate::peer::{ForwardedRequest, Packet, PacketKind, SessionMove, Touch};
 use crate::types::{Id, Instant, ServerId, Zxid};
 use pings::Pings;
 use relay::Relay;
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// Maximum bytes of packets that a learner buffers while its disk installs a snapshot or truncates the log.
+/// Beyond it, the learner disconnects from the leader and joins again.
+const LEARNER_HELD_BYTES: usize = 256 << 20;
 
 /// The settings that a learner needs.
 #[derive(Clone, Debug)]

@@ -17,7 +17,7 @@
 use super::owners::{MOVED_MARK, SessionOwners};
 use super::reasons::{ObserverViolation, RelayHangupReason};
 use super::{Learner, LearnerOutput, LearnerStage};
-use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
+use crate::limits::LEADER_LINKS;
 use crate::peer::payload::{PROTOCOL, encode_number};
 use crate::peer::{
     Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Ping, PingRound, Pong, Revalidation, Touch,
@@ -31,6 +31,11 @@ use crate::zab::types::{LogView, Proposal};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+
+/// Maximum number of active sessions that a relaying follower collects from its observers between two pings
+/// of the leader. Further sessions are left for a later ping. A leader is not expected to have more sessions
+/// than this.
+const RELAY_TOUCHES: usize = 1 << 20;
 
 /// The settings that a relay needs.
 #[derive(Clone, Debug)]

@@ -8,10 +8,13 @@
 //! * All times are taken from the local monotonic clock.
 //! * Dropping a sample can make the lag look larger, but never smaller.
 
-use crate::limits::LAG_SAMPLES;
 use crate::peer::ReplicationLag;
 use crate::types::{Instant, Zxid};
 use std::collections::VecDeque;
+
+/// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When
+/// this limit is reached, every second sample is dropped.
+const LAG_SAMPLES: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct LagTracker {

@@ -12,13 +12,17 @@
 //! * Repeating a request is harmless.
 
 use super::{HEARTBEAT_TIMEOUT, Sites};
-use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
+use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
 use crate::peer::{Heartbeat, HistoryPosition};
 use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
+
+/// Maximum lag of the standby site at which a planned switch is allowed, in milliseconds. With more lag the
+/// switch is refused, because writes would be paused until the standby has caught up.
+const SWITCH_LAG_MS: u64 = 2000;
 
 /// An operator's request to promote this member's site.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -8,7 +8,11 @@ use std::ops::Range;
 
 use super::char_set::{CaseFolding, CharSet};
 use super::syntax::{Anchor, Isolation, Node, Repetition};
-use crate::limits::{NAME_MATCH_STACK, NAME_MATCH_STEPS, PRINCIPAL_MAX};
+use crate::limits::{NAME_MATCH_STACK, PRINCIPAL_MAX};
+
+/// Maximum number of steps for matching one principal against all rules, after which it is refused with
+/// `NAME_NO_RULE`. A usual rule takes a few hundred steps.
+const NAME_MATCH_STEPS: usize = 10_000_000;
 
 /// The limit that was reached while a rule was applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

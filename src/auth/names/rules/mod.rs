@@ -26,8 +26,12 @@ pub(crate) use analysis::RuleDefect;
 
 use super::pattern::{MatchLimit, Pattern, Replacement, ReplacementError, StepBudget};
 use super::principal::Principal;
-use crate::limits::{AUTH_TO_LOCAL_BYTES, AUTH_TO_LOCAL_RULES, PRINCIPAL_MAX, QUOTED_INPUT};
+use crate::limits::{AUTH_TO_LOCAL_RULES, PRINCIPAL_MAX, QUOTED_INPUT};
 use std::fmt;
+
+/// Maximum length of `security.auth_to_local`, in bytes, which is enough for hundreds of rules. With a longer
+/// value, the server refuses to start.
+const AUTH_TO_LOCAL_BYTES: usize = 64 << 10;
 
 /// An error in `security.auth_to_local`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,13 +3,20 @@
 //! Members finish an election at different times. Keeping an early connection open, and buffering its
 //! packets, saves the learner from having to reconnect.
 
-use crate::limits::{WAITING_LEARNERS, WAITING_PACKETS};
 use crate::peer::Packet;
 use crate::replica::member::io::MemberInput;
 use crate::replica::member::links::MemberOutbox;
 use crate::replica::member::reasons::LinkEnd;
 use crate::types::LinkId;
 use std::collections::BTreeMap;
+
+/// Maximum number of learners that may connect to a member before it has become the leader. Further
+/// connections are closed.
+const WAITING_LEARNERS: usize = 1024;
+
+/// Maximum number of packets that a learner may send before the member has become the leader. Beyond it, the
+/// connection is closed. A correct learner sends only one and then waits for the reply.
+const WAITING_PACKETS: usize = 4;
 
 /// The connections of early learners and their buffered packets. There are at most [`WAITING_LEARNERS`]
 /// links, each with at most [`WAITING_PACKETS`] packets.

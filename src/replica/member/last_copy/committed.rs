@@ -22,12 +22,15 @@
 //! it is also reported to the operator.
 
 use super::warning::LeaderRefusal;
-use crate::limits::COMMIT_RECORD_MS;
 use crate::lineage::Lineage;
 use crate::peer::{HistoryPosition, Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// Interval at which a member records its highest committed zxid on disk, in milliseconds. After a restart,
+/// only transactions up to the recorded zxid are protected against truncation by a leader that lacks them.
+const COMMIT_RECORD_MS: u64 = 500;
 
 /// What a learner knows about the leader when synchronization starts.
 #[derive(Clone, Copy, Debug)]

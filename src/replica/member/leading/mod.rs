@@ -28,7 +28,6 @@ use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
-use crate::limits::CAPACITY_UPDATE_MS;
 use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
 use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
 use crate::session::LearnerReport;
@@ -40,6 +39,9 @@ use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use touches::TouchBacklog;
+
+/// Interval at which a leader computes the capacity of its quorum, in milliseconds.
+const CAPACITY_UPDATE_MS: u64 = 100;
 
 /// How long a learner's snapshot may be postponed while the new leader keeps its clients connected.
 ///

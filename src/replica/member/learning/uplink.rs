@@ -6,11 +6,21 @@
 //! has arrived, losing the link ends the role.
 
 use super::masters::MasterChoice;
-use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, LEADER_RESIGNED_MS, REDIAL_LEADER_MS};
+use crate::limits::{DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::MemberOutbox;
 use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::time::Duration;
+
+/// If a leader keeps a connection open for this many milliseconds and then closes it without having sent a
+/// packet, the learner does not dial that leader again. Such a leader was not merely late; it has resigned or
+/// lost the election.
+const LEADER_RESIGNED_MS: u64 = 500;
+
+/// Half of the delay before the second attempt to connect to a leader, in milliseconds. The delay doubles
+/// with each attempt, up to `leaderConnectDelayDuringRetryMs`. It starts short because a leader learns of its
+/// election at most a few messages after its followers.
+const DIAL_FIRST_MS: u64 = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum UplinkState {

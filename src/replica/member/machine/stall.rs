@@ -5,10 +5,13 @@
 //! until then. Once the disk recovers, the member rejoins automatically.
 
 use super::{Member, MemberPhase};
-use crate::limits::LONG_DISK_STALL_FACTOR;
 use crate::replica::member::leading::Leading;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, mutant};
+
+/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. A leader then steps
+/// down if a learner needs its log, and any member stops counting on taking part in an election.
+const LONG_DISK_STALL_FACTOR: u32 = 5;
 
 impl Member {
     /// Returns whether the disk has made no progress on a pending write for longer than the stall timeout,

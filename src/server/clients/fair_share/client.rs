@@ -22,13 +22,26 @@ use super::request::{RequestDemand, operation};
 use super::rules::ActiveLimits;
 use super::watches::{Fit, NewWatches, PendingWatches, WatchUsage};
 use crate::auth::{Identities, is_super};
-use crate::limits::{
-    BUSY_RETRY_MS, FREE_SET_WATCHES, QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS,
-    SHARED_QUEUED_BYTES,
-};
+use crate::limits::{BUSY_RETRY_MS, RELEASED_AT_ONCE, RESERVED_AHEAD_MS};
 use crate::proto::OpCode;
 use crate::replica::{Conn, Shared};
 use crate::types::Instant;
+
+/// Memory that the delayed requests of one connection may always use, in bytes.
+const QUEUED_BYTES: usize = 4 << 20;
+
+/// While the delayed requests of all connections use less than this many bytes, a connection may exceed
+/// [`QUEUED_BYTES`]. Otherwise the server stops reading from its socket. That is a last resort, because pings
+/// then go unanswered, which makes kazoo reconnect.
+const SHARED_QUEUED_BYTES: usize = 32 << 20;
+
+/// Interval at which delayed requests are released, in milliseconds. Releasing them together lets them share
+/// one wake-up and one sync of the log.
+const RELEASED_EVERY_MS: u64 = 50;
+
+/// Number of `setWatches` requests per connection that are exempt from rate limits. Further ones are charged
+/// normally. The Java client sends one such request for every 128 KiB of paths.
+const FREE_SET_WATCHES: u32 = 256;
 
 /// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's
 /// overhead.

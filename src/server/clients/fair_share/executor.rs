@@ -14,7 +14,10 @@ use std::io;
 use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::{Builder, Handle};
 
-use crate::limits::OVER_LIMIT_NICENESS;
+/// The amount added to the nice value of the thread that serves connections that are over a limit. It gives
+/// that thread about a third of the CPU time of a normal thread. With a smaller share, pings would be
+/// delayed, and so would any write that waits for this thread to finish reading the tree.
+const OVER_LIMIT_NICENESS: i32 = 5;
 
 thread_local! {
     static IS_CURRENT: Cell<bool> = const { Cell::new(false) };

@@ -12,8 +12,11 @@
 
 use std::time::Duration;
 
-use crate::limits::SILENT_QUEUE_TIMEOUTS;
 use crate::types::Instant;
+
+/// Number of session timeouts for which a client may send nothing before its delayed requests are released
+/// regardless of rate limits. It is the time by which a queue can prolong the session of a hung client.
+const SILENT_QUEUE_TIMEOUTS: u32 = 2;
 
 /// The times of the most recent activity on a connection, in each direction.
 #[derive(Debug, Default)]

@@ -18,8 +18,17 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::config::fair_share::Limit;
-use crate::limits::{BURST_MS, LIMIT_LOG_INTERVAL_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
+use crate::limits::RESERVED_AHEAD_MS;
 use crate::types::{Frequency, Instant, IntervalLimiter, Rate, TokenBucket};
+
+/// The burst that a rate limit allows after an idle period, expressed as milliseconds' worth of the rate.
+const BURST_MS: u64 = 1000;
+
+/// Minimum interval between two log lines of the same kind about one limit, in milliseconds.
+const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
+
+/// The window over which the reported utilization of a rate limit is measured, in milliseconds.
+const RATE_WINDOW_MS: u64 = 5000;
 
 /// The cost of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

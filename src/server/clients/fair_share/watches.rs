@@ -10,7 +10,12 @@
 
 use std::collections::HashSet;
 
-use crate::limits::RESTORED_WATCHES_FACTOR;
+/// The multiple of its `watches` limit that a connection may reach through `setWatches`. Beyond it, the
+/// connection is closed.
+///
+/// The protocol cannot tell a client that a restored watch was refused, so this leaves a margin for watches
+/// that were set under an earlier, higher limit.
+const RESTORED_WATCHES_FACTOR: u64 = 2;
 
 /// The entries that a request may add to the watch tables. A persistent watch counts twice, because it has an
 /// entry in both the data table and the child table.

@@ -18,7 +18,6 @@ use super::{Scraper, filter_samples};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::error::ExitCode;
-use crate::limits::METRICS_IDLE_MS;
 use crate::net::http::{
     HttpHandler, HttpListener, HttpRequest, HttpSecurity, Method, Reply, ReplyBody, StatusCode, header, serve,
 };
@@ -27,6 +26,10 @@ use crate::server::clients::keys::TlsKeys;
 use crate::server::failure::ServerFailure;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::tls::{ServerTls, TlsRole};
+
+/// How long a scraper's connection may be idle before it is closed, in milliseconds. The value is longer than
+/// the usual scrape intervals.
+const METRICS_IDLE_MS: u64 = 90_000;
 
 /// The only path that is served.
 const PAGE: &str = "/metrics";
