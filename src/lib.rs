@@ -13,7 +13,7 @@
 //! | L2 | [`tree`], [`watch`], [`session`], [`auth`], [`zab`], [`replica`] |
 //! | L3 | [`storage`], [`driver`] |
 //! | | **I/O begins here** |
-//! | L4 | [`os`], [`tls`], [`kerberos`], [`client`], [`net`], [`server`], [`admin`], [`metrics`], [`audit`] |
+//! | L4 | [`os`], [`tls`], [`kerberos`], [`client`], [`net`], [`server`], [`admin`], [`metrics`], [`audit`], [`history`] |
 //! | L5 | [`cli`] |
 //!
 //! `tests/architecture.rs` defines which modules may import which, and reports the file and line of any
@@ -57,6 +57,7 @@ pub mod admin;
 pub mod audit;
 pub mod cli;
 pub mod client;
+mod history;
 pub mod kerberos;
 pub mod metrics;
 pub mod net;

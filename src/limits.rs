@@ -24,6 +24,7 @@ mod requests;
 mod sites;
 mod steps;
 mod threads;
+mod timeline;
 mod watches;
 
 use crate::types::Frequency;
@@ -44,6 +45,7 @@ pub(crate) use requests::*;
 pub(crate) use sites::*;
 pub(crate) use steps::*;
 pub use threads::*;
+pub(crate) use timeline::*;
 pub(crate) use watches::*;
 
 /// Default of `jute.maxbuffer`, in bytes. It limits the size of a client's request, and of a reply that the

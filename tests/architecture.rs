@@ -42,21 +42,22 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("kerberos", &["os", "auth", "peer", "jute"]),
     ("client", &["proto", "jute", "tls", "kerberos", "auth"]),
     ("net", &["peer", "jute", "tls", "kerberos", "os", "metrics", "auth", "zab"]),
-    ("admin", &["metrics", "os", "auth"]),
+    ("admin", &["metrics", "os", "auth", "history"]),
     ("metrics", &["os", "auth"]),
     ("audit", &["os", "metrics"]),
+    ("history", &["os", "disk", "storage", "txn"]),
     (
         "server",
         &[
-            "net", "client", "tls", "kerberos", "os", "admin", "metrics", "audit", "driver", "replica",
-            "storage", "tree", "session", "watch", "txn", "disk", "proto", "auth", "zab", "peer",
+            "net", "client", "tls", "kerberos", "os", "admin", "metrics", "audit", "driver", "history",
+            "replica", "storage", "tree", "session", "watch", "txn", "disk", "proto", "auth", "zab", "peer",
         ],
     ),
     (
         "cli",
         &[
             "server", "client", "storage", "tree", "replica", "os", "disk", "txn", "proto", "jute", "net",
-            "admin", "metrics", "audit", "session", "kerberos", "tls", "auth", "zab", "lineage",
+            "admin", "metrics", "audit", "session", "history", "kerberos", "tls", "auth", "zab", "lineage",
         ],
     ),
 ];

@@ -35,6 +35,7 @@ pub mod fault;
 pub(crate) mod fsck;
 pub(crate) mod generate;
 mod help;
+mod history;
 pub(crate) mod init;
 pub(crate) mod keys;
 pub(crate) mod logging;
@@ -108,6 +109,7 @@ enum Command {
     Fsck(fsck::FsckArgs),
     #[command(hide = true)]
     Generate(generate::GenerateArgs),
+    History(Box<history::HistoryArgs>),
     Init(init::InitArgs),
     Keys(keys::KeysArgs),
     Promote(promote::PromoteArgs),
@@ -174,6 +176,7 @@ impl Command {
             Command::Dump(args) => dump::run(args),
             Command::Fsck(args) => fsck::run(args),
             Command::Generate(args) => generate::run(args, CommandLine::command()),
+            Command::History(args) => history::run(args),
             Command::Init(args) => init::run(args),
             Command::Keys(args) => keys::run(args),
             Command::Promote(args) => promote::run(args),

@@ -307,6 +307,12 @@ pub trait Observe: Send + Sync {
         Err(Code::NoNode)
     }
 
+    /// Answers the request of `oxkeeper history` that is encoded in `path`. This is called with the store locked, so it
+    /// must not block.
+    fn history(&self, _conn: &Conn, _path: &str) -> Result<Vec<u8>, Code> {
+        Err(Code::NoNode)
+    }
+
     /// Disposes of a tree, a session table or another large structure that is no longer used. Freeing one can
     /// take seconds, so it must not be done on the calling thread, which runs the core.
     fn discard(&self, _entries: usize, _table: Box<dyn Send>) {}

@@ -3,6 +3,9 @@
 //! A valid path starts with `/` and, unless it is the root, does not end with `/`. It has no empty, `.` or
 //! `..` components, and none of the characters that ZooKeeper forbids.
 
+/// A `getData` of a path with this prefix is a request of `oxkeeper history`.
+pub(crate) const HISTORY_PREFIX: &str = "/zookeeper/history-query/";
+
 /// The reason why a string is not a valid znode path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PathError {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`action`] | operator actions and their confirmation pages |
 //! | [`chart`] | line charts of the last hour |
+//! | [`history`] | the recent changes of a subtree, and the sessions that made them |
 //! | [`html`] | tables and the layout that all pages share |
 //! | [`overview`] | the home page: problems, members by site, and this server's statistics |
 //! | [`report`] | the messages that members exchange to collect data for the console |
@@ -23,6 +24,7 @@
 
 pub mod action;
 pub(crate) mod chart;
+pub(crate) mod history;
 pub(crate) mod html;
 pub(crate) mod overview;
 pub(crate) mod report;

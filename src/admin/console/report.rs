@@ -4,8 +4,11 @@
 //! releases must understand each other, so a new field needs a default value and an existing field must never
 //! change its meaning.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
+use crate::history::session::SessionRecord;
 use crate::limits::CONSOLE_NAME_CHARS;
 use crate::types::{SessionEnd, SessionId};
 
@@ -14,6 +17,7 @@ use crate::types::{SessionEnd, SessionId};
 pub(crate) enum ReportRequest {
     Status,
     Sessions { viewer: Viewer, query: SessionQuery },
+    Journal { viewer: Viewer, ids: BTreeSet<i64> },
 }
 
 /// The response to a [`ReportRequest`].
@@ -21,6 +25,7 @@ pub(crate) enum ReportRequest {
 pub(crate) enum ConsoleResponse {
     Status(MemberReport),
     Sessions(SessionReport),
+    Journal(Result<Vec<SessionRecord>, String>),
     Withheld(WithheldReason),
 }
 

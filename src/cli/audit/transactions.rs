@@ -54,7 +54,17 @@ fn operations(txn: &Txn, znode: &str) -> Vec<Operation> {
         Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
             parts.iter().flat_map(|part| operations(&part.txn, znode)).collect()
         }
-        _ => Vec::new(),
+        Txn::Create(_)
+        | Txn::CreateTtl(..)
+        | Txn::CreateContainer(_)
+        | Txn::Delete { .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::CreateSession { .. }
+        | Txn::CloseSession { .. }
+        | Txn::Multi(_)
+        | Txn::Check { .. }
+        | Txn::Error { .. } => Vec::new(),
     }
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn before(text: &str) -> Result<PointSpec, &'static str> {
 }
 
 /// Parses a time of the form `2026-11-20T08:14:32[.123](Z|±hh:mm)` into milliseconds since the Unix epoch.
-fn parse_time(text: &str) -> Option<i64> {
+pub(crate) fn parse_time(text: &str) -> Option<i64> {
     let number = |from: usize, to: usize| {
         let digits = text.get(from..to).filter(|d| d.bytes().all(|b| b.is_ascii_digit()))?;
         digits.parse::<i64>().ok()

@@ -12,6 +12,7 @@
 
 mod access_report;
 pub(crate) mod ask;
+mod history;
 mod large_data;
 pub(crate) mod listing;
 mod load_report;
@@ -31,6 +32,7 @@ use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::tree::NodeView;
 use crate::types::load::LOAD_REPORT_PATH;
+use crate::types::path::HISTORY_PREFIX;
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
@@ -227,6 +229,9 @@ fn get_data<'s>(
     watched: bool,
     out: &mut Vec<u8>,
 ) -> Result<Option<NodeView<'s>>, Code> {
+    if path.starts_with(HISTORY_PREFIX) {
+        return history::write(shared, ask.conn, path, out).map(|()| None);
+    }
     if path == LOAD_REPORT_PATH {
         return load_report::write(shared, ask.conn, out).map(|()| None);
     }

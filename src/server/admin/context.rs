@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::history::HistoryService;
 use super::roles::AdminRoles;
 use crate::admin::console::report::ReportedProblem;
 use crate::metrics::Metrics;
@@ -24,6 +25,7 @@ pub(crate) struct AdminContext {
     ended_sessions: Arc<EndedSessions>,
     audit: Option<Auditor>,
     roles: Arc<AdminRoles>,
+    history: Arc<HistoryService>,
 }
 
 impl AdminContext {
@@ -35,8 +37,9 @@ impl AdminContext {
         ended_sessions: Arc<EndedSessions>,
         audit: Option<Auditor>,
         roles: Arc<AdminRoles>,
+        history: Arc<HistoryService>,
     ) -> AdminContext {
-        AdminContext { state, admission, keys, monitor, ended_sessions, audit, roles }
+        AdminContext { state, admission, keys, monitor, ended_sessions, audit, roles, history }
     }
 
     pub(super) fn state(&self) -> &ServerState {
@@ -49,6 +52,10 @@ impl AdminContext {
 
     pub(super) fn roles(&self) -> &Arc<AdminRoles> {
         &self.roles
+    }
+
+    pub(super) fn history(&self) -> &HistoryService {
+        &self.history
     }
 
     pub(super) fn keys(&self) -> &TlsKeys {

@@ -15,6 +15,7 @@
 //! | `pages` | the pages of the console |
 //! | `actions` | ends a session or transfers the leadership at an operator's request |
 //! | `browse`, `search` | list the children of a znode, and search for znodes by name |
+//! | [`history`] | searches the log and the session journal |
 //! | `limit_use` | reports how much of each limit is in use |
 //! | `members`, `reports` | query the other members, and answer their queries |
 //! | `ensemble_view`, `session_lists` | merge the answers of all members |
@@ -28,6 +29,7 @@ mod actions;
 mod browse;
 pub(crate) mod context;
 mod ensemble_view;
+pub(crate) mod history;
 pub mod identity;
 mod initiator;
 mod limit_use;

@@ -8,6 +8,7 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use maud::{Markup, html};
 
@@ -38,7 +39,13 @@ use crate::auth::rules::AdminRole;
 use crate::auth::{AclCaller, Identities, Providers};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
-use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
+use crate::history::query::{LogQuery, Subject};
+use crate::history::session::SessionRecords;
+use crate::history::timeline::Timeline;
+use crate::limits::{
+    CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE, TIMELINE_CONSOLE_MS,
+    TIMELINE_CONSOLE_SEGMENTS,
+};
 use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
@@ -240,7 +247,9 @@ impl ConsoleRequest<'_> {
         for (id, answer) in self.ask_members(facts, &ReportRequest::Status) {
             let report = answer.and_then(|answer| match answer {
                 ConsoleResponse::Status(report) => Ok(report),
-                ConsoleResponse::Sessions(_) | ConsoleResponse::Withheld(_) => Err(NoAnswer::Unsupported),
+                ConsoleResponse::Sessions(_) | ConsoleResponse::Journal(_) | ConsoleResponse::Withheld(_) => {
+                    Err(NoAnswer::Unsupported)
+                }
             });
             reports.insert(id, report);
         }
@@ -312,7 +321,9 @@ impl ConsoleRequest<'_> {
             match answer {
                 Ok(ConsoleResponse::Sessions(report)) => reports.push((Some(id), report)),
                 Ok(ConsoleResponse::Withheld(why)) => missing.push((id, why.to_string())),
-                Ok(ConsoleResponse::Status(_)) => missing.push((id, NoAnswer::Unsupported.to_string())),
+                Ok(ConsoleResponse::Status(_) | ConsoleResponse::Journal(_)) => {
+                    missing.push((id, NoAnswer::Unsupported.to_string()))
+                }
                 Err(why) => missing.push((id, why.to_string())),
             }
         }
@@ -359,10 +370,54 @@ impl ConsoleRequest<'_> {
         let after = self.request.parameter("after").unwrap_or_default();
         let znode =
             shared.map_or(ZnodeView::Missing, |shared| browse::znode(shared, &reader(shared), path, after));
+        let history =
+            shared.filter(|_| self.is_operator()).map(|shared| self.history(shared, &reader(shared), path));
         html! {
             (tree(path, &znode, self.parameter("as") == Some("hex"), found.as_ref()))
+            @if let Some(history) = history { (history) }
             @if let Some(records) = self.audit_records(path) { (audit_trail(&records)) }
         }
+    }
+
+    /// Renders the newest events of a subtree from this member's log, with all members' records of their sessions.
+    fn history(&self, shared: &Shared, reader: &TreeReader<'_>, path: &str) -> Markup {
+        let query = LogQuery {
+            subject: Subject::Subtree(path.to_owned()),
+            since_ms: None,
+            until_ms: None,
+            limit: CONSOLE_USAGE,
+            segments: Some(TIMELINE_CONSOLE_SEGMENTS),
+        };
+        let deadline = clock::mono() + Duration::from_millis(TIMELINE_CONSOLE_MS);
+        let log = match self.context.history().log(shared, reader, &query, &mut |_| clock::mono() < deadline)
+        {
+            Ok(log) => log,
+            Err(error) => return console::html::note(&format!("The history is not shown: {error}.")),
+        };
+        let ids = log.sessions(&query.subject);
+        let facts = self.source.member();
+        let mut answers = MemberAnswers::new();
+        if !ids.is_empty() {
+            let me = facts.as_ref().map_or(0, |facts| facts.me.0.cast_unsigned());
+            answers.insert(me, Ok(reports::journal(self.context, &ids)));
+            let question = ReportRequest::Journal { viewer: self.viewer(), ids };
+            answers.extend(facts.iter().flat_map(|facts| self.ask_members(facts, &question)));
+        }
+        let mut records = SessionRecords::default();
+        let mut problems = Vec::new();
+        for (id, answer) in answers {
+            let found = match answer {
+                Ok(ConsoleResponse::Journal(found)) => found,
+                Ok(ConsoleResponse::Withheld(why)) => Err(why.to_string()),
+                Ok(_) => Err(NoAnswer::Unsupported.to_string()),
+                Err(why) => Err(why.to_string()),
+            };
+            match found {
+                Ok(found) => records.add(facts.is_some().then_some(id), found),
+                Err(why) => problems.push(format!("member {id}: its records of sessions are missing: {why}")),
+            }
+        }
+        console::history::history(&Timeline::new(&query.subject, &log, records, problems))
     }
 
     /// Returns the audit records of a znode. They name users regardless of the znode's ACL, so only operators

@@ -8,6 +8,7 @@
 //!   this decision.
 //! * A report contains at most one page of sessions plus one row, and the names in it are of bounded length.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::context::AdminContext;
@@ -85,21 +86,22 @@ pub(crate) fn answer_inquiries(
     // If the admin server is disabled, the handler is the only owner of the context.
     let context = Arc::clone(context);
     inquiries.answer_with(Arc::new(move |question: &[u8], link| {
-        let answer = match serde_json::from_slice(question).ok()? {
-            ReportRequest::Status => ConsoleResponse::Status(status(&context)),
-            ReportRequest::Sessions { viewer, query } => {
-                let ids: Vec<Id> =
-                    viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
-                let disclosure = Disclosure { is_open: is_open && !roles.has_roles(), ..disclosure };
-                // Only an inquiry that passes the other checks may cause a lookup in the directory.
-                let has_role =
-                    disclosure.check(link, &viewer, true).is_ok() && roles.role(ids.iter()).is_some();
-                match disclosure.check(link, &viewer, has_role) {
-                    Ok(()) => ConsoleResponse::Sessions(sessions(&context, &query)),
-                    Err(why) => ConsoleResponse::Withheld(why),
-                }
-            }
+        let check = |viewer: &Viewer| {
+            let ids: Vec<Id> =
+                viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
+            let disclosure = Disclosure { is_open: is_open && !roles.has_roles(), ..disclosure };
+            // Only an inquiry that passes the other checks may cause a lookup in the directory.
+            let has_role = disclosure.check(link, viewer, true).is_ok() && roles.role(ids.iter()).is_some();
+            disclosure.check(link, viewer, has_role)
         };
+        let answer = match serde_json::from_slice(question).ok()? {
+            ReportRequest::Status => Ok(ConsoleResponse::Status(status(&context))),
+            ReportRequest::Sessions { viewer, query } => {
+                check(&viewer).map(|()| ConsoleResponse::Sessions(sessions(&context, &query)))
+            }
+            ReportRequest::Journal { viewer, ids } => check(&viewer).map(|()| journal(&context, &ids)),
+        };
+        let answer = answer.unwrap_or_else(ConsoleResponse::Withheld);
         serde_json::to_vec(&answer).ok()
     }));
 }
@@ -141,6 +143,11 @@ pub(crate) fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionR
     };
     let ended = context.ended_sessions().page(query.list == SessionList::Closed, REPORTED_ROWS, is_wanted);
     SessionReport { connected: Vec::new(), ended }
+}
+
+/// Returns this member's records of the sessions `ids`.
+pub(super) fn journal(context: &AdminContext, ids: &BTreeSet<i64>) -> ConsoleResponse {
+    ConsoleResponse::Journal(context.history().sessions(ids).map_err(|error| error.to_string()))
 }
 
 fn connected(context: &AdminContext, query: &SessionQuery) -> Vec<ConnectedSession> {

@@ -51,6 +51,7 @@ use crate::replica::member::MemberStart;
 use crate::replica::{Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
+use crate::server::admin::history::HistoryService;
 use crate::server::admin::rescue;
 use crate::server::admin::roles::AdminRoles;
 use crate::server::auth::access;
@@ -116,6 +117,7 @@ pub(crate) struct Starting {
     admission: Arc<AdmissionControl>,
     ended_sessions: Arc<EndedSessions>,
     load_reporter: Arc<LoadReporter>,
+    history: Arc<HistoryService>,
     reloader: Reloader,
 }
 
@@ -166,7 +168,7 @@ impl Components {
         })
     }
 
-    fn admin_context(&self, roles: &Arc<AdminRoles>) -> Arc<AdminContext> {
+    fn admin_context(&self, roles: &Arc<AdminRoles>, history: &Arc<HistoryService>) -> Arc<AdminContext> {
         Arc::new(AdminContext::new(
             Arc::clone(&self.state),
             Arc::clone(&self.admission),
@@ -175,6 +177,7 @@ impl Components {
             Arc::clone(&self.ended_sessions),
             self.audit.clone(),
             Arc::clone(roles),
+            Arc::clone(history),
         ))
     }
 
@@ -270,7 +273,8 @@ impl Starting {
         let load_reporter = Arc::new(LoadReporter::new(&roles));
         tasks.push(tokio::spawn(Arc::clone(&load_reporter).run(Arc::clone(&components.monitor))));
         let inquiries = Arc::default();
-        let context = components.admin_context(&roles);
+        let history = HistoryService::start(&settings, &components.state, &roles, &replica.providers);
+        let context = components.admin_context(&roles, &history);
         tasks.extend(admin::open(&settings, &context, &inquiries, &replica.providers, &names)?);
         tasks.extend(scraped.open(&settings, &components.monitor, &components.keys)?);
         Ok(Starting {
@@ -285,6 +289,7 @@ impl Starting {
             settings,
             metrics,
             load_reporter,
+            history,
             inquiries,
             tasks,
             failed,
@@ -486,6 +491,7 @@ impl Starting {
             state,
             admission: self.admission,
             reloader: self.reloader,
+            journal: self.history.journal().clone(),
             tasks,
             inbox,
             log: disk,
@@ -505,6 +511,7 @@ impl Starting {
             self.audit.clone(),
             ended_sessions,
             Arc::clone(&self.load_reporter),
+            Arc::clone(&self.history),
             &self.settings,
         ))
     }

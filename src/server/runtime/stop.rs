@@ -32,6 +32,7 @@ use super::queue::Queue;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
 use crate::error::ExitCode;
+use crate::history::journal::Journal;
 use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
 use crate::os::clock;
@@ -65,6 +66,7 @@ pub(crate) struct RunningServer {
     /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
     pub audit: Option<Auditor>,
+    pub journal: Journal,
     /// `shutdownDrainMs`.
     pub drain_limit: Duration,
 }
@@ -116,6 +118,7 @@ impl RunningServer {
         self.log.finish();
         let timeout = || flush_timeout(deadline.since(clock::mono()));
         self.wait_for_connections(timeout());
+        self.journal.flush(timeout());
         log.wait(timeout());
         snapshots.wait(timeout());
         if let Some(trail) = self.audit.as_ref().map(Auditor::trail) {

@@ -3,7 +3,7 @@
 //!
 //! A session usually expires long after its connection has closed, so the details of its client are kept
 //! until the closing transaction is applied. Each member keeps only what it has seen itself, and the console
-//! merges the records of all members. Nothing is persisted.
+//! merges the records of all members. These tables are not persisted; the session journal is.
 //!
 //! # Invariants
 //!
@@ -115,7 +115,7 @@ impl EndedSessions {
     }
 
     /// Records and logs the end of a session.
-    pub(crate) fn ended(&self, end: &SessionEnded<'_>) {
+    pub(crate) fn ended(&self, end: &SessionEnded<'_>) -> EndedSession {
         let mut tables = self.0.lock();
         let older = tables.older.remove(&end.id);
         let mut notes = tables.newer.remove(&end.id).or(older).unwrap_or_default();
@@ -142,6 +142,7 @@ impl EndedSessions {
         tables.keep(session.clone());
         drop(tables);
         log(&session);
+        session
     }
 
     /// Returns the first `limit` sessions that `is_wanted` accepts. `by_client` selects the sessions that
@@ -175,6 +176,10 @@ fn first_name(identities: &[Id]) -> Option<String> {
 fn log(ended: &EndedSession) {
     let session = SessionId(ended.id);
     let text = match ended.cause {
+        // Closing the session is how a client releases a lock.
+        SessionEnd::ByClient if ended.ephemeral.is_some() && ended.client.is_some() => {
+            "session closed by its client, which deletes its ephemerals".to_owned()
+        }
         // The member that replies to the client logs this.
         SessionEnd::ByClient => return,
         SessionEnd::ByServer if ended.client.is_none() => return debug!(%session, "session ended"),

@@ -11,6 +11,7 @@
 //! | [`problems`] | detects the problems that the server reports about itself |
 //! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
+//! | [`session_journal`] | the records of sessions that are kept on disk |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub(crate) mod audit;
@@ -23,6 +24,7 @@ pub(crate) mod observer;
 pub(crate) mod problems;
 pub(crate) mod request_metrics;
 pub(crate) mod scrape;
+pub(crate) mod session_journal;
 pub(crate) mod sessions;
 pub(crate) mod source;
 pub(crate) mod status;

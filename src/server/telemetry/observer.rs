@@ -16,15 +16,18 @@ use super::audit::Auditor;
 use super::ended_sessions::{EndedSessions, identity_of};
 use super::load::LoadReporter;
 use super::request_metrics::{RequestMetrics, record_age};
+use super::session_journal::{record_connection, record_end};
 use crate::auth::Providers;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
+use crate::history::session::LinkState;
 use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS, REPEATED_LOG_LINES};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
 use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of};
+use crate::server::admin::history::HistoryService;
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
@@ -38,6 +41,7 @@ pub(crate) struct Observer {
     audit: Option<Auditor>,
     ended_sessions: Arc<EndedSessions>,
     load_reporter: Arc<LoadReporter>,
+    history: Arc<HistoryService>,
     refusals: RefusalLog,
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
     /// once.
@@ -56,6 +60,7 @@ impl Observer {
         audit: Option<Auditor>,
         ended_sessions: Arc<EndedSessions>,
         load_reporter: Arc<LoadReporter>,
+        history: Arc<HistoryService>,
         settings: &Settings,
     ) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
@@ -66,6 +71,7 @@ impl Observer {
             audit,
             ended_sessions,
             load_reporter,
+            history,
             refusals,
             drop_lines,
             quota_lines,
@@ -99,6 +105,7 @@ impl Observer {
     fn logged_in(&self, conn: &Conn, scheme: &str, principal: Option<&str>) {
         let session = conn.session_id();
         let peer = conn.peer;
+        record_connection(self.history.journal(), session, conn, LinkState::Established);
         let Some(login) = conn.login().filter(|_| scheme == "sasl") else {
             debug!(%session, %peer, scheme, principal, "authenticated");
             return;
@@ -180,7 +187,15 @@ impl Observer {
         }
     }
 
+    fn disconnected(&self, conn: &Conn, state: LinkState) {
+        self.ended_sessions.disconnected(conn);
+        record_connection(self.history.journal(), conn.session_id(), conn, state);
+    }
+
     fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
+        if let (SessionEvent::Opened | SessionEvent::Renewed, Some(conn)) = (what, conn) {
+            record_connection(self.history.journal(), id, conn, LinkState::Established);
+        }
         match what {
             SessionEvent::Opened => debug!(session = %id, "session opened"),
             SessionEvent::Renewed => {
@@ -262,10 +277,14 @@ impl Observe for Observer {
                 self.metrics.outstanding_changes_queued.add(changes as u64);
             }
             Event::Session { id, event: what, conn } => self.session(id, what, conn),
-            Event::Disconnected(conn) => self.ended_sessions.disconnected(conn),
+            Event::Disconnected(conn) => {
+                self.disconnected(conn, LinkState::Closed { at_ms: clock::wall_ms() })
+            }
             Event::Identified { id, identities } => self.ended_sessions.identified(id, identities),
             Event::Ending { id, cause, silent_since } => self.ended_sessions.ending(id, cause, silent_since),
-            Event::Ended(ref end) => self.ended_sessions.ended(end),
+            Event::Ended(ref end) => {
+                record_end(self.history.journal(), self.ended_sessions.ended(end), end.conn)
+            }
             Event::DigestMismatch { zxid, expected, found } => {
                 self.metrics.digest_mismatches_count.inc();
                 error!(%zxid, expected, found, "bug: the tree's digest differs from the digest recorded in the transaction");
@@ -274,7 +293,10 @@ impl Observe for Observer {
                 info!(%zxid, "ignoring a wrong digest: a ZooKeeper leader miscalculates it after a write to /");
             }
             Event::Dropped { conn, why } => {
-                self.ended_sessions.disconnected(conn);
+                self.disconnected(
+                    conn,
+                    LinkState::DroppedByServer { at_ms: clock::wall_ms(), why: why.to_owned() },
+                );
                 if let Some(suppressed) = self.drop_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
                     info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
                 }
@@ -286,6 +308,10 @@ impl Observe for Observer {
 
     fn load_report(&self, conn: &Conn, providers: &Providers) -> Result<Option<Arc<[u8]>>, Code> {
         self.load_reporter.answer(conn, providers)
+    }
+
+    fn history(&self, conn: &Conn, path: &str) -> Result<Vec<u8>, Code> {
+        self.history.poll(conn, path)
     }
 
     fn audits(&self) -> bool {

@@ -39,6 +39,8 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("dump snapshot {snapshot} --json", ClientText),
     ("dump snapshot {snapshot} --ncdu", ClientText),
     ("fsck {data}", Other),
+    ("history {znode} --data-dir {data}", ClientText),
+    ("history {znode} --data-dir {data} --json", ClientText),
     ("prune / --older-than 0s --server {server}", ClientText),
     ("prune / --older-than 0s --server {server} --json", ClientText),
     ("report --config {config} --out @report.tar.gz", Other),

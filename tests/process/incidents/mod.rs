@@ -1,6 +1,7 @@
 //! Tests the commands for common incidents against real servers.
 
 mod exits;
+mod history;
 mod prune;
 mod report;
 mod top;

@@ -1,0 +1,197 @@
+//! Collects a timeline from the members of an ensemble, or from a data directory.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::cli::connection::ConnectionConfig;
+use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
+use crate::cli::fault::CommandError;
+use crate::cli::progress::Progress;
+use crate::cli::status::survey::{self, MemberSource, SurveyOptions};
+use crate::client::{Blocking, ClientError};
+use crate::error::Code;
+use crate::history::journal;
+use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery};
+use crate::history::search::search;
+use crate::history::session::SessionRecords;
+use crate::history::timeline::Timeline;
+use crate::limits::{OUTGOING_HARD, TIMELINE_REQUEST_SESSIONS};
+use crate::storage::Dirs;
+use crate::types::Stat;
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// The reason why a member contributes nothing.
+#[derive(Debug, thiserror::Error)]
+enum MemberError {
+    #[error("its client address is not known; pass it with --member")]
+    NoAddress,
+    #[error(transparent)]
+    Down(ProbeFailure),
+    #[error("you must be a super user or have the operate role; authenticate, for example with --keytab")]
+    NotPermitted,
+    #[error("it runs ZooKeeper or another release of Oxkeeper; use --data-dir on its host")]
+    Unsupported,
+    #[error("its disk is slow, or it is busy with other searches; raise --timeout")]
+    Stalled,
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+pub(super) fn from_directory(
+    dirs: &Dirs,
+    query: &LogQuery,
+    mut problems: Vec<String>,
+) -> Result<Timeline, CommandError> {
+    let mut progress = Progress::on_terminal();
+    let log = search(dirs, query, &mut |records| {
+        progress.count(records, "records");
+        true
+    })?;
+    let records = journal::read(dirs, &log.sessions(&query.subject)).unwrap_or_else(|error| {
+        problems.push(error.to_string());
+        SessionRecords::default()
+    });
+    Ok(Timeline::new(&query.subject, &log, records, problems))
+}
+
+pub(super) fn from_ensemble(
+    connection: &ConnectionConfig,
+    options: &SurveyOptions,
+    query: &LogQuery,
+) -> Result<Timeline, CommandError> {
+    let found = survey::run(connection, options).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let mut problems = Vec::new();
+    if let MemberSource::Unconfirmed(why) = &found.source {
+        problems.push(format!("the member list in zoo.cfg could not be confirmed: {why}"));
+    }
+    let ids: BTreeSet<u64> = found.ensemble.members.keys().chain(found.probes.keys()).copied().collect();
+    let mut members: Vec<Member<'_>> = ids
+        .into_iter()
+        .map(|id| Member { id, probe: found.probes.get(&id), connection, timeout: options.timeout })
+        .collect();
+    // The leader's log is preferred, because the others may lag.
+    members.sort_by_key(|member| member.probe.is_none_or(|probe| probe.mode() != "leader"));
+    let log = match best_log(&members, query) {
+        Ok(log) => log,
+        Err(failures) => return from_local_member(connection, query, [problems, failures].concat()),
+    };
+    let sessions: Vec<i64> = log.sessions(&query.subject).into_iter().collect();
+    let mut records = SessionRecords::default();
+    for member in &members {
+        // A standalone server has no ID.
+        let id = (!found.ensemble.members.is_empty()).then_some(member.id);
+        if let Err(why) = member.add_sessions(&sessions, id, &mut records) {
+            problems.push(format!("member {}: its records of sessions are missing: {why}", member.id));
+        }
+    }
+    Ok(Timeline::new(&query.subject, &log, records, problems))
+}
+
+/// Asks one member after another until a log has no gaps. If no member answers, returns their reasons.
+fn best_log(members: &[Member<'_>], query: &LogQuery) -> Result<LogExcerpt, Vec<String>> {
+    let mut partial = Vec::new();
+    let mut failures = Vec::new();
+    for member in members {
+        match member.log(query) {
+            Ok(log) if log.gaps.iter().all(|gap| *gap == Gap::Hidden) => return Ok(log),
+            Ok(log) => partial.push(log),
+            Err(why) => failures.push(format!("member {}: {why}", member.id)),
+        }
+    }
+    partial.into_iter().max_by_key(|log| log.events.len()).ok_or(failures)
+}
+
+/// Falls back to the files that `zoo.cfg` names, which works without a quorum and with ZooKeeper.
+fn from_local_member(
+    connection: &ConnectionConfig,
+    query: &LogQuery,
+    mut problems: Vec<String>,
+) -> Result<Timeline, CommandError> {
+    let reasons = format!("no member could be searched:\n  {}", problems.join("\n  "));
+    let Some(settings) = connection.settings() else { return Err(CommandError::Refused(reasons)) };
+    let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
+    problems.push(format!("only the files in {} were searched", dirs.data_log().display()));
+    from_directory(&dirs, query, problems)
+        .map_err(|error| CommandError::Refused(format!("{reasons}\n  local files: {error}")))
+}
+
+struct Member<'a> {
+    id: u64,
+    probe: Option<&'a ProbeResult>,
+    connection: &'a ConnectionConfig,
+    timeout: Duration,
+}
+
+impl Member<'_> {
+    fn log(&self, query: &LogQuery) -> Result<LogExcerpt, MemberError> {
+        let HistoryReply::Log(log) = self.ask(&HistoryRequest::Log(query.clone()))? else {
+            return Err(MemberError::Unsupported);
+        };
+        Ok(log)
+    }
+
+    fn add_sessions(
+        &self,
+        sessions: &[i64],
+        label: Option<u64>,
+        records: &mut SessionRecords,
+    ) -> Result<(), MemberError> {
+        for chunk in sessions.chunks(TIMELINE_REQUEST_SESSIONS) {
+            let request = HistoryRequest::Sessions(chunk.iter().copied().collect());
+            let HistoryReply::Sessions(found) = self.ask(&request)? else {
+                return Err(MemberError::Unsupported);
+            };
+            records.add(label, found);
+        }
+        Ok(())
+    }
+
+    fn ask(&self, request: &HistoryRequest) -> Result<HistoryReply, MemberError> {
+        let probe = self.probe.ok_or(MemberError::NoAddress)?;
+        if let Some(trouble) = &probe.trouble {
+            return Err(MemberError::Down(trouble.clone()));
+        }
+        let mut config = self.connection.client_config(&probe.server)?;
+        config.max_buffer = OUTGOING_HARD;
+        let session = self.connection.open_with(config, self.timeout)?;
+        let reply = self.poll(&session, &request.to_path());
+        session.close();
+        reply
+    }
+
+    fn poll(&self, session: &Blocking, path: &str) -> Result<HistoryReply, MemberError> {
+        let mut progress = Progress::on_terminal();
+        let mut searched = 0;
+        let mut advanced = Instant::now();
+        loop {
+            let data = match session.wait(session.client().get(path, false)) {
+                Ok((Some(data), stat)) if stat == Stat::default() => data,
+                Ok(_) | Err(ClientError::Refused { code: Code::NoNode, .. }) => {
+                    return Err(MemberError::Unsupported);
+                }
+                Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
+                    return Err(MemberError::NotPermitted);
+                }
+                Err(error) => return Err(error.into()),
+            };
+            match serde_json::from_slice::<HistoryReply>(&data).map_err(|_| MemberError::Unsupported)? {
+                HistoryReply::Searching { records } if records != searched => {
+                    searched = records;
+                    advanced = Instant::now();
+                    progress.count(records, "records");
+                }
+                HistoryReply::Searching { .. } if advanced.elapsed() > self.timeout => {
+                    return Err(MemberError::Stalled);
+                }
+                HistoryReply::Searching { .. } => {}
+                HistoryReply::Failed(why) => return Err(MemberError::Failed(why)),
+                reply @ (HistoryReply::Log(_) | HistoryReply::Sessions(_)) => return Ok(reply),
+            }
+            sleep(POLL);
+        }
+    }
+}

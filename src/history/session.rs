@@ -1,0 +1,178 @@
+//! What members know about a session, and what follows from it about the session's end.
+//!
+//! The records are stored and exchanged as JSON, so a new field needs a default value. Times are in milliseconds since
+//! the Unix epoch.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::TIMELINE_CONNECTIONS;
+use crate::types::SessionEnd;
+use crate::types::java::rfc3339;
+
+/// The last known state of a connection. If several were recorded, the greatest is the most informative.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum LinkState {
+    Established,
+    Closed { at_ms: i64 },
+    DroppedByServer { at_ms: i64, why: String },
+    OpenAtSessionEnd,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ConnectionRecord {
+    /// `None` if only the client is known, for example to a leader that saw its forwarded requests.
+    pub established_ms: Option<i64>,
+    pub address: String,
+    pub principal: Option<String>,
+    pub heard_ms: Option<i64>,
+    pub state: LinkState,
+    /// The member that reported the connection.
+    #[serde(skip)]
+    pub member: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct EndRecord {
+    pub at_ms: i64,
+    pub cause: SessionEnd,
+    pub timeout_ms: Option<u32>,
+    /// The time from which the leader counted the timeout.
+    pub reported_ms: Option<i64>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct SessionRecord {
+    /// This field must stay first: the journal's reader selects lines by it without decoding them.
+    pub id: i64,
+    /// Oldest first.
+    pub connections: Vec<ConnectionRecord>,
+    pub end: Option<EndRecord>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum EndReason {
+    Closed,
+    Silent,
+    ConnectionLost,
+    Expired,
+    Operator,
+    Refused,
+    Server,
+}
+
+impl fmt::Display for EndReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            EndReason::Closed => "closed by its client",
+            EndReason::Silent => "expired: silent on an open connection (a paused client, or a host or network that drops packets)",
+            EndReason::ConnectionLost => "expired: connection lost and not resumed (the client exited, or could not reach a member)",
+            EndReason::Expired => "expired: there is no record of how its last connection ended",
+            EndReason::Operator => "ended by an operator",
+            EndReason::Refused => "ended because its client failed to authenticate or was denied",
+            EndReason::Server => "ended by a server, usually by expiry; no record of the cause was found",
+        })
+    }
+}
+
+impl SessionRecord {
+    fn add_connection(&mut self, new: ConnectionRecord) {
+        let same = self
+            .connections
+            .iter_mut()
+            .find(|known| known.established_ms == new.established_ms && known.address == new.address);
+        if let Some(known) = same {
+            known.principal = new.principal.or(known.principal.take());
+            known.heard_ms = known.heard_ms.max(new.heard_ms);
+            known.state = new.state.max(known.state.clone());
+            return;
+        }
+        self.connections.push(new);
+        self.connections.sort_by_key(|connection| connection.established_ms);
+        if self.connections.len() > TIMELINE_CONNECTIONS {
+            // The first connection stays, because it identifies the client that opened the session.
+            self.connections.remove(1);
+        }
+    }
+
+    /// Returns the connection that the session had at a given time, or else its first known one.
+    pub(super) fn connection_at(&self, at_ms: i64) -> Option<&ConnectionRecord> {
+        let current = self.connections.iter().rfind(|connection| connection.established_ms <= Some(at_ms));
+        current.or(self.connections.first())
+    }
+
+    pub(super) fn end_reason(&self) -> Option<EndReason> {
+        let end = self.end?;
+        Some(match end.cause {
+            SessionEnd::ByClient => EndReason::Closed,
+            SessionEnd::ByOperator => EndReason::Operator,
+            SessionEnd::Unauthenticated => EndReason::Refused,
+            SessionEnd::ByServer => EndReason::Server,
+            SessionEnd::Expired => self.expiry_reason(end).unwrap_or(EndReason::Expired),
+        })
+    }
+
+    fn expiry_reason(&self, end: EndRecord) -> Option<EndReason> {
+        let last = self.connections.last()?;
+        let closed_ms = match last.state {
+            LinkState::Established => return None,
+            LinkState::OpenAtSessionEnd => return Some(EndReason::Silent),
+            LinkState::Closed { at_ms } | LinkState::DroppedByServer { at_ms, .. } => at_ms,
+        };
+        let timeout_ms = i64::from(end.timeout_ms?);
+        // If the leader heard of the session much later, the client had moved to a member whose records are missing.
+        if end.reported_ms.is_some_and(|reported| reported.saturating_sub(closed_ms) > timeout_ms) {
+            return None;
+        }
+        // A client pings after a third of the timeout. If nearly all of it had passed, the silence came first, and
+        // the connection was closed because of it.
+        let was_silent = closed_ms.saturating_sub(last.heard_ms?) >= timeout_ms * 9 / 10;
+        Some(if was_silent { EndReason::Silent } else { EndReason::ConnectionLost })
+    }
+
+    /// Lists the facts from which an operator can judge the end of the session.
+    pub(super) fn evidence(&self) -> Vec<String> {
+        let mut facts = Vec::new();
+        facts.extend(self.end.and_then(|end| end.timeout_ms).map(|ms| format!("timeout {ms} ms")));
+        let Some(last) = self.connections.last() else { return facts };
+        facts.push(match &last.state {
+            LinkState::Established => return facts,
+            LinkState::Closed { at_ms } => format!("connection closed at {}", rfc3339(*at_ms)),
+            LinkState::DroppedByServer { at_ms, why } => {
+                format!("the server closed the connection at {}: {why}", rfc3339(*at_ms))
+            }
+            LinkState::OpenAtSessionEnd => "connection open until the end".to_owned(),
+        });
+        facts.extend(last.heard_ms.map(|ms| format!("last heard at {}", rfc3339(ms))));
+        facts
+    }
+}
+
+/// Partial records, merged by session.
+#[derive(Debug, Default)]
+pub(crate) struct SessionRecords(BTreeMap<i64, SessionRecord>);
+
+impl SessionRecords {
+    pub(crate) fn add(&mut self, member: Option<u64>, records: impl IntoIterator<Item = SessionRecord>) {
+        for SessionRecord { id, connections, end } in records {
+            let known = self.0.entry(id).or_insert_with(|| SessionRecord { id, ..SessionRecord::default() });
+            for connection in connections {
+                let member = connection.established_ms.and(member);
+                known.add_connection(ConnectionRecord { member, ..connection });
+            }
+            // Among equally precise records, the one that was added first stays.
+            known.end = end.into_iter().chain(known.end).max_by_key(|end| end.cause);
+        }
+    }
+
+    pub(super) fn get(&self, id: i64) -> Option<&SessionRecord> {
+        self.0.get(&id)
+    }
+
+    pub(crate) fn into_vec(self) -> Vec<SessionRecord> {
+        self.0.into_values().collect()
+    }
+}

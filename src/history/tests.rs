@@ -1,0 +1,136 @@
+use std::fs;
+use std::time::Duration;
+
+use super::journal::{self, Journal, Series};
+use super::query::{EventKind, Gap, HistoryRequest, LogExcerpt, LogQuery, Subject};
+use super::search::search;
+use super::session::SessionRecord;
+use crate::limits::JOURNAL_FILE_BYTES;
+use crate::storage::log::format;
+use crate::storage::{Dirs, names};
+use crate::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
+use crate::types::Zxid;
+
+fn directory() -> (tempfile::TempDir, Dirs) {
+    let home = tempfile::tempdir().unwrap();
+    let dirs = Dirs::new(home.path(), home.path());
+    fs::create_dir(dirs.log()).unwrap();
+    (home, dirs)
+}
+
+/// Writes a segment in which the time of each transaction equals its zxid.
+fn write_log(dirs: &Dirs, first: i64, txns: Vec<(i32, Txn)>) {
+    let mut bytes = format::header().to_vec();
+    for (zxid, (kind, txn)) in (first..).zip(txns) {
+        let header = TxnHeader { client_id: 7, cxid: 0, zxid: Zxid(zxid), time: zxid, kind };
+        format::frame(&Record { header, txn, digest: None }.to_bytes(), &mut bytes);
+    }
+    fs::write(dirs.log().join(names::log_name(Zxid(first))), bytes).unwrap();
+}
+
+fn ephemeral(path: &str) -> (i32, Txn) {
+    (kind::CREATE, Txn::Create(CreateTxn { path: path.to_owned(), ephemeral: true, ..CreateTxn::default() }))
+}
+
+fn query() -> LogQuery {
+    LogQuery {
+        subject: Subject::Subtree("/a".to_owned()),
+        since_ms: None,
+        until_ms: None,
+        limit: 9,
+        segments: None,
+    }
+}
+
+fn run(dirs: &Dirs, query: &LogQuery) -> LogExcerpt {
+    search(dirs, query, &mut |_| true).unwrap()
+}
+
+fn zxids(log: &LogExcerpt) -> Vec<i64> {
+    log.events.iter().map(|event| event.zxid).collect()
+}
+
+#[test]
+fn a_close_without_a_list_deletes_the_remaining_ephemerals() {
+    let (_home, dirs) = directory();
+    let failed = [ephemeral("/a/never"), (kind::ERROR, Txn::Error { err: -101 })];
+    let txns = vec![
+        ephemeral("/a/kept"),
+        ephemeral("/a/gone"),
+        ephemeral("/ab"),
+        (kind::MULTI, Txn::Multi(failed.map(|(kind, txn)| SubTxn { kind, txn }).into())),
+        (kind::DELETE, Txn::Delete { path: "/a/gone".to_owned() }),
+        (kind::CLOSE_SESSION, Txn::CloseSession { paths: None }),
+    ];
+    write_log(&dirs, 1, txns);
+    let log = run(&dirs, &query());
+    assert_eq!(zxids(&log), [1, 2, 5, 6]);
+    assert_eq!(log.events[3].path.as_deref(), Some("/a/kept"));
+    assert!(log.gaps.is_empty());
+    assert_eq!(zxids(&run(&dirs, &LogQuery { since_ms: Some(2), until_ms: Some(5), ..query() })), [2, 5]);
+    let newest = run(&dirs, &LogQuery { limit: 1, ..query() });
+    assert!(newest.is_truncated && zxids(&newest) == [6]);
+}
+
+#[test]
+fn missing_logs_and_elections_are_reported() {
+    let (_home, dirs) = directory();
+    assert_eq!(run(&dirs, &query()).gaps, [Gap::NoLog]);
+    write_log(&dirs, 5, vec![ephemeral("/b")]);
+    write_log(&dirs, 9, vec![(kind::CLOSE_SESSION, Txn::CloseSession { paths: None })]);
+    write_log(&dirs, Zxid::new(2, 1).0, vec![ephemeral("/b")]);
+    let log = run(&dirs, &LogQuery { since_ms: Some(1), ..query() });
+    assert_eq!(
+        log.gaps,
+        [Gap::Purged { first_ms: 5 }, Gap::Missing { from_ms: 5, to_ms: 9 }, Gap::UnknownEphemerals]
+    );
+    assert_eq!(log.events[0].kind, EventKind::Election { after_ms: 9 });
+}
+
+#[test]
+fn damage_and_an_early_stop_are_gaps_but_a_torn_tail_is_not() {
+    let (_home, dirs) = directory();
+    write_log(&dirs, 1, vec![ephemeral("/a"); 300]);
+    assert_eq!(search(&dirs, &query(), &mut |_| false).unwrap().gaps, [Gap::Stopped]);
+    let file = dirs.log().join("log.1");
+    let mut bytes = fs::read(&file).unwrap();
+    bytes.truncate(bytes.len() - 5);
+    fs::write(&file, &bytes).unwrap();
+    assert!(run(&dirs, &query()).gaps.is_empty());
+    bytes[1000] ^= 1;
+    fs::write(&file, &bytes).unwrap();
+    assert!(matches!(run(&dirs, &query()).gaps[..], [Gap::Unreadable(_)]));
+}
+
+#[test]
+fn the_journal_is_bounded_and_routine_records_do_not_displace_notable_ones() {
+    let (_home, dirs) = directory();
+    let folder = dirs.oxkeeper();
+    let writer = Journal::start(&dirs);
+    // This write fails, because the folder does not exist yet.
+    writer.add(Series::Notable, SessionRecord::default());
+    writer.flush(Duration::MAX);
+    fs::create_dir(&folder).unwrap();
+    journal::append(&folder, Series::Notable, b"{\"id\":-7,\"conn").unwrap();
+    writer.add(Series::Notable, SessionRecord { id: -7, ..SessionRecord::default() });
+    let filler = vec![b'x'; JOURNAL_FILE_BYTES as usize];
+    for _ in 0..3 {
+        journal::append(&folder, Series::Routine, &filler).unwrap();
+    }
+    let size: u64 = fs::read_dir(&folder).unwrap().map(|file| file.unwrap().metadata().unwrap().len()).sum();
+    assert!(size < 2 * JOURNAL_FILE_BYTES + 1000);
+    assert!((0..60).any(|_| {
+        writer.flush(Duration::MAX);
+        journal::read(&dirs, &[-7].into()).unwrap().get(-7).is_some()
+    }));
+}
+
+#[test]
+fn a_request_survives_its_encoding_and_a_damaged_one_is_rejected() {
+    let request = HistoryRequest::Log(query());
+    let path = request.to_path();
+    assert_eq!(HistoryRequest::from_path(&path), Some(request));
+    for suffix in ["0", "0é", &"20".repeat(40_000)] {
+        assert_eq!(HistoryRequest::from_path(&format!("{path}{suffix}")), None);
+    }
+}

@@ -1,0 +1,220 @@
+//! Searches this member's log and session journal, for `oxkeeper history` and for the console.
+//!
+//! # Invariants
+//!
+//! * A client must be a super user or have the `operate` role, and sees only the znodes that it may read.
+//! * [`HistoryService::poll`] runs while the tree is locked. It neither reads files nor locks the tree.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use super::browse::TreeReader;
+use super::roles::AdminRoles;
+use crate::auth::policy::Client;
+use crate::auth::rules::AdminRole;
+use crate::auth::{AclCaller, Providers, is_super, names};
+use crate::config::Settings;
+use crate::error::Code;
+use crate::history::journal::{self, Journal};
+use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery, Subject};
+use crate::history::search::search;
+use crate::history::session::{LinkState, SessionRecord};
+use crate::limits::{TIMELINE_ABANDONED_MS, TIMELINE_SEARCHES};
+use crate::os::clock;
+use crate::replica::{Conn, Shared};
+use crate::server::state::ServerState;
+use crate::server::telemetry::session_journal::describe;
+use crate::storage::{Dirs, StorageError};
+use crate::types::{ConnId, Id, Instant, perms};
+
+/// Bounds the threads even if abandoned searches are stuck on the disk.
+static SEARCH_THREADS: Semaphore = Semaphore::const_new(TIMELINE_SEARCHES);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HistoryError {
+    #[error("an ACL or a policy does not allow you to read this znode")]
+    Forbidden,
+    #[error("the server is starting or stopping")]
+    NotRunning,
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
+
+/// A request whose reply the client has not fetched yet.
+struct Job {
+    request: HistoryRequest,
+    polled: Instant,
+    records: u64,
+    reply: Option<Vec<u8>>,
+}
+
+impl Job {
+    fn is_wanted(&self) -> bool {
+        clock::mono().since(self.polled) < Duration::from_millis(TIMELINE_ABANDONED_MS)
+    }
+}
+
+pub(crate) struct HistoryService {
+    dirs: Dirs,
+    journal: Journal,
+    state: Arc<ServerState>,
+    roles: Arc<AdminRoles>,
+    providers: Providers,
+    /// A role counts on the client port only with the protection that the admin server requires.
+    role_needs_tls: bool,
+    role_needs_certificate: bool,
+    jobs: Mutex<HashMap<ConnId, Arc<Mutex<Job>>>>,
+}
+
+impl HistoryService {
+    pub(crate) fn start(
+        settings: &Settings,
+        state: &Arc<ServerState>,
+        roles: &Arc<AdminRoles>,
+        providers: &Providers,
+    ) -> Arc<HistoryService> {
+        let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
+        Arc::new(HistoryService {
+            journal: Journal::start(&dirs),
+            dirs,
+            state: Arc::clone(state),
+            roles: Arc::clone(roles),
+            providers: providers.clone(),
+            role_needs_tls: settings.admin.force_https,
+            role_needs_certificate: settings.admin.force_https && settings.admin.need_client_auth,
+            jobs: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    /// Starts or continues the request in `path`, and returns an encoded [`HistoryReply`].
+    pub(crate) fn poll(self: &Arc<Self>, conn: &Conn, path: &str) -> Result<Vec<u8>, Code> {
+        if !self.is_permitted(conn) {
+            return Err(Code::NoAuth);
+        }
+        let request = HistoryRequest::from_path(path).ok_or(Code::BadArguments)?;
+        let mut jobs = self.jobs.lock();
+        jobs.retain(|_, job| job.lock().is_wanted());
+        let running = jobs.remove(&conn.id).filter(|job| job.lock().request == request);
+        let has_room = jobs.len() < TIMELINE_SEARCHES;
+        let mut records = 0;
+        if let Some(handle) = running.or_else(|| if has_room { self.spawn(conn, request) } else { None }) {
+            let mut job = handle.lock();
+            if let Some(reply) = job.reply.take() {
+                return Ok(reply);
+            }
+            job.polled = clock::mono();
+            records = job.records;
+            jobs.insert(conn.id, Arc::clone(&handle));
+        }
+        serde_json::to_vec(&HistoryReply::Searching { records }).map_err(|_| Code::MarshallingError)
+    }
+
+    fn is_permitted(&self, conn: &Conn) -> bool {
+        // As on the admin server, an address gives no role.
+        let ids: Vec<Id> = conn.identities().iter().filter(|id| id.scheme != "ip").cloned().collect();
+        if is_super(&ids) || ids.contains(&Id::new("sasl", names::SUPER)) {
+            return true;
+        }
+        let login = conn.login();
+        let caller = AclCaller { providers: &self.providers, identities: &ids };
+        let client = Client::new(caller, login.as_ref().map(|login| login.principal.as_str()));
+        (!self.role_needs_tls || conn.encrypted())
+            && (!self.role_needs_certificate || ids.iter().any(|id| id.scheme == "x509"))
+            && self.roles.known_role(&client) >= Some(AdminRole::Operate)
+    }
+
+    fn spawn(self: &Arc<Self>, conn: &Conn, request: HistoryRequest) -> Option<Arc<Mutex<Job>>> {
+        let permit = SEARCH_THREADS.try_acquire().ok()?;
+        let job = Arc::new(Mutex::new(Job { request, polled: clock::mono(), records: 0, reply: None }));
+        let handle = Arc::clone(&job);
+        let service = Arc::clone(self);
+        let identities = conn.identities();
+        let login = conn.login();
+        let run = move || {
+            let _permit = permit;
+            let principal = login.as_ref().map(|login| login.principal.as_str());
+            let reply = service
+                .run(&job, &identities, principal)
+                .unwrap_or_else(|error| HistoryReply::Failed(error.to_string()));
+            let encoded = serde_json::to_vec(&reply).unwrap_or_default();
+            job.lock().reply = Some(encoded);
+        };
+        thread::Builder::new().name("history".to_owned()).spawn(run).ok()?;
+        Some(handle)
+    }
+
+    fn run(
+        &self,
+        job: &Mutex<Job>,
+        identities: &[Id],
+        principal: Option<&str>,
+    ) -> Result<HistoryReply, HistoryError> {
+        let request = job.lock().request.clone();
+        let query = match request {
+            HistoryRequest::Sessions(ids) => return self.sessions(&ids).map(HistoryReply::Sessions),
+            HistoryRequest::Log(query) => query,
+        };
+        let shared = self.state.shared().ok_or(HistoryError::NotRunning)?;
+        let config = shared.config();
+        let caller = AclCaller { providers: &config.providers, identities };
+        let client = Client { caller, principal, required_schemes: config.enforcement.schemes.as_deref() };
+        let reader = TreeReader { caller, grants: config.access.grants(&client) };
+        let mut progress = |records: u64| {
+            let mut job = job.lock();
+            job.records = records;
+            job.is_wanted()
+        };
+        self.log(shared, &reader, &query, &mut progress).map(HistoryReply::Log)
+    }
+
+    /// Searches the log, and leaves out the znodes that `reader` may not read.
+    pub(super) fn log(
+        &self,
+        shared: &Shared,
+        reader: &TreeReader<'_>,
+        query: &LogQuery,
+        progress: &mut dyn FnMut(u64) -> bool,
+    ) -> Result<LogExcerpt, HistoryError> {
+        if let Subject::Znode(path) | Subject::Subtree(path) = &query.subject
+            && !may_read(shared, reader, path)
+        {
+            return Err(HistoryError::Forbidden);
+        }
+        let mut log = search(&self.dirs, query, progress)?;
+        let found = log.events.len();
+        log.events.retain(|event| event.path.as_ref().is_none_or(|path| may_read(shared, reader, path)));
+        if log.events.len() < found {
+            log.gaps.push(Gap::Hidden);
+        }
+        Ok(log)
+    }
+
+    pub(super) fn sessions(&self, ids: &BTreeSet<i64>) -> Result<Vec<SessionRecord>, HistoryError> {
+        self.journal.flush(Duration::MAX);
+        let mut records = journal::read(&self.dirs, ids)?;
+        // A connection can be older than the oldest record in the journal.
+        let conns = self.state.shared().map(|shared| shared.connections()).unwrap_or_default();
+        let wanted = conns.iter().filter(|conn| ids.contains(&conn.session_id().0));
+        records.add(None, wanted.map(|conn| describe(conn.session_id(), conn, LinkState::Established)));
+        Ok(records.into_vec())
+    }
+}
+
+/// Requires read permission for the znode and for its parent, which protects its name. In place of znodes that no
+/// longer exist, the nearest ancestors count.
+fn may_read(shared: &Shared, reader: &TreeReader<'_>, path: &str) -> bool {
+    let store = shared.store();
+    let ancestors = path.match_indices('/').map(|(at, _)| &path[..at.max(1)]);
+    let existing: Vec<_> = ancestors.chain([path]).map_while(|prefix| store.tree.get(prefix)).collect();
+    !existing.is_empty()
+        && existing.iter().rev().take(2).all(|node| reader.has(path, node.acl(), perms::READ))
+}
