@@ -1,3 +1,5 @@
+//! Tests of the search of the logs, the session journal and the encoding of requests.
+
 use std::fs;
 use std::time::Duration;
 
