@@ -90,6 +90,7 @@ impl World {
         let mut ops = std::mem::take(&mut p.queue);
         let searches = ops.iter().filter(|op| matches!(op, DiskOp::Find { .. })).count() as u64;
         let before = machine.disk.bytes_read();
+        let ops_before = machine.disk.ops();
         let done = p.worker.handle(&mut ops);
         let read = (machine.disk.bytes_read() - before).checked_div(searches).unwrap_or(0);
         assert!(
@@ -97,7 +98,7 @@ impl World {
             "I15: {} reads {read} bytes to find a learner's position in the log",
             id(who)
         );
-        self.finish_disk_ops(who, done);
+        self.finish_disk_ops(who, ops_before, done);
     }
 
     /// Runs the periodic disk check, unless the disk thread is busy, and schedules the next one.
@@ -110,30 +111,26 @@ impl World {
             return;
         }
         if self.plan.shape.guards_data {
-            let before = machine.disk.ops();
             p.worker.refresh();
-            // A failed checkpoint is tolerated, so the member need not notice before its next write. Any other
-            // failure is reported below.
-            if let Some(at) = machine.fails_at.as_mut().filter(|at| **at > before) {
-                *at = (*at).max(machine.disk.ops() + 1);
-            }
         }
+        let ops_before = machine.disk.ops();
         let done = p.worker.check_space();
         if !done.is_empty() {
             if let Some(p) = &mut self.machines[who].process {
                 p.busy = true;
             }
-            self.finish_disk_ops(who, done);
+            self.finish_disk_ops(who, ops_before, done);
         }
     }
 
     /// Records the results of executed disk operations, and schedules their report to the member.
-    fn finish_disk_ops(&mut self, who: MemberIndex, done: Vec<DiskDone>) {
+    fn finish_disk_ops(&mut self, who: MemberIndex, ops_before: u64, done: Vec<DiskDone>) {
         if self.crash_if_due(who) {
             return;
         }
         let machine = &self.machines[who];
-        if machine.fails_at.is_some_and(|at| machine.disk.ops() >= at) {
+        // A failed snapshot or checkpoint is tolerated, so the member need not notice before its next write.
+        if machine.fails_at.is_some_and(|at| machine.disk.ops() >= at.max(ops_before + 1)) {
             self.book.members[who].disk_failed_at.get_or_insert(self.heap.now());
         }
         for d in &done {
