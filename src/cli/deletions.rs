@@ -58,6 +58,8 @@ pub(crate) struct Deletion {
     pub may_be_truncated: bool,
     extent: Extent,
     largest_batch: usize,
+    /// Whether the first transaction deleted only one znode, counting those outside the subtree too.
+    began_singly: bool,
     /// Whether the session had also written to the subtree, as an application does.
     is_by_writer: bool,
 }
@@ -92,7 +94,7 @@ impl Deletion {
 
     fn is_continued_by(&self, header: &TxnHeader, effects: &Effects<'_>) -> bool {
         // A client that deletes in batches starts with a full one.
-        let starts_batches = self.largest_batch == 1 && effects.deleted.len() > 1;
+        let starts_batches = self.began_singly && effects.deleted.len() > 1;
         self.extent != Extent::Root
             && !effects.creates
             && !starts_batches
@@ -137,6 +139,7 @@ impl fmt::Display for Deletion {
 #[derive(Default)]
 pub(crate) struct Effects<'t> {
     pub deleted: Vec<&'t str>,
+    deletes_elsewhere: bool,
     creates: bool,
     sets_data: bool,
 }
@@ -158,12 +161,12 @@ impl<'t> Effects<'t> {
                 parts.iter().for_each(|part| self.add(&part.txn, top));
             }
             Txn::Delete { path } if is_at_or_below(path, top) => self.deleted.push(path),
+            Txn::Delete { .. } => self.deletes_elsewhere = true,
             Txn::Create(create) | Txn::CreateTtl(create, _) | Txn::CreateContainer(create) => {
                 self.creates |= is_at_or_below(&create.path, top);
             }
             Txn::SetData { path, .. } => self.sets_data |= is_at_or_below(path, top),
             Txn::Multi(_)
-            | Txn::Delete { .. }
             | Txn::SetAcl { .. }
             | Txn::CreateSession { .. }
             | Txn::CloseSession { .. }
@@ -210,6 +213,7 @@ impl Scanner {
                 may_be_truncated: is_new && header.time.saturating_sub(log_start) <= DELETION_PAUSE_MS,
                 extent: Extent::Partial,
                 largest_batch: 0,
+                began_singly: effects.deleted.len() == 1 && !effects.deletes_elsewhere,
                 is_by_writer,
             });
             deletion.extend(header, &effects.deleted, top);
@@ -300,7 +304,17 @@ pub(crate) fn doubtful<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d
             || other.znodes > 2 * znodes
             || (may_be_attempt && other.is_shortly_before(first))
     };
-    others(all, chosen).into_iter().filter(|other| other.is_recursive() && is_doubtful(other)).collect()
+    // A create by the same session splits a series, and a depth-first delete can stop at the end of a branch.
+    let may_be_beginning = |other: &Deletion| {
+        other.extent != Extent::Root
+            && other.znodes >= DELETION_BULK_ZNODES
+            && other.is_shortly_before(first)
+            && (other.first.client_id == last.first.client_id || (other.began_singly && !other.is_by_writer))
+    };
+    others(all, chosen)
+        .into_iter()
+        .filter(|other| may_be_beginning(other) || (other.is_recursive() && is_doubtful(other)))
+        .collect()
 }
 
 /// Returns the deletions that are not in `chosen`.
@@ -337,6 +351,21 @@ mod tests {
 
     fn starts(deletions: &[&Deletion]) -> Vec<i64> {
         deletions.iter().map(|deletion| deletion.first.zxid.0).collect()
+    }
+
+    #[test]
+    fn a_depth_first_delete_that_stopped_after_a_branch_is_doubtful() {
+        let paths: Vec<_> = (0..9).map(|number| format!("/a/x/{number}")).collect();
+        let mut multis: Vec<_> = paths.iter().map(|path| (1, 0, path.as_str())).collect();
+        multis.extend([(1, 0, "/a/x"), (2, 5, "/a/1 /a/2 /a/3 /a/4 /a/5 /a")]);
+        let all = scanned(&multis);
+        assert_eq!(starts(&doubtful(&all, &latest(&all))), [1]);
+    }
+
+    #[test]
+    fn a_batch_with_only_one_znode_of_the_subtree_belongs_to_the_series() {
+        let all = scanned(&[(1, 0, "/b/1/deep /a/1/deep"), (1, 0, "/a/1 /a")]);
+        assert_eq!(latest(&all)[0].znodes, 3);
     }
 
     #[test]

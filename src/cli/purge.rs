@@ -1,7 +1,8 @@
 //! `oxkeeper purge`: deletes snapshots and logs that are no longer needed.
 //!
-//! The arguments, messages and exit codes are those of ZooKeeper's `PurgeTxnLog` (`zkCleanup.sh`). It is safe
-//! to run this command while the server does its own purging (`autopurge.*`).
+//! The arguments, messages and exit codes are those of ZooKeeper's `PurgeTxnLog` (`zkCleanup.sh`), except
+//! that several logs without any snapshot are an error.
+//! It is safe to run this command while the server does its own purging (`autopurge.*`).
 //!
 //! # Invariants
 //!
@@ -15,8 +16,8 @@ use std::time::UNIX_EPOCH;
 use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
-use crate::storage::Dirs;
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
+use crate::storage::{Dirs, names};
 use crate::types::java::java_iso8601;
 
 const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLogDir -- path to the txn log directory\n\t\
@@ -79,6 +80,15 @@ fn existing(path: &str) -> Result<PathBuf, Option<String>> {
 fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
     let _owner = act_as_owner(dirs).map_err(|e| e.to_string())?;
     let disk = RealDisk::new();
+    // A server starts a second log only with a snapshot, so the snapshots must be elsewhere.
+    if names::snapshots(&disk, &dirs.snap()).is_ok_and(|found| found.is_empty())
+        && names::logs(&disk, &dirs.log()).is_ok_and(|found| found.len() > 1)
+    {
+        return Err(format!(
+            "{} has no snapshots, so nothing was purged; pass the dataDir after the dataLogDir",
+            dirs.snap().display()
+        ));
+    }
     let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
     for path in old.logs.iter().chain(&old.snapshots) {
         // A full disk or a closed pipe must not stop the purge.
@@ -146,6 +156,9 @@ mod tests {
         let mut out = Vec::new();
         purge(&dirs, 3, &mut out).unwrap();
         assert!(out.is_empty() && version.join("log.1").exists());
+        fs::write(version.join("log.50"), b"ZKLG").unwrap();
+        assert!(purge(&dirs, 3, &mut out).unwrap_err().contains("pass the dataDir"));
+        fs::remove_file(version.join("log.50")).unwrap();
         for zxid in ["1b", "2b", "3b", "4b"] {
             fs::copy(&source, version.join(format!("snapshot.{zxid}"))).unwrap();
         }

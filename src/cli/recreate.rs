@@ -8,7 +8,7 @@
 //! * No znode is deleted. One that differs is changed only with `overwrite`, and only if it still has the
 //!   version that was compared.
 //! * A znode is created with its final data and ACL. An interrupted run therefore exposes nothing, and a
-//!   second run continues where it stopped.
+//!   second run continues where it stopped. Only data that is too large for a create is written separately.
 
 use super::fault::{CommandError, sanitize};
 use super::pacer::Pacer;
@@ -329,6 +329,14 @@ impl<'a> Recreator<'a> {
     }
 }
 
+/// Returns whether a znode exists, even if it is unreadable.
+pub(crate) fn exists(session: &Blocking, znode: &str) -> Result<bool, ClientError> {
+    match session.wait(session.client().exists(znode, false)) {
+        Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(true),
+        other => other.map(|stat| stat.is_some()),
+    }
+}
+
 fn remedy(code: Code) -> &'static str {
     match code {
         Code::NoAuth => {
@@ -363,7 +371,10 @@ async fn write(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), Clie
         [] => {}
         // The largest znodes fit into a request only without the overhead of a multi.
         [MultiOperation::Create { path, data, acl, options }] => {
-            client.create(path, data.as_deref(), acl, *options).await?;
+            create(client, path, data.as_deref(), acl, *options).await?;
+        }
+        [MultiOperation::Set(path, data, version)] => {
+            client.set(path, data.as_deref(), *version).await?;
         }
         several => {
             client.multi(several).await?;
@@ -375,6 +386,27 @@ async fn write(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), Clie
         }
     }
     Ok(())
+}
+
+/// Creates a znode, in two steps if its data fits only into a `setData` request, which carries no ACL.
+async fn create(
+    client: &Client,
+    path: &str,
+    data: Option<&[u8]>,
+    acl: &[Acl],
+    options: CreateOptions,
+) -> Result<(), ClientError> {
+    match client.create(path, data, acl, options).await {
+        Err(ClientError::Config(_)) => {}
+        other => return other.map(drop),
+    }
+    // Test the size first, so that data that does not fit at all leaves no empty znode behind.
+    match client.set(path, data, i32::MIN).await {
+        Err(ClientError::Refused { code: Code::NoNode, .. }) => {}
+        other => return other.map(drop),
+    }
+    client.create(path, None, acl, options).await?;
+    client.set(path, data, 0).await.map(drop)
 }
 
 /// Reads the paths of `znodes` concurrently, and returns the results in the same order.

@@ -98,6 +98,8 @@ pub(crate) struct BackupPlan<D: Disk> {
     pub digest: Option<RecordedDigest>,
     /// Notes to print for the operator.
     pub notices: Vec<String>,
+    /// Whether valid transactions are left out because they follow an invalid record.
+    pub omits_records: bool,
     /// Whether the server's log still contains the last transaction of the previous backup.
     overlaps: bool,
 }
@@ -388,7 +390,8 @@ fn plan_logs<D: Disk>(
         snapshots: Vec::new(),
         logs,
         digest: taking.digest,
-        notices: end.into_iter().collect(),
+        omits_records: end.as_ref().is_some_and(|end| end.hides_records),
+        notices: end.into_iter().map(|end| end.notice).collect(),
         overlaps: taking.found_previous_end,
     })
 }

@@ -77,6 +77,13 @@ pub(crate) fn open_data_directory(
     for notice in &planned.notices {
         eprintln!("note: {notice}");
     }
+    if planned.omits_records {
+        return Err(CommandError::Refused(format!(
+            "the newest log in {} may be damaged; use the files of another member, or save the intact part \
+             with oxkeeper backup --all and pass that backup to --from",
+            dirs.log().display()
+        )));
+    }
     let mut members = BTreeMap::new();
     let mut locate = |member: PlannedMember<RealDisk>| {
         let location = member.location();

@@ -42,6 +42,14 @@ pub(crate) struct WalkedRecord<'a> {
     pub end: u64,
 }
 
+/// Invalid data at the end of the log.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct TornEnd {
+    pub notice: String,
+    /// Whether valid records follow, so that it may also be damage to committed transactions.
+    pub hides_records: bool,
+}
+
 /// A callback that is called for each transaction, and can stop the walk.
 pub(crate) type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<()>> + 'v;
 
@@ -57,7 +65,7 @@ pub(crate) fn walk<D: Disk>(
     logs: &[SegmentFile],
     base: Zxid,
     visit: &mut RecordVisitor<'_>,
-) -> Result<Option<String>> {
+) -> Result<Option<TornEnd>> {
     let mut order = OrderChecker { base, ..OrderChecker::default() };
     for (segment, log) in logs.iter().enumerate() {
         // The offset at which a rescan of this segment resumes. Earlier records have already been visited.
@@ -93,7 +101,7 @@ pub(crate) fn walk<D: Disk>(
             from = end.offset;
             match behind.first {
                 None if next.is_none() && (end.flaw.is_some() || behind.dirty) => {
-                    return Ok(Some(torn_write_notice(&log.path, end.offset)));
+                    return Ok(Some(torn_end(&log.path, end.offset, false)));
                 }
                 None => break,
                 // The walk probably read this record while the server was still writing it. The write should
@@ -103,7 +111,8 @@ pub(crate) fn walk<D: Disk>(
                 // commit. A crash can leave any part of a group commit unwritten, so this is a torn write
                 // too.
                 Some(_) if next.is_none() && behind.far.is_none() => {
-                    return Ok(Some(torn_write_notice(&log.path, end.offset)));
+                    // A busy server can outrun every rescan.
+                    return Ok(Some(torn_end(&log.path, end.offset, !grew)));
                 }
                 Some(hidden) => {
                     let why = end.flaw.map_or("there are zeros where a record should be", |f| f.text());
@@ -119,8 +128,10 @@ pub(crate) fn walk<D: Disk>(
     Ok(None)
 }
 
-fn torn_write_notice(path: &Path, offset: u64) -> String {
-    format!("{}: ignored an incomplete write after offset {offset}", path.display())
+fn torn_end(path: &Path, offset: u64, hides_records: bool) -> TornEnd {
+    let rest = if hides_records { ", and valid transactions that follow it" } else { "" };
+    let notice = format!("{}: ignored an incomplete write after offset {offset}{rest}", path.display());
+    TornEnd { notice, hides_records }
 }
 
 /// Checks that records are in zxid order without gaps, and detects duplicates.
@@ -193,7 +204,7 @@ mod tests {
         SegmentFile { first: Zxid(first), path }
     }
 
-    fn all(disk: &MemDisk, logs: &[SegmentFile]) -> Result<(Vec<i64>, Option<String>)> {
+    fn all(disk: &MemDisk, logs: &[SegmentFile]) -> Result<(Vec<i64>, Option<TornEnd>)> {
         let mut seen = Vec::new();
         let end = walk(disk, logs, Zxid::ZERO, &mut |step| {
             seen.push(step.entry.zxid.0);
@@ -236,7 +247,10 @@ mod tests {
         d.damage(&log.path, |f| f.truncate(130));
         let (seen, end) = all(&d, std::slice::from_ref(&log)).unwrap();
         assert_eq!(seen, [1, 2]);
-        assert!(end.unwrap().contains("offset 122"));
+        assert!(end.is_some_and(|end| end.notice.contains("offset 122") && !end.hides_records));
+        let small = segment(&d, 4, &[(4, 4), (5, 5), (6, 6)], 0);
+        d.damage(&small.path, |f| f[16 + 53 + 20] ^= 1);
+        assert!(all(&d, &[small]).unwrap().1.unwrap().hides_records);
         let big = segment(&d, 9, &(9..60_000).map(|z| (z, 1)).collect::<Vec<_>>(), 0);
         d.damage(&big.path, |f| f[16 + 53 * 10 + 20] ^= 1);
         let e = all(&d, &[big]).unwrap_err();

@@ -86,6 +86,7 @@ impl Deletion<'_> {
                 )));
             }
         }
+        self.undo.append(&Record::End)?;
         self.undo.sync()
     }
 

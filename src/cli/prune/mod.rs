@@ -18,7 +18,7 @@ use super::fault::{CommandError, sanitize};
 use super::output::{self, counted};
 use super::pacer::Pacer;
 use super::recreate::RecreateOptions;
-use crate::client::Blocking;
+use crate::client::{Blocking, ConnectString};
 use crate::limits::{BULK_WRITE_RATE, PRUNE_EXAMPLES, RESTORE_SEQUENCE_STEPS};
 use crate::os::clock;
 use crate::types::java::rfc3339;
@@ -67,7 +67,7 @@ pub(crate) struct PruneArgs {
     /// Maximum number of znodes to delete or bring back per second, or 0 for no limit
     #[arg(long, value_name = "ZNODES", default_value_t = BULK_WRITE_RATE)]
     rate: u32,
-    /// With --restore, the maximum number by which to advance the sequence counter of one znode
+    /// With --restore, create and delete at most this many znodes to advance sequence counters
     #[arg(long, value_name = "COUNT", default_value_t = RESTORE_SEQUENCE_STEPS, conflicts_with = "older_than")]
     sequence_steps: u64,
     /// Print one JSON object per line
@@ -112,10 +112,11 @@ fn connect_and_run(args: &PruneArgs) -> Result<bool, CommandError> {
     }
     let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
     let multi_bytes = PRUNE_SUBTREE_BYTES.min(connection.max_buffer()? / 2);
+    let chroot = ConnectString::parse(&connection.connect_string())?.chroot;
     let session = connection.open(&connection.connect_string())?;
     let result = match &args.restore {
-        Some(file) => restoration(args, &session).run(file, &args.path, args.json),
-        None => prune(args, &session, multi_bytes),
+        Some(file) => restoration(args, &session).run(file, &args.path, &chroot, args.json),
+        None => prune(args, &session, chroot, multi_bytes),
     };
     session.close();
     result
@@ -133,7 +134,12 @@ fn restoration<'a>(args: &PruneArgs, session: &'a Blocking) -> Restoration<'a> {
 }
 
 /// Prints the plan and, with `--apply`, carries it out. Returns whether nothing had to be skipped.
-fn prune(args: &PruneArgs, session: &Blocking, multi_bytes: usize) -> Result<bool, CommandError> {
+fn prune(
+    args: &PruneArgs,
+    session: &Blocking,
+    chroot: String,
+    multi_bytes: usize,
+) -> Result<bool, CommandError> {
     let cutoff_ms = (clock::wall_ms() - args.older_than.expect("clap requires --older-than")).max(0);
     session.wait(session.client().sync(&args.path))?;
     let parent = session.wait(session.client().exists(&args.path, false))?;
@@ -142,7 +148,7 @@ fn prune(args: &PruneArgs, session: &Blocking, multi_bytes: usize) -> Result<boo
     })?;
     let undo = args.undo.as_deref().filter(|_| args.apply).map(UndoWriter::open).transpose()?;
     let earlier = match args.undo.as_deref().filter(|file| file.exists()) {
-        Some(file) => UndoReader::open(file)?.earlier_runs(&parent, cutoff_ms)?,
+        Some(file) => UndoReader::open(file)?.earlier_runs(&parent, cutoff_ms, &chroot)?,
         None => EarlierRuns::default(),
     };
     let criteria = Criteria { cutoff_ms, ignore_deletions: args.ignore_deletions, earlier: &earlier };
@@ -151,7 +157,7 @@ fn prune(args: &PruneArgs, session: &Blocking, multi_bytes: usize) -> Result<boo
     PlanSummary::new(&plan, &kept, cutoff_ms).print(args)?;
     let is_complete = !kept.contains_key(&KeepReason::Denied);
     let Some(mut undo) = undo else { return Ok(is_complete) };
-    undo.append(&Record::Run { parent_ctime: parent.ctime, cutoff_ms, horizon: plan.horizon })?;
+    undo.append(&Record::Run { parent_ctime: parent.ctime, cutoff_ms, horizon: plan.horizon, chroot })?;
     let mut deletion = Deletion {
         session,
         undo,

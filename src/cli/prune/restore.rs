@@ -4,15 +4,13 @@ use std::io::Write as _;
 use std::ops::Range;
 use std::path::Path;
 
-use super::undo::{Record, SavedZnode, UndoReader, sequence_counter};
+use super::undo::{Record, UndoReader};
 use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
-use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
-use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode};
-use crate::client::{Blocking, ClientError, MultiOperation};
-use crate::error::Code;
-use crate::limits::PRUNE_BATCH;
+use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode, exists};
+use crate::cli::restore::sequence::CounterAdvancer;
+use crate::client::Blocking;
 use crate::types::CreateMode;
 use crate::types::path::is_at_or_below;
 
@@ -24,20 +22,32 @@ struct IndexEntry {
     is_ancestor: bool,
 }
 
+/// The part of an undo file that concerns one path.
+struct Index {
+    /// The newest record of each znode, with parents before their children.
+    entries: Vec<IndexEntry>,
+    damaged: u64,
+    /// Other reasons why the entries may not be everything that was deleted.
+    warnings: Vec<String>,
+}
+
 /// The settings for bringing znodes back.
 pub(super) struct Restoration<'a> {
     pub session: &'a Blocking,
     pub options: RecreateOptions,
-    /// Maximum number by which one sequence counter is advanced.
+    /// Maximum number by which all sequence counters together are advanced.
     pub sequence_steps: u64,
 }
 
 impl Restoration<'_> {
     /// Brings back the znodes at or below `top`, and prints the result. Returns whether all of them are back.
-    pub(super) fn run(&self, file: &Path, top: &str, json: bool) -> Result<bool, CommandError> {
+    pub(super) fn run(&self, file: &Path, top: &str, chroot: &str, json: bool) -> Result<bool, CommandError> {
         let undo = UndoReader::open(file)?;
         undo.exclude_writers()?;
-        let (entries, damaged) = index(&undo, top)?;
+        let Index { entries, damaged, warnings } = index(&undo, top, chroot)?;
+        for warning in &warnings {
+            eprintln!("warning: {warning}");
+        }
         if damaged > 0 {
             eprintln!(
                 "{}: skipping {}; try oxkeeper undelete for the rest",
@@ -53,12 +63,13 @@ impl Restoration<'_> {
             )));
         }
         let counts = self.recreate(&undo, &entries)?;
-        let is_complete = counts.is_complete() && damaged == 0;
+        let is_complete = counts.is_complete() && damaged == 0 && warnings.is_empty();
         let is_applied = !self.options.dry_run;
         let mut out = output::stdout();
         if json {
             let result = serde_json::json!({
                 "applied": is_applied, "restored": counts, "damagedRecords": damaged, "complete": is_complete,
+                "warnings": warnings,
             });
             writeln!(out, "{result}")?;
         } else {
@@ -96,65 +107,29 @@ impl Restoration<'_> {
         self.session.wait(self.session.client().sync("/"))?;
         let mut progress = Progress::on_terminal();
         let mut recreator = Recreator::new(self.session, self.options);
-        let mut parents = Vec::new();
+        let mut counters = Vec::new();
         for (done, entry) in (1..).zip(entries) {
             let saved = undo.znode_at(&entry.position)?;
-            if saved.counter > 0 && !self.options.dry_run {
-                parents.push(entry);
+            if !self.options.dry_run {
+                counters.extend(saved.counter());
             }
-            if !entry.is_ancestor || self.current_counter(&entry.path)?.is_none() {
+            if !entry.is_ancestor || !exists(self.session, &entry.path)? {
                 let options = CreateMode::Persistent.into();
                 recreator.push(Znode { data: saved.data()?, acl: saved.acl(), path: saved.path, options })?;
             }
             progress.count(done, "znodes");
         }
         let mut counts = recreator.finish()?;
-        let mut pacer = Pacer::new(self.options.rate);
-        for (done, entry) in (1..).zip(parents) {
-            match self.advance_counter(&undo.znode_at(&entry.position)?, &mut pacer) {
-                Err(e @ (CommandError::Refused(_) | CommandError::Client(ClientError::Multi { .. }))) => {
-                    eprintln!("cannot advance the sequence counter of {}: {e}", entry.path.escape_debug());
-                    counts.failed += 1;
-                }
-                result => result?,
-            }
-            progress.count(done, "sequence counters");
-        }
+        let advancer = CounterAdvancer::new(self.session, self.sequence_steps, self.options);
+        counts.failed += advancer.advance_all(counters, &mut progress)?.too_low;
         Ok(counts)
-    }
-
-    /// Returns the sequence counter of a znode, or `None` if the znode is missing or unreadable.
-    fn current_counter(&self, path: &str) -> Result<Option<u64>, ClientError> {
-        match self.session.wait(self.session.client().exists(path, false)) {
-            Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(None),
-            stat => Ok(stat?.as_ref().map(sequence_counter)),
-        }
-    }
-
-    /// No request can set a counter, so this creates and deletes a child within multis, where no client sees it.
-    fn advance_counter(&self, saved: &SavedZnode, pacer: &mut Pacer) -> Result<(), CommandError> {
-        let mut steps = self.current_counter(&saved.path)?.map_or(0, |now| saved.counter.saturating_sub(now));
-        if steps > self.sequence_steps {
-            return Err(CommandError::Refused(format!("this needs --restore with --sequence-steps {steps}")));
-        }
-        let path = format!("{}/oxkeeper-restore-sequence", saved.path);
-        let options = CreateMode::Persistent.into();
-        let create = MultiOperation::Create { path: path.clone(), data: None, acl: saved.acl(), options };
-        let step = [create, MultiOperation::Delete(path, -1)];
-        while steps > 0 {
-            let count = steps.min(PRUNE_BATCH as u64 / 2);
-            let batch: Vec<_> = (0..count).flat_map(|_| step.clone()).collect();
-            pacer.wait(batch.len());
-            self.session.wait(self.session.client().multi(&batch))?;
-            steps -= count;
-        }
-        Ok(())
     }
 }
 
-/// Returns the newest record of each znode above, at or below `top`, with parents before their children, and
-/// the number of damaged records.
-fn index(undo: &UndoReader, top: &str) -> Result<(Vec<IndexEntry>, u64), CommandError> {
+/// Finds the records of the znodes above, at or below `top`.
+fn index(undo: &UndoReader, top: &str, current_chroot: &str) -> Result<Index, CommandError> {
+    let mut saved_chroot = None;
+    let mut is_finished = false;
     let mut entries: Vec<IndexEntry> = Vec::new();
     let mut damaged = 0;
     undo.scan(|position, record| match record {
@@ -171,10 +146,43 @@ fn index(undo: &UndoReader, top: &str) -> Result<(Vec<IndexEntry>, u64), Command
             let end = entries.partition_point(|entry| entry.position.start < offsets.end);
             entries.drain(start..end.max(start));
         }
+        Some(Record::Run { chroot, .. }) => {
+            saved_chroot = Some(chroot);
+            is_finished = false;
+        }
+        Some(Record::End) => is_finished = true,
         Some(_) => {}
         None => damaged += 1,
     })?;
+    undo.check_chroot(saved_chroot.as_deref(), current_chroot)?;
     entries.sort_unstable_by(|a, b| a.path.cmp(&b.path).then(b.position.start.cmp(&a.position.start)));
+    let mut warnings = superseded(undo, &entries)?;
+    if !is_finished {
+        warnings.push(
+            "the undo file ends in the middle of a run. If prune was interrupted, nothing is missing; \
+             otherwise use a complete copy of the file"
+                .to_owned(),
+        );
+    }
     entries.dedup_by(|a, b| a.path == b.path);
-    Ok((entries, damaged))
+    Ok(Index { entries, damaged, warnings })
+}
+
+/// Describes the deleted znodes that a newer record of the same path hides.
+fn superseded(undo: &UndoReader, sorted: &[IndexEntry]) -> Result<Vec<String>, CommandError> {
+    let mut warnings = Vec::new();
+    for (newer, older) in sorted.iter().zip(sorted.iter().skip(1)) {
+        if newer.path == older.path
+            && !older.is_ancestor
+            && !undo.znode_at(&newer.position)?.has_same_contents(&undo.znode_at(&older.position)?)
+        {
+            warnings.push(format!(
+                "{} was saved more than once, and only its newest contents come back; for the earlier ones, \
+                 restore from a copy of the first {} bytes of the file",
+                sanitize(&newer.path),
+                newer.position.start
+            ));
+        }
+    }
+    Ok(warnings)
 }

@@ -17,6 +17,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::restore::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
 use crate::types::{Acl, Id, Stat};
 
@@ -34,7 +35,7 @@ pub(super) struct SavedZnode {
     /// The scheme, id and permissions of each entry.
     acl: Vec<(String, String, i32)>,
     /// The sequence counter.
-    pub counter: u64,
+    counter: u64,
 }
 
 impl SavedZnode {
@@ -44,7 +45,7 @@ impl SavedZnode {
         let (acl, stat) = client.get_acl(&path).await?;
         let data = data.map(|data| STANDARD.encode(data));
         let acl = acl.into_iter().map(|entry| (entry.id.scheme, entry.id.id, entry.perms)).collect();
-        Ok((SavedZnode { path, data, acl, counter: sequence_counter(&stat) }, stat))
+        Ok((SavedZnode { path, data, acl, counter: counter_of(&stat) }, stat))
     }
 
     pub(super) fn data(&self) -> Result<Option<Bytes>, CommandError> {
@@ -54,21 +55,27 @@ impl SavedZnode {
         })
     }
 
+    pub(super) fn counter(&self) -> Option<SequenceCounter> {
+        let cversion = i32::try_from(self.counter).ok()?;
+        SequenceCounter::new(&self.path, &self.acl().into(), cversion, ChildSummary::default())
+    }
+
+    pub(super) fn has_same_contents(&self, other: &SavedZnode) -> bool {
+        self.data == other.data && self.acl == other.acl
+    }
+
     pub(super) fn acl(&self) -> Vec<Acl> {
         self.acl.iter().map(|(scheme, id, perms)| Acl { perms: *perms, id: Id::new(scheme, id) }).collect()
     }
-}
-
-/// Returns the number of children that were ever created. `cversion` counts creates plus deletes.
-pub(super) fn sequence_counter(stat: &Stat) -> u64 {
-    u64::from(stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2)
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Record {
     /// The start of a run. The parent's creation time identifies the tree that the horizon belongs to.
-    Run { parent_ctime: i64, cutoff_ms: i64, horizon: i64 },
+    Run { parent_ctime: i64, cutoff_ms: i64, horizon: i64, chroot: String },
+    /// The end of a run that was not interrupted.
+    End,
     /// The parent or one of its ancestors. If it is a container, the server deletes it once it is empty.
     Ancestor(SavedZnode),
     /// A znode that is about to be deleted.
@@ -162,20 +169,35 @@ impl UndoReader {
         }
     }
 
+    /// Fails if the paths in the file are relative to another chroot than the session's.
+    pub(super) fn check_chroot(&self, saved: Option<&str>, current: &str) -> Result<(), CommandError> {
+        let Some(saved) = saved.filter(|saved| *saved != current) else { return Ok(()) };
+        let why = format!("this file needs --server HOST:PORT{}, with no other chroot", sanitize(saved));
+        Err(refuse(&self.path, &why))
+    }
+
     /// Returns what still applies to a run on `parent` with the given cutoff.
-    pub(super) fn earlier_runs(self, parent: &Stat, cutoff: i64) -> Result<EarlierRuns, CommandError> {
+    pub(super) fn earlier_runs(
+        self,
+        parent: &Stat,
+        cutoff: i64,
+        current_chroot: &str,
+    ) -> Result<EarlierRuns, CommandError> {
         let mut earlier = EarlierRuns::default();
+        let mut saved_chroot = None;
         self.scan(|_, record| match record {
-            Some(Record::Run { parent_ctime, cutoff_ms, horizon })
-                if parent_ctime == parent.ctime && cutoff_ms <= cutoff =>
-            {
-                earlier.horizon = earlier.horizon.max(horizon);
+            Some(Record::Run { parent_ctime, cutoff_ms, horizon, chroot }) => {
+                saved_chroot = Some(chroot);
+                if parent_ctime == parent.ctime && cutoff_ms <= cutoff {
+                    earlier.horizon = earlier.horizon.max(horizon);
+                }
             }
             Some(Record::Begin { path, mzxid }) => {
                 earlier.begun.insert(path, mzxid);
             }
             _ => {}
         })?;
+        self.check_chroot(saved_chroot.as_deref(), current_chroot)?;
         Ok(earlier)
     }
 }

@@ -221,7 +221,7 @@ fn batch(counter: &SequenceCounter, steps: u64) -> Vec<MultiOperation> {
 ///
 /// The `cversion` in that stat is creates plus deletes, modulo 2^32, and the number of children is creates
 /// minus deletes. Their sum is therefore twice the number of creates.
-fn counter_of(stat: &Stat) -> u64 {
+pub(crate) fn counter_of(stat: &Stat) -> u64 {
     u64::from(stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2)
 }
 

@@ -14,10 +14,9 @@ use super::directories::DataArgs;
 use super::fault::{CommandError, sanitize};
 use super::output::{self, counted};
 use super::progress::Progress;
-use super::recreate::{RecreateOptions, Recreator};
+use super::recreate::{RecreateOptions, Recreator, exists};
 use super::restore::sequence::CounterAdvancer;
-use crate::client::{Blocking, ClientError, ConnectString};
-use crate::error::Code;
+use crate::client::{Blocking, ConnectString};
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, UNDELETE_LISTED};
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
@@ -233,11 +232,4 @@ fn restore(
     report.counters =
         CounterAdvancer::new(session, args.sequence_steps, options).advance_all(counters, progress)?;
     Ok(())
-}
-
-fn exists(session: &Blocking, znode: &str) -> Result<bool, ClientError> {
-    match session.wait(session.client().exists(znode, false)) {
-        Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(true),
-        other => other.map(|stat| stat.is_some()),
-    }
 }

@@ -177,3 +177,40 @@ fn missing_permissions_leave_subtrees_whole_and_are_failures() {
     site.run("prune /p --older-than 0s", 1);
     site.run("du /p", 2);
 }
+
+#[test]
+fn data_that_is_too_large_for_a_create_comes_back() {
+    let site = Site::start(&["/p", "/p/a", "/p/b"]);
+    let data = vec![1u8; 1_048_545];
+    site.zk.wait(site.zk.client().set("/p/a", Some(data.as_slice()), -1)).unwrap();
+    site.run(APPLY, 0);
+    site.run(&format!("{RESTORE} -Djute.maxbuffer=500000"), 1);
+    assert_eq!(site.paths(), ["/p"]);
+    site.run(RESTORE, 0);
+    assert!(site.run(RESTORE, 0).contains("already identical: 2"));
+}
+
+#[test]
+fn an_undo_file_that_cannot_bring_everything_back_is_a_failure() {
+    let site = Site::start(&["/p", "/p/a"]);
+    site.run(APPLY, 0);
+    site.run("shell create /p/a second", 0);
+    site.run(APPLY, 0);
+    assert!(site.run(RESTORE, 1).contains("saved more than once"));
+    let file = std::fs::File::options().write(true).open(site.dir.path().join("undo")).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 30).unwrap();
+    assert!(site.run(RESTORE, 1).contains("middle of a run"));
+}
+
+#[test]
+fn an_undo_file_is_refused_under_another_chroot() {
+    let site = Site::start(&["/p", "/p/a", "/other", "/other/p"]);
+    site.run(APPLY, 0);
+    let server = format!("{}/other", site.server.address());
+    for line in [APPLY, RESTORE] {
+        let mut command = ox::command(&[]);
+        command.args(line.split(' ')).arg("--server").arg(&server).current_dir(site.dir.path());
+        let (status, output) = process::run(command, None, LIMIT).unwrap();
+        assert!(status.code() == Some(1) && output.contains("no other chroot"), "{output}");
+    }
+}

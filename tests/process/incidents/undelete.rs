@@ -220,3 +220,13 @@ fn a_backup_without_its_manifest_is_not_taken_for_a_data_directory() {
     std::fs::remove_file(site.server.home().join("scratch/manifest.json")).unwrap();
     site.run("undelete /app --from SCRATCH --server SERVER", 1);
 }
+
+#[test]
+fn a_create_by_the_deleting_session_does_not_hide_its_earlier_deletes() {
+    let site = Site::with_items(12);
+    let delete = |path: &str| site.app.wait(site.app.client().delete(path, -1)).unwrap();
+    (0..12).for_each(|number| delete(&item(number)));
+    delete(&site.create("/app/late", CreateMode::Persistent));
+    delete("/app");
+    assert!(site.undelete("--apply", 1).contains("deleted 12 znodes"));
+}
