@@ -20,7 +20,7 @@ use crate::limits::CONFIG_MAX_BYTES;
 use super::credentials;
 use super::finding::{ConfigLocation, Findings};
 use super::flags::{JvmFlag, parse_flags, parse_property};
-use super::keys::{self, Key, PREFIX};
+use super::keys::{self, ConfigValueKind, Key, PREFIX};
 use super::properties::{BadProperties, PropertyEntry, decode_text, parse_properties};
 use super::shell::parse_assignments;
 
@@ -441,11 +441,42 @@ pub(crate) fn read_properties(
         }
     };
     match parse_properties(&bytes) {
-        Ok(entries) => Some(entries),
+        Ok(mut entries) => {
+            for entry in &mut entries {
+                remove_joined_secret(entry, &location.source, findings);
+            }
+            Some(entries)
+        }
         Err(bad) => {
             let (what, remedy) = bad.explain();
             findings.error(&ConfigLocation { line: bad.line(), ..location }, "", what, remedy);
             None
         }
+    }
+}
+
+/// Removes a secret whose line has become a part of a public value, which messages and `conf` would quote.
+fn remove_joined_secret(entry: &mut PropertyEntry, source: &str, findings: &mut Findings) {
+    let kind = SettingName::Key(entry.key.clone()).resolve().map(|(key, ..)| &key.kind);
+    if matches!(kind, None | Some(ConfigValueKind::Secret)) {
+        return;
+    }
+    let value = entry.value.as_str();
+    let name_ends = keys::all()
+        .filter(|key| key.kind == ConfigValueKind::Secret)
+        .flat_map(|key| value.match_indices(key.name))
+        .map(|(at, name)| at + name.len());
+    let Some(end) = name_ends.filter(|end| value[*end..].starts_with(['=', ':', ' ', '\t'])).min() else {
+        return;
+    };
+    entry.value.replace_range(end.., "=***");
+    let location = ConfigLocation::line(source, entry.line);
+    let what = "the value includes the line of a secret, which therefore has no effect";
+    let remedy = "put each key on its own line, and remove any backslash from the end of the line before it";
+    // Without the secret, a path would name a different file than it does in ZooKeeper.
+    if matches!(kind, Some(ConfigValueKind::Path)) {
+        findings.error(&location, &entry.key, what, remedy);
+    } else {
+        findings.warn(&location, &entry.key, what, remedy);
     }
 }

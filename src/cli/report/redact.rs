@@ -34,6 +34,22 @@ const SECRET_NAMES: [&str; 10] = [
 /// transaction after `,#`.
 const QUOTE_MARKERS: [&str; 8] =
     ["jvmflags", "command line: ", "addauth ", "digest:", "private key-----", " data=", "\"data\":", ",#"];
+/// Labels of secrets in the output of scripts. They also match harmless text such as `PWD=`, so the values that
+/// follow them are not masked elsewhere.
+const SCRIPT_LABELS: [&str; 10] = [
+    "storepass ",
+    "keypass ",
+    "-password ",
+    "store.password ",
+    " pass:",
+    "_pass=",
+    "keypass=",
+    "pwd=",
+    "access_key=",
+    "secret_key=",
+];
+/// Without `audit.file`, audit records are in the server's log. These identify them in our formats and in ZooKeeper's.
+const AUDIT_MARKERS: [&str; 4] = ["INFO  audit: ", "ERROR audit: ", "\"target\":\"audit\"", "4jAuditLogger"];
 const CONFIG_ENDINGS: [&str; 5] = [".cfg", ".conf", ".env", ".sh", ".next"];
 
 #[derive(Default)]
@@ -90,10 +106,15 @@ impl Redactor {
         self.mask(line, None)
     }
 
-    /// Like [`Redactor::line`], but also cuts the line where a secret of unknown value may begin.
+    /// Like [`Redactor::line`], but also withholds audit records, and cuts the line where a secret of unknown value
+    /// may begin.
     pub(super) fn log_line(&self, line: &str) -> String {
+        if AUDIT_MARKERS.iter().any(|marker| line.contains(*marker)) {
+            return "(audit record)".to_owned();
+        }
         let lower = line.to_ascii_lowercase();
-        let quotes = QUOTE_MARKERS.iter().filter_map(|marker| Some(lower.find(*marker)? + marker.len()));
+        let markers = QUOTE_MARKERS.iter().chain(&SCRIPT_LABELS);
+        let quotes = markers.filter_map(|marker| Some(lower.find(*marker)? + marker.len()));
         self.mask(line, quotes.chain(secret_values(line)).chain(self.finding_start(&lower)).min())
     }
 
@@ -110,6 +131,7 @@ impl Redactor {
     /// All ranges are found before any is replaced, because secrets can overlap.
     fn mask(&self, line: &str, cut: Option<usize>) -> String {
         let mut ranges = encoded_keys(line);
+        ranges.extend(url_credentials(line));
         ranges.extend(cut.map(|start| start..line.len()));
         for secret in self.secrets.iter().filter(|secret| line.contains(secret.as_str())) {
             let found = line.match_indices(secret.as_str()).map(|(at, _)| at..at + secret.len());
@@ -143,11 +165,20 @@ pub(super) fn secret_values(line: &str) -> Vec<usize> {
         let name = before.rsplit([' ', '\t', '=', ':']).next()?;
         // A message about a file such as `/etc/oxkeeper/session.secret: ` is not an assignment.
         let is_file = sign == ":" && name.starts_with('/');
-        let is_secret =
-            name.starts_with("user_") || SECRET_NAMES.iter().any(|ending| name.ends_with(*ending));
+        let is_secret = name.split(['{', '"', ',']).any(|part| part.starts_with("user_"))
+            || SECRET_NAMES.iter().any(|ending| name.ends_with(*ending));
         (is_secret && !is_file).then_some(at + 1)
     });
     starts.collect()
+}
+
+/// Finds the `user:password` of URLs.
+fn url_credentials(line: &str) -> impl Iterator<Item = Range<usize>> {
+    line.match_indices("://").filter_map(move |(at, separator)| {
+        let start = at + separator.len();
+        let length = line[start..].split(['/', ' ']).next()?.rfind('@')?;
+        Some(start..start + length)
+    })
 }
 
 /// Finds the hashes of digest ids, the lines of PEM files, and hexadecimal keys of at least 256 bits.

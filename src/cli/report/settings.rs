@@ -172,7 +172,9 @@ fn describe_jaas(jaas: &Jaas, redactor: &mut Redactor) -> Vec<String> {
                     lines.push(format!("    {name}={}", before_comment(value.reveal())));
                 } else {
                     redactor.suspect(value.reveal());
-                    lines.push(format!("    {name}={MASK}"));
+                    // The rest of an unquoted password can be read as the name of another option.
+                    let is_known = name.starts_with("user_") || name.eq_ignore_ascii_case("password");
+                    lines.push(format!("    {}={MASK}", if is_known { name.as_str() } else { MASK }));
                 }
             }
         }

@@ -39,6 +39,12 @@ Authorization: Basic hushedHeader
 addauth digest bob:hushedTyped
 user_old="hushedRemoved"
 acl=bob:hushedHashAAAAAAAAAAAAAAAAA=
++ keytool -list -storepass hushedTool
++ tool --password hushedOption
+KEY_PASS=hushedScript
+{"user_bob":"hushedMap"}
+fetching https://bob:hushedUrl@example.com/
+{"level":"INFO","message":"user=hushedAudit","target":"audit"}
 txn '/app,#hushedTransaction
 "#;
 
@@ -84,7 +90,7 @@ fn plant(dir: &Dir, key_store: &str) -> (Vec<String>, String) {
     }
     assert!(lines.len() > 12, "{lines:?}");
     let jaas = format!(
-        "// hushedNote\nServer {{ {DIGEST_MODULE} required user_bob=\"hushedJaas\" pin=\"hushedPin\"; }};"
+        "// hushedNote\nServer {{ {DIGEST_MODULE} required user_bob=\"hushedJaas\" hushedName=\"hushedPin\"; }};"
     );
     lines.push(format!("java.security.auth.login.config={}", dir.write("jaas.conf", &jaas).display()));
     lines.push(format!("ssl.keyStore.location={}", dir.write("server.pem", key_store).display()));
@@ -100,6 +106,7 @@ fn a_running_or_stopped_server_is_reported_without_secrets() {
     let spec = Spec { cfg, env, ..Spec::new() }
         .flag("-Dzookeeper.ssl.trustStore.password=hushedCommandLine")
         .flag("-Dzookeeper.snapCount=4321")
+        .cfg("audit.enable=true")
         .cfg("metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider")
         .cfg("metricsProvider.httpHost=127.0.0.1")
         .cfg(&format!("metricsProvider.httpPort={}", ports::free()));
@@ -115,6 +122,7 @@ fn a_running_or_stopped_server_is_reported_without_secrets() {
 
     let (status, text) = report(server.config(), &["--log", &log]);
     assert_eq!(status, 0, "{text}");
+    assert!(text.contains("(audit record)") && !text.contains("znode=/app"), "{text}");
     let always = ["tickTime=2000", "user_bob=***", "listening for metrics", "an ordinary line", " log.1\n"];
     assert_contains(&text, &always);
     assert_contains(
@@ -157,10 +165,7 @@ fn a_broken_configuration_is_reported_without_secrets() {
         &format!("Server {{ {DIGEST_MODULE} required user_a=\"${{hushedPart}}x\" user_b=\"hushedJaas"),
     );
     let refusal = ox::command(&["check"]).arg(&config).output().unwrap();
-    assert_contains(
-        &String::from_utf8_lossy(&refusal.stdout),
-        &["hushedInvalid", "hushedJoined", "hushedDynamic"],
-    );
+    assert_contains(&String::from_utf8_lossy(&refusal.stdout), &["hushedInvalid", "hushedDynamic"]);
 
     let (status, text) = report(&config, &["--log", &log, "--log", &keytab]);
     assert_eq!(status, 1);
@@ -180,4 +185,23 @@ fn an_existing_file_is_not_overwritten() {
     let output = command.arg(dir.path().join("missing.cfg")).arg("--out").arg(&file).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(fs::read_to_string(file).unwrap(), "earlier");
+}
+
+#[test]
+fn check_does_not_print_a_password_that_a_backslash_joined_to_another_value() {
+    let dir = Dir::new("joined");
+    let start = format!("dataDir={}\nclientPort={}", dir.path().display(), ports::free());
+    for (line, separator, status) in [
+        ("maxClientCnxns=5", "=", 2),
+        ("dataLogDir=logs", ":", 2),
+        ("security.auth_to_local=RULE:[1:$1]", " ", 2),
+        ("superUser=bob", " = ", 0),
+    ] {
+        let config =
+            dir.write("zoo.cfg", &format!("{start}\n{line}\\\nssl.keyStore.password{separator}{MARK}\n"));
+        let output = ox::command(&["check", "--current-user"]).arg(config).output().unwrap();
+        let printed = format!("{output:?}");
+        assert!(printed.contains("the line of a secret") && !printed.contains(MARK), "{printed}");
+        assert_eq!(output.status.code(), Some(status), "{printed}");
+    }
 }
