@@ -88,6 +88,8 @@ pub(crate) enum Gap {
     Purged { first_ms: i64 },
     #[error("the log lacks transactions between {} and {}", rfc3339(*.from_ms), rfc3339(*.to_ms))]
     Missing { from_ms: i64, to_ms: i64 },
+    #[error("the log ends at {}; later transactions are only in a snapshot", rfc3339(*.last_ms))]
+    EndsEarly { last_ms: i64 },
     #[error("{0}")]
     Unreadable(String),
     #[error("some sessions ended without a list of their ephemerals, so deletions may be missing")]

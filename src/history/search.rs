@@ -30,8 +30,9 @@ pub(crate) fn search(
     progress: &mut dyn FnMut(u64) -> bool,
 ) -> Result<LogExcerpt, StorageError> {
     let disk = RealDisk::new();
-    let logs = names::logs(&disk, &dirs.log())?;
+    // In this order, a snapshot that is taken meanwhile does not seem to be ahead of the log.
     let snapshots = names::snapshots(&disk, &dirs.snap())?;
+    let logs = names::logs(&disk, &dirs.log())?;
     let mut records = 0_u64;
     let mut is_wanted = true;
     let mut proceed = || {
@@ -121,8 +122,13 @@ impl<'a> Scan<'a> {
                 Err(error) => self.add_gap(Gap::Unreadable(error.to_string())),
             }
         }
-        if self.previous.is_none() {
+        let Some(last) = self.previous else {
             self.add_gap(Gap::NoLog);
+            return Continue(());
+        };
+        let is_behind = snapshots.iter().any(|file| file.zxid > last.zxid && file.zxid.counter() > 0);
+        if is_behind && self.query.overlaps(last.time, i64::MAX) {
+            self.add_gap(Gap::EndsEarly { last_ms: last.time });
         }
         Continue(())
     }

@@ -12,6 +12,9 @@ use crate::limits::TIMELINE_CONNECTIONS;
 use crate::types::SessionEnd;
 use crate::types::java::rfc3339;
 
+/// How far a change may lie outside the life of its connection. The leader dates it later, and by another clock.
+const CONNECTION_TOLERANCE_MS: i64 = 1000;
+
 /// The last known state of a connection. If several were recorded, the greatest is the most informative.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum LinkState {
@@ -75,6 +78,17 @@ impl fmt::Display for EndReason {
             EndReason::Refused => "ended because its client failed to authenticate or was denied",
             EndReason::Server => "ended by a server, usually by expiry; no record of the cause was found",
         })
+    }
+}
+
+impl ConnectionRecord {
+    pub(super) fn may_have_been_open(&self, time_ms: i64) -> bool {
+        let closed_ms = match self.state {
+            LinkState::Closed { at_ms } | LinkState::DroppedByServer { at_ms, .. } => at_ms,
+            LinkState::Established | LinkState::OpenAtSessionEnd => i64::MAX,
+        };
+        self.established_ms <= Some(time_ms.saturating_add(CONNECTION_TOLERANCE_MS))
+            && time_ms.saturating_sub(CONNECTION_TOLERANCE_MS) <= closed_ms
     }
 }
 

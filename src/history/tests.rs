@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::journal::{self, Journal, Series};
 use super::query::{EventKind, Gap, HistoryRequest, LogExcerpt, LogQuery, Subject};
 use super::search::search;
-use super::session::SessionRecord;
+use super::session::{ConnectionRecord, LinkState, SessionRecord, SessionRecords};
+use super::timeline::Timeline;
 use crate::limits::JOURNAL_FILE_BYTES;
 use crate::storage::log::format;
 use crate::storage::{Dirs, names};
@@ -134,5 +135,39 @@ fn a_request_survives_its_encoding_and_a_damaged_one_is_rejected() {
     assert_eq!(HistoryRequest::from_path(&path), Some(request));
     for suffix in ["0", "0é", &"20".repeat(40_000)] {
         assert_eq!(HistoryRequest::from_path(&format!("{path}{suffix}")), None);
+    }
+}
+
+#[test]
+fn a_log_that_ends_before_a_snapshot_is_incomplete() {
+    let (_home, dirs) = directory();
+    write_log(&dirs, 1, vec![ephemeral("/a"); 2]);
+    for name in ["snapshot.2", "snapshot.100000000"] {
+        fs::write(dirs.snap().join(name), "unread").unwrap();
+    }
+    assert!(run(&dirs, &query()).gaps.is_empty());
+    fs::write(dirs.snap().join("snapshot.3"), "unread").unwrap();
+    assert_eq!(run(&dirs, &query()).gaps, [Gap::EndsEarly { last_ms: 2 }]);
+    assert!(run(&dirs, &LogQuery { until_ms: Some(1), ..query() }).gaps.is_empty());
+}
+
+#[test]
+fn a_change_outside_the_known_connections_is_marked() {
+    for (time, is_uncertain) in [(1, true), (4900, false), (6100, false), (9000, true)] {
+        let (_home, dirs) = directory();
+        write_log(&dirs, time, vec![ephemeral("/a")]);
+        let connection = ConnectionRecord {
+            established_ms: Some(5000),
+            address: "127.0.0.1:1".to_owned(),
+            principal: None,
+            heard_ms: None,
+            state: LinkState::Closed { at_ms: 6000 },
+            member: None,
+        };
+        let mut records = SessionRecords::default();
+        records.add(None, [SessionRecord { id: 7, connections: vec![connection], end: None }]);
+        let timeline = Timeline::new(&query().subject, &run(&dirs, &query()), records, Vec::new());
+        assert_eq!(timeline.events[0].detail.is_some(), is_uncertain, "{time}");
+        assert_eq!(timeline.problems.len(), usize::from(is_uncertain), "{time}");
     }
 }

@@ -7,6 +7,8 @@ use super::session::{ConnectionRecord, EndReason, EndRecord, SessionRecord, Sess
 use crate::types::java::rfc3339;
 use crate::types::{SessionEnd, SessionId, Zxid};
 
+const UNCERTAIN: &str = "client uncertain";
+
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct ClientColumns {
     pub principal: Option<String>,
@@ -82,6 +84,12 @@ impl Timeline {
                  to keeps a record, and old records are overwritten"
             ));
         }
+        if log.events.iter().any(|event| is_client_uncertain(event, &records)) {
+            problems.push(format!(
+                "changes marked \"{UNCERTAIN}\" may show another connection of their session: a record is missing, \
+                 or the members' clocks differ"
+            ));
+        }
         Timeline {
             searched: log.searched_ms.map(|(from, to)| [rfc3339(from), rfc3339(to)]),
             events: log.events.iter().map(|event| event_row(event, &records)).collect(),
@@ -100,6 +108,12 @@ fn logged_end(event: &LogEvent) -> Option<SessionRecord> {
     let cause = if by_client { SessionEnd::ByClient } else { SessionEnd::ByServer };
     let end = EndRecord { at_ms: event.at_ms, cause, timeout_ms: None, reported_ms: None };
     Some(SessionRecord { id: event.session?, connections: Vec::new(), end: Some(end) })
+}
+
+/// Returns whether a client made a change while the connection that is shown for it was not open.
+fn is_client_uncertain(event: &LogEvent, records: &SessionRecords) -> bool {
+    let shown = event.session.and_then(|id| records.get(id)?.connection_at(event.at_ms));
+    logged_end(event).is_none() && shown.is_some_and(|connection| !connection.may_have_been_open(event.at_ms))
 }
 
 fn event_row(event: &LogEvent, records: &SessionRecords) -> EventRow {
@@ -130,7 +144,7 @@ fn event_row(event: &LogEvent, records: &SessionRecords) -> EventRow {
         path: event.path.clone(),
         session: event.session.map(|id| SessionId(id).to_string()),
         client: ClientColumns::of(record.and_then(|record| record.connection_at(event.at_ms))),
-        detail,
+        detail: detail.or_else(|| is_client_uncertain(event, records).then(|| UNCERTAIN.to_owned())),
     }
 }
 

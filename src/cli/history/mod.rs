@@ -104,6 +104,14 @@ impl HistoryArgs {
         if self.since.zip(self.until).is_some_and(|(since, until)| since > until) {
             return Err(CommandError::Usage("--since is later than --until".to_owned()));
         }
+        if self.since.is_some_and(|since| since > clock::wall_ms()) {
+            return Err(CommandError::Usage("--since is in the future; check its time zone".to_owned()));
+        }
+        if self.connection.server.as_ref().is_some_and(|servers| servers.trim_end_matches('/').contains('/'))
+        {
+            let why = "the log contains full paths; move the chroot from --server to the start of the path";
+            return Err(CommandError::Usage(why.to_owned()));
+        }
         let query = LogQuery {
             subject: self.parse_subject()?,
             since_ms: self.since,

@@ -75,6 +75,13 @@ pub(super) fn from_ensemble(
         .collect();
     // The leader's log is preferred, because the others may lag.
     members.sort_by_key(|member| member.probe.is_none_or(|probe| probe.mode() != "leader"));
+    if query.since_ms.is_none() {
+        // Members purge at different times. A search for a period before any log reads just one transaction.
+        let first = LogQuery { until_ms: Some(0), ..query.clone() };
+        members.sort_by_cached_key(|member| {
+            member.log(&first).ok().and_then(|log| log.searched_ms).map_or(i64::MAX, |(from, _)| from)
+        });
+    }
     let log = match best_log(&members, query) {
         Ok(log) => log,
         Err(failures) => return from_local_member(connection, query, [problems, failures].concat()),
@@ -91,18 +98,22 @@ pub(super) fn from_ensemble(
     Ok(Timeline::new(&query.subject, &log, records, problems))
 }
 
-/// Asks one member after another until a log has no gaps. If no member answers, returns their reasons.
+/// Asks one member after another until a log has no gaps, and returns the last of those with the most events.
+/// If no member answers, returns their reasons.
 fn best_log(members: &[Member<'_>], query: &LogQuery) -> Result<LogExcerpt, Vec<String>> {
-    let mut partial = Vec::new();
+    let mut logs = Vec::new();
     let mut failures = Vec::new();
     for member in members {
         match member.log(query) {
-            Ok(log) if log.gaps.iter().all(|gap| *gap == Gap::Hidden) => return Ok(log),
-            Ok(log) => partial.push(log),
+            Ok(log) if log.gaps.iter().all(|gap| *gap == Gap::Hidden) => {
+                logs.push(log);
+                break;
+            }
+            Ok(log) => logs.push(log),
             Err(why) => failures.push(format!("member {}: {why}", member.id)),
         }
     }
-    partial.into_iter().max_by_key(|log| log.events.len()).ok_or(failures)
+    logs.into_iter().max_by_key(|log| log.events.len()).ok_or(failures)
 }
 
 /// Falls back to the files that `zoo.cfg` names, which works without a quorum and with ZooKeeper.

@@ -17,14 +17,14 @@ use super::browse::TreeReader;
 use super::roles::AdminRoles;
 use crate::auth::policy::Client;
 use crate::auth::rules::AdminRole;
-use crate::auth::{AclCaller, Providers, is_super, names};
+use crate::auth::{AclCaller, Providers, is_super};
 use crate::config::Settings;
 use crate::error::Code;
 use crate::history::journal::{self, Journal};
 use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery, Subject};
 use crate::history::search::search;
 use crate::history::session::{LinkState, SessionRecord};
-use crate::limits::{TIMELINE_ABANDONED_MS, TIMELINE_SEARCHES};
+use crate::limits::{TIMELINE_ABANDONED_MS, TIMELINE_PATH_CHARS, TIMELINE_SEARCHES};
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
 use crate::server::state::ServerState;
@@ -65,9 +65,6 @@ pub(crate) struct HistoryService {
     state: Arc<ServerState>,
     roles: Arc<AdminRoles>,
     providers: Providers,
-    /// A role counts on the client port only with the protection that the admin server requires.
-    role_needs_tls: bool,
-    role_needs_certificate: bool,
     jobs: Mutex<HashMap<ConnId, Arc<Mutex<Job>>>>,
 }
 
@@ -85,8 +82,6 @@ impl HistoryService {
             state: Arc::clone(state),
             roles: Arc::clone(roles),
             providers: providers.clone(),
-            role_needs_tls: settings.admin.force_https,
-            role_needs_certificate: settings.admin.force_https && settings.admin.need_client_auth,
             jobs: Mutex::default(),
         })
     }
@@ -97,7 +92,7 @@ impl HistoryService {
 
     /// Starts or continues the request in `path`, and returns an encoded [`HistoryReply`].
     pub(crate) fn poll(self: &Arc<Self>, conn: &Conn, path: &str) -> Result<Vec<u8>, Code> {
-        if !self.is_permitted(conn) {
+        if self.roles.role_of_connection(conn, &self.providers) < Some(AdminRole::Operate) {
             return Err(Code::NoAuth);
         }
         let request = HistoryRequest::from_path(path).ok_or(Code::BadArguments)?;
@@ -116,20 +111,6 @@ impl HistoryService {
             jobs.insert(conn.id, Arc::clone(&handle));
         }
         serde_json::to_vec(&HistoryReply::Searching { records }).map_err(|_| Code::MarshallingError)
-    }
-
-    fn is_permitted(&self, conn: &Conn) -> bool {
-        // As on the admin server, an address gives no role.
-        let ids: Vec<Id> = conn.identities().iter().filter(|id| id.scheme != "ip").cloned().collect();
-        if is_super(&ids) || ids.contains(&Id::new("sasl", names::SUPER)) {
-            return true;
-        }
-        let login = conn.login();
-        let caller = AclCaller { providers: &self.providers, identities: &ids };
-        let client = Client::new(caller, login.as_ref().map(|login| login.principal.as_str()));
-        (!self.role_needs_tls || conn.encrypted())
-            && (!self.role_needs_certificate || ids.iter().any(|id| id.scheme == "x509"))
-            && self.roles.known_role(&client) >= Some(AdminRole::Operate)
     }
 
     fn spawn(self: &Arc<Self>, conn: &Conn, request: HistoryRequest) -> Option<Arc<Mutex<Job>>> {
@@ -184,14 +165,21 @@ impl HistoryService {
         query: &LogQuery,
         progress: &mut dyn FnMut(u64) -> bool,
     ) -> Result<LogExcerpt, HistoryError> {
-        if let Subject::Znode(path) | Subject::Subtree(path) = &query.subject
-            && !may_read(shared, reader, path)
-        {
-            return Err(HistoryError::Forbidden);
-        }
+        let root = match &query.subject {
+            Subject::Znode(path) | Subject::Subtree(path) if may_read(shared, reader, path, path) => {
+                path.as_str()
+            }
+            Subject::Znode(_) | Subject::Subtree(_) => return Err(HistoryError::Forbidden),
+            Subject::Session(_) => "/",
+        };
+        let is_visible = |path: &str| {
+            // A path that has been shortened no longer leads to its znode's ACL.
+            let is_whole = path.chars().count() <= TIMELINE_PATH_CHARS;
+            (is_whole || is_super(reader.caller.identities)) && may_read(shared, reader, root, path)
+        };
         let mut log = search(&self.dirs, query, progress)?;
         let found = log.events.len();
-        log.events.retain(|event| event.path.as_ref().is_none_or(|path| may_read(shared, reader, path)));
+        log.events.retain(|event| event.path.as_deref().is_none_or(is_visible));
         if log.events.len() < found {
             log.gaps.push(Gap::Hidden);
         }
@@ -209,12 +197,13 @@ impl HistoryService {
     }
 }
 
-/// Requires read permission for the znode and for its parent, which protects its name. In place of znodes that no
-/// longer exist, the nearest ancestors count.
-fn may_read(shared: &Shared, reader: &TreeReader<'_>, path: &str) -> bool {
+/// Requires read permission for the znode, its parent, and all ancestors from `root` down, because each protects the
+/// name of the next. In place of znodes that no longer exist, the nearest ancestors count.
+fn may_read(shared: &Shared, reader: &TreeReader<'_>, root: &str, path: &str) -> bool {
     let store = shared.store();
     let ancestors = path.match_indices('/').map(|(at, _)| &path[..at.max(1)]);
     let existing: Vec<_> = ancestors.chain([path]).map_while(|prefix| store.tree.get(prefix)).collect();
-    !existing.is_empty()
-        && existing.iter().rev().take(2).all(|node| reader.has(path, node.acl(), perms::READ))
+    let above_root = root.trim_end_matches('/').matches('/').count();
+    let exempt = above_root.min(existing.len().saturating_sub(2));
+    !existing.is_empty() && existing.iter().skip(exempt).all(|node| reader.has(path, node.acl(), perms::READ))
 }

@@ -6,15 +6,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 
-use crate::auth::AclCaller;
 use crate::auth::policy::Client;
 use crate::auth::rules::AdminRole;
+use crate::auth::sasl::Mechanism;
+use crate::auth::{AclCaller, Providers, is_super, names};
 use crate::config::ConfiguredId;
-use crate::config::settings::AdminAuth;
+use crate::config::settings::{AdminAuth, AdminSettings};
+use crate::replica::Conn;
 use crate::server::auth::groups::SystemGroups;
 use crate::types::Id;
 
+/// The protection that the admin server requires of a connection.
+enum RequiredProtection {
+    Nothing,
+    Tls,
+    ClientCertificate,
+}
+
 pub(crate) struct AdminRoles {
+    protection: RequiredProtection,
     lists: ArcSwap<AdminAuth>,
     were_assigned: AtomicBool,
     /// `None` outside a server, where there are neither groups nor denied clients.
@@ -30,7 +40,22 @@ impl fmt::Debug for AdminRoles {
 impl AdminRoles {
     pub(crate) fn new(auth: &AdminAuth, groups: Option<Arc<SystemGroups>>) -> AdminRoles {
         let were_assigned = AtomicBool::new(auth.role_holders().next().is_some());
-        AdminRoles { lists: ArcSwap::from_pointee(auth.clone()), were_assigned, groups }
+        AdminRoles {
+            lists: ArcSwap::from_pointee(auth.clone()),
+            were_assigned,
+            groups,
+            protection: RequiredProtection::Nothing,
+        }
+    }
+
+    /// Lets a role count on a client port only with the protection that the admin server requires.
+    pub(crate) fn protected_like(self, admin: &AdminSettings) -> AdminRoles {
+        let protection = match (admin.force_https, admin.need_client_auth) {
+            (false, _) => RequiredProtection::Nothing,
+            (true, false) => RequiredProtection::Tls,
+            (true, true) => RequiredProtection::ClientCertificate,
+        };
+        AdminRoles { protection, ..self }
     }
 
     pub(crate) fn configure(&self, auth: &AdminAuth) {
@@ -56,8 +81,35 @@ impl AdminRoles {
         self.known_role(client)
     }
 
+    /// Returns the highest role of a connection to a client port, without blocking.
+    ///
+    /// Only identities that mean the same as at the admin server can have a role. That excludes addresses,
+    /// DIGEST-MD5 users, and certificates, for which the admin server may have a different trust store.
+    pub(in crate::server) fn role_of_connection(
+        &self,
+        conn: &Conn,
+        providers: &Providers,
+    ) -> Option<AdminRole> {
+        let mut identities = conn.identities().to_vec();
+        if is_super(&identities) || identities.contains(&Id::new("sasl", names::SUPER)) {
+            return Some(AdminRole::Restore);
+        }
+        let is_protected = match self.protection {
+            RequiredProtection::Nothing => true,
+            RequiredProtection::Tls => conn.encrypted(),
+            RequiredProtection::ClientCertificate => {
+                conn.encrypted() && identities.iter().any(|id| id.scheme == "x509")
+            }
+        };
+        let login = conn.login().filter(|login| login.mechanism != Mechanism::DigestMd5);
+        identities.retain(|id| id.scheme == "digest" || (id.scheme == "sasl" && login.is_some()));
+        let principal = login.as_ref().map(|login| login.principal.as_str());
+        let client = Client::new(AclCaller { providers, identities: &identities }, principal);
+        self.known_role(&client).filter(|_| is_protected)
+    }
+
     /// Returns the client's highest role according to the groups that are already known.
-    pub(in crate::server) fn known_role(&self, client: &Client<'_>) -> Option<AdminRole> {
+    fn known_role(&self, client: &Client<'_>) -> Option<AdminRole> {
         let lists = self.lists.load_full();
         let named = |entries: &[ConfiguredId]| entries.iter().any(|entry| self.names(entry, client));
         let is_super = client.caller.identities.iter().any(|id| id.scheme == "super");

@@ -258,7 +258,8 @@ impl Starting {
         components.audit = audit::open(&settings, &replica.providers, &components.state, &metrics)?;
         let groups =
             SystemGroups::open(&settings, Arc::clone(&replica.access), Arc::clone(&components.state));
-        let roles = Arc::new(AdminRoles::new(&settings.admin.auth, Some(Arc::clone(&groups))));
+        let roles = AdminRoles::new(&settings.admin.auth, Some(Arc::clone(&groups)));
+        let roles = Arc::new(roles.protected_like(&settings.admin));
         let service = components.client_service(&settings, sasl, &groups);
         let mut tasks = credentials::watch(
             &settings,

@@ -10,9 +10,7 @@ use tokio::sync::Notify;
 
 use super::monitor::ServerMonitor;
 use super::traffic::with_client_names;
-use crate::auth::policy::Client;
-use crate::auth::sasl::Mechanism;
-use crate::auth::{AclCaller, Providers, is_super, names};
+use crate::auth::Providers;
 use crate::driver::SplitMix64;
 use crate::error::Code;
 use crate::limits::{TOP_REPORTED, TOP_TEXT};
@@ -20,8 +18,8 @@ use crate::metrics::top::truncate;
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
 use crate::server::admin::roles::AdminRoles;
+use crate::types::Instant;
 use crate::types::load::{Load, LoadReport};
-use crate::types::{Id, Instant};
 use crate::watch::Watches;
 
 /// Maximum number of records in each watch table that a load report examines. This measures a subtree that has
@@ -132,7 +130,7 @@ impl LoadReporter {
 
     /// Returns the report in JSON, or `None` if it is not ready yet.
     pub(super) fn answer(&self, conn: &Conn, providers: &Providers) -> Result<Option<Arc<[u8]>>, Code> {
-        if !self.permits(conn, providers) {
+        if self.roles.upgrade().and_then(|roles| roles.role_of_connection(conn, providers)).is_none() {
             return Err(Code::NoAuth);
         }
         let now = clock::mono();
@@ -147,19 +145,5 @@ impl LoadReporter {
         }
         *state = ReportState::Building;
         Ok(None)
-    }
-
-    /// Only identities that mean the same as at the admin server can have a role. That excludes addresses,
-    /// DIGEST-MD5 users, and certificates, for which the admin server may have a different trust store.
-    fn permits(&self, conn: &Conn, providers: &Providers) -> bool {
-        let mut identities = conn.identities().to_vec();
-        if is_super(&identities) || identities.contains(&Id::new("sasl", names::SUPER)) {
-            return true;
-        }
-        let login = conn.login().filter(|login| login.mechanism != Mechanism::DigestMd5);
-        identities.retain(|id| id.scheme == "digest" || (id.scheme == "sasl" && login.is_some()));
-        let principal = login.as_ref().map(|login| login.principal.as_str());
-        let client = Client::new(AclCaller { providers, identities: &identities }, principal);
-        self.roles.upgrade().is_some_and(|roles| roles.known_role(&client).is_some())
     }
 }

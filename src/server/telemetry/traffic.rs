@@ -8,6 +8,7 @@ use crate::proto::{MultiCursor, OpCode, Request};
 use crate::replica::{Conn, ConnPhase};
 use crate::types::Instant;
 use crate::types::load::{LOAD_REPORT_PATH, Load};
+use crate::types::path::HISTORY_PREFIX;
 
 thread_local! {
     static SAMPLER: FrameSampler = const { FrameSampler::new() };
@@ -60,7 +61,7 @@ fn split_header(body: &[u8]) -> Option<(OpCode, &[u8])> {
 
 #[cold]
 fn record(metrics: &Metrics, conn: &Conn, path: &str, load: &Load, now: Instant) {
-    // The report would otherwise list its own path.
-    let path = if path == LOAD_REPORT_PATH { "" } else { path };
+    // These paths carry the requests of `top` and `history`, and are not znodes.
+    let path = if path == LOAD_REPORT_PATH || path.starts_with(HISTORY_PREFIX) { "" } else { path };
     with_client_names(conn, |principal, address| metrics.traffic.record(principal, address, path, load, now));
 }

@@ -13,7 +13,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
-use crate::support::pki::eventually;
+use crate::support::pki::{Authority, eventually};
 use crate::support::raw_client::Wire;
 use crate::support::server::Server;
 use crate::support::{Kind, Spec, ox};
@@ -123,10 +123,21 @@ fn roles_acls_and_policies_restrict_the_history() {
     let address = server.address();
     let session = Blocking::connect(ClientConfig::new(&address).expect("an address")).expect("a session").0;
     let unreadable = Acl { perms: perms::CREATE, id: Id::new("world", "anyone") };
-    for (path, acl) in [("/open", Acl::open()), ("/private", unreadable), ("/private/token", Acl::open())] {
+    let long = format!("/{}", "x".repeat(1500));
+    for (path, acl) in [
+        ("/open", Acl::open()),
+        (long.as_str(), unreadable.clone()),
+        ("/private", unreadable),
+        ("/private/token", Acl::open()),
+        ("/private/token/part", Acl::open()),
+    ] {
         session.wait(session.client().create(path, None, &[acl], CreateMode::Persistent)).expect("created");
     }
     assert_eq!(online("/open", &address, "ops:pw").0, Some(0));
+    assert_eq!(online("/private/token/part", &address, "ops:pw").0, Some(0));
+    assert_eq!(online("/", &format!("{address}/open"), "ops:pw").0, Some(2));
+    let data = server.data_dir().display().to_string();
+    assert_eq!(history(&["/open", "--since", "2200-01-01T00:00:00Z", "--data-dir", &data]).0, Some(2));
     for (path, who) in
         [("/open", "bob:pw"), ("/open", "ops:wrong"), ("/private", "ops:pw"), ("/vault", "ops:pw")]
     {
@@ -153,4 +164,64 @@ fn a_released_lock_is_found_in_zookeepers_old_format_after_its_creation_was_purg
     let (status, timeline) = offline("/lock", server.data_dir());
     assert_eq!((status, events(&timeline)), (Some(1), vec!["deleted with session"]), "{timeline}");
     assert_eq!(timeline["sessions"][0]["reason"], "closed");
+}
+
+#[test]
+fn history_and_top_give_no_role_that_the_admin_server_would_refuse() {
+    let home = Dir::new("roles");
+    let file = |name: &str, text: &str| home.write(name, text).display().to_string();
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    let jaas = file("jaas.conf", &format!("Server {{ {module} required user_ops=\"pw\"; }};"));
+    let store = file("server.pem", &Authority::new("authority").issue("server", 1, |_| ()));
+    for needs_tls in [false, true] {
+        let spec = Spec::new()
+            .cfg("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider")
+            .cfg(&format!("java.security.auth.login.config={jaas}"))
+            .cfg(&format!("ssl.quorum.keyStore.location={store}"))
+            .cfg(&format!("ssl.quorum.trustStore.location={store}"))
+            .cfg(&format!("admin.forceHttps={needs_tls}"))
+            .cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")))
+            .cfg("admin.auth.operate.2=sasl:ops");
+        let server = ox::start(&spec).expect("Oxkeeper");
+        for words in [["history", "/"], ["top", "--json"]] {
+            let succeeds = |login: &[&str]| {
+                let output = ox::command(&words).arg("--server").arg(server.address()).args(login).output();
+                output.expect("the command runs").status.success()
+            };
+            assert_eq!(succeeds(&["--auth-file", &file("auth", "digest:ops:pw")]), !needs_tls, "{words:?}");
+            assert!(!succeeds(&["--user", "ops", "--password-file", &file("password", "pw")]), "{words:?}");
+        }
+    }
+}
+
+#[test]
+fn a_change_that_the_leader_has_purged_is_found_on_a_follower() {
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines.push(format!("DigestAuthenticationProvider.superDigest={}", digest("super:secret")));
+    plan.lines.push("snapCount=20".to_owned());
+    plan.lines.push("preAllocSize=64".to_owned());
+    let mut group = Group::start(&plan).expect("an ensemble");
+    let leader = group.leader(SETTLE).expect("a leader");
+    let mut wire = holder(group.member(leader).port(), "/lock", 30_000);
+    for n in 0..100 {
+        assert_eq!(wire.create(&format!("/other{n}"), b"", 0).expect("a reply"), 0);
+    }
+    for entry in std::fs::read_dir(group.member(leader).data_dir().join("version-2")).expect("the files") {
+        let entry = entry.expect("a file");
+        if entry.file_name().to_string_lossy().starts_with("log.")
+            && std::fs::read(entry.path()).expect("a log").windows(5).any(|bytes| bytes == b"/lock")
+        {
+            std::fs::remove_file(entry.path()).expect("removed");
+            break;
+        }
+    }
+    assert!(!events(&offline("/lock", group.member(leader).data_dir()).1).contains(&"created ephemeral"));
+    let members: Vec<String> =
+        group.members.iter().map(|member| format!("{}={}", member.id, member.address())).collect();
+    let server = group.member(leader).address();
+    let home = Dir::new("history");
+    let auth = home.write("auth", "digest:super:secret").display().to_string();
+    let (_, timeline) =
+        history(&["/lock", "--server", &server, "--member", &members.join(","), "--auth-file", &auth]);
+    assert!(events(&timeline).contains(&"created ephemeral"), "{timeline}");
 }
