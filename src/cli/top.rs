@@ -1,6 +1,5 @@
 //! `oxkeeper top`: adds up the load reports of all members, and prints the busiest clients and subtrees.
 
-use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,17 +7,16 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-use super::connection::probe::{ProbeFailure, ProbeResult};
-use super::connection::{ConnectionArgs, ConnectionConfig, HEADING};
+use super::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
+use super::connection::{ConnectionArgs, HEADING};
 use super::fault::CommandError;
 use super::output;
 use super::progress::Progress;
-use super::status::survey::{self, MemberSource, SurveyOptions};
 use super::status::{default_config, parse_member};
 use crate::admin::console::usage::{LOAD_HEADINGS, PATH_COLUMNS, load_figures};
 use crate::client::{ClientError, HostPort};
 use crate::error::Code;
-use crate::limits::{OUTGOING_HARD, TOP_REPORTED, TOP_WINDOW_SECONDS};
+use crate::limits::{TOP_REPORTED, TOP_WINDOW_SECONDS};
 use crate::os::clock;
 use crate::types::load::{LOAD_REPORT_PATH, Load, LoadMeasure, LoadReport, LoadTable};
 use crate::types::{Stat, text};
@@ -92,10 +90,8 @@ impl SortColumn {
 /// The reason why a member's load is missing.
 #[derive(Debug, thiserror::Error)]
 enum LoadFetchError {
-    #[error("its client address is not known; pass it with --member")]
-    NoAddress,
     #[error(transparent)]
-    Down(ProbeFailure),
+    Unavailable(#[from] MemberUnavailable),
     #[error(
         "only a super user or a user with an admin role may see the load; authenticate as one, for example with \
          --keytab, or open the console's Usage page"
@@ -147,13 +143,12 @@ fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
     let options =
         SurveyOptions { addresses: args.member.iter().cloned().collect(), timeout, confirms_members: false };
     let found = survey::run(&connection, &options).map_err(|error| CommandError::Usage(error.to_string()))?;
-    let ids: BTreeSet<u64> = found.ensemble.members.keys().chain(found.probes.keys()).copied().collect();
     let mut sum = LoadReport::default();
     let mut members = Vec::new();
     let mut problems = Vec::new();
     let mut progress = Progress::on_terminal();
-    for (asked, id) in (1..).zip(ids) {
-        match fetch(&connection, found.probes.get(&id), timeout) {
+    for (asked, id) in (1..).zip(found.ids()) {
+        match fetch(&found, id, timeout) {
             Ok(report) => {
                 members.push(LoadRow { name: id.to_string(), load: report.total });
                 sum.merge(&report);
@@ -162,9 +157,7 @@ fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
         }
         progress.count(asked, "members asked");
     }
-    if let MemberSource::Unconfirmed(why) = &found.source {
-        problems.push(format!("the member list in zoo.cfg could not be confirmed: {why}"));
-    }
+    problems.extend(found.membership_problem());
     let measures = args.sort.map_or_else(|| Load::MEASURES.to_vec(), |column| vec![column.measure()]);
     let rows = |table: &LoadTable| -> Vec<LoadRow> {
         let highest = table.highest(&measures, usize::from(args.top));
@@ -181,18 +174,8 @@ fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
     })
 }
 
-fn fetch(
-    connection: &ConnectionConfig,
-    probe: Option<&ProbeResult>,
-    timeout: Duration,
-) -> Result<LoadReport, LoadFetchError> {
-    let probe = probe.ok_or(LoadFetchError::NoAddress)?;
-    if let Some(trouble) = &probe.trouble {
-        return Err(LoadFetchError::Down(trouble.clone()));
-    }
-    let mut config = connection.client_config(&probe.server)?;
-    config.max_buffer = OUTGOING_HARD;
-    let session = connection.open_with(config, timeout)?;
+fn fetch(found: &MemberSurvey<'_>, id: u64, timeout: Duration) -> Result<LoadReport, LoadFetchError> {
+    let session = found.open(id)?;
     let deadline = clock::mono() + timeout;
     let report = loop {
         match session.wait(session.client().get(LOAD_REPORT_PATH, false)) {

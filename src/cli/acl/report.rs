@@ -11,15 +11,13 @@ use serde::Serialize;
 use super::proposal::{RuleProposal, propose};
 use super::text::letters;
 use crate::auth::policy::report::{AccessReport, ClientViolations, REPORT_PATH};
-use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
-use crate::cli::connection::{ConnectionArgs, ConnectionConfig, HEADING};
+use crate::cli::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
+use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
-use crate::cli::status::survey::{self, MemberSource, SurveyOptions};
 use crate::cli::status::{default_config, parse_member};
 use crate::client::{ClientError, HostPort};
 use crate::error::Code;
-use crate::limits::OUTGOING_HARD;
 use crate::types::Stat;
 
 /// Show whom the access policies refuse or would refuse, and propose policies
@@ -56,10 +54,8 @@ pub(crate) struct AclReportArgs {
 /// The reason why a member's report is missing.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("its client address is not known; pass it with --member")]
-    NoAddress,
     #[error(transparent)]
-    Down(ProbeFailure),
+    Unavailable(#[from] MemberUnavailable),
     #[error("only a super user may read the report; authenticate as one, for example with --keytab")]
     NotSuperUser,
     #[error("it records nothing, because it has no access rules, or runs ZooKeeper or an earlier release")]
@@ -89,14 +85,9 @@ pub(crate) fn run(args: &AclReportArgs, property: &[String]) -> Result<bool, Com
     let options =
         SurveyOptions { addresses: args.member.iter().cloned().collect(), timeout, confirms_members: false };
     let found = survey::run(&connection, &options).map_err(|error| CommandError::Usage(error.to_string()))?;
-    let mut answers = BTreeMap::new();
-    for id in found.ensemble.members.keys().chain(found.probes.keys()) {
-        answers.entry(*id).or_insert_with(|| fetch(&connection, found.probes.get(id), timeout));
-    }
+    let answers = found.ids().into_iter().map(|id| (id, fetch(&found, id))).collect();
     let mut all = EnsembleViolations::merge(answers);
-    if let MemberSource::Unconfirmed(why) = &found.source {
-        all.problems.push(format!("the member list in zoo.cfg could not be confirmed: {why}"));
-    }
+    all.problems.extend(found.membership_problem());
     let mut out = output::stdout();
     if args.json {
         serde_json::to_writer_pretty(&mut out, &all).map_err(io::Error::from)?;
@@ -113,18 +104,8 @@ pub(crate) fn run(args: &AclReportArgs, property: &[String]) -> Result<bool, Com
     Ok(all.problems.is_empty())
 }
 
-fn fetch(
-    connection: &ConnectionConfig,
-    probe: Option<&ProbeResult>,
-    timeout: Duration,
-) -> Result<AccessReport, FetchError> {
-    let probe = probe.ok_or(FetchError::NoAddress)?;
-    if let Some(trouble) = &probe.trouble {
-        return Err(FetchError::Down(trouble.clone()));
-    }
-    let mut config = connection.client_config(&probe.server)?;
-    config.max_buffer = OUTGOING_HARD;
-    let session = connection.open_with(config, timeout)?;
+fn fetch(found: &MemberSurvey<'_>, id: u64) -> Result<AccessReport, FetchError> {
+    let session = found.open(id)?;
     let answer = session.wait(session.client().get(REPORT_PATH, false));
     session.close();
     match answer {

@@ -15,6 +15,7 @@
 mod addresses;
 mod credentials;
 pub(crate) mod probe;
+pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 mod tls;

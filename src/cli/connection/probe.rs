@@ -174,7 +174,7 @@ fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResul
 /// # Errors
 ///
 /// Returns a message that says why the znode could not be read or parsed.
-pub(crate) fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
+pub(super) fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
     let read = || -> Result<Vec<u8>, ClientError> {
         let session = connection.open(servers)?;
         let answer = session.wait(session.client().config(false));

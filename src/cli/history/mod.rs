@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
 use crate::cli::prune::parse_age_ms;
 use crate::cli::restore::point::parse_time;
-use crate::cli::status::survey::SurveyOptions;
 use crate::cli::status::{default_config, parse_member};
 use crate::client::HostPort;
 use crate::history::query::{LogQuery, Subject};

@@ -1,14 +1,12 @@
 //! Collects a timeline from the members of an ensemble, or from a data directory.
 
-use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::cli::connection::ConnectionConfig;
-use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
+use crate::cli::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
-use crate::cli::status::survey::{self, MemberSource, SurveyOptions};
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::history::journal;
@@ -16,7 +14,7 @@ use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQu
 use crate::history::search::search;
 use crate::history::session::SessionRecords;
 use crate::history::timeline::Timeline;
-use crate::limits::{OUTGOING_HARD, TIMELINE_REQUEST_SESSIONS};
+use crate::limits::TIMELINE_REQUEST_SESSIONS;
 use crate::storage::Dirs;
 use crate::types::Stat;
 
@@ -25,10 +23,8 @@ const POLL: Duration = Duration::from_millis(50);
 /// The reason why a member contributes nothing.
 #[derive(Debug, thiserror::Error)]
 enum MemberError {
-    #[error("its client address is not known; pass it with --member")]
-    NoAddress,
     #[error(transparent)]
-    Down(ProbeFailure),
+    Unavailable(#[from] MemberUnavailable),
     #[error("you must be a super user or have the operate role; authenticate, for example with --keytab")]
     NotPermitted,
     #[error("it runs ZooKeeper or another release of Oxkeeper; use --data-dir on its host")]
@@ -64,17 +60,11 @@ pub(super) fn from_ensemble(
     query: &LogQuery,
 ) -> Result<Timeline, CommandError> {
     let found = survey::run(connection, options).map_err(|error| CommandError::Usage(error.to_string()))?;
-    let mut problems = Vec::new();
-    if let MemberSource::Unconfirmed(why) = &found.source {
-        problems.push(format!("the member list in zoo.cfg could not be confirmed: {why}"));
-    }
-    let ids: BTreeSet<u64> = found.ensemble.members.keys().chain(found.probes.keys()).copied().collect();
-    let mut members: Vec<Member<'_>> = ids
-        .into_iter()
-        .map(|id| Member { id, probe: found.probes.get(&id), connection, timeout: options.timeout })
-        .collect();
+    let mut problems: Vec<String> = found.membership_problem().into_iter().collect();
+    let mut members: Vec<Member<'_>> =
+        found.ids().into_iter().map(|id| Member { id, survey: &found, timeout: options.timeout }).collect();
     // The leader's log is preferred, because the others may lag.
-    members.sort_by_key(|member| member.probe.is_none_or(|probe| probe.mode() != "leader"));
+    members.sort_by_key(|member| found.probes.get(&member.id).is_none_or(|probe| probe.mode() != "leader"));
     let log = match best_log(&members, query) {
         Ok(log) => log,
         Err(failures) => return from_local_member(connection, query, [problems, failures].concat()),
@@ -121,8 +111,7 @@ fn from_local_member(
 
 struct Member<'a> {
     id: u64,
-    probe: Option<&'a ProbeResult>,
-    connection: &'a ConnectionConfig,
+    survey: &'a MemberSurvey<'a>,
     timeout: Duration,
 }
 
@@ -151,13 +140,7 @@ impl Member<'_> {
     }
 
     fn ask(&self, request: &HistoryRequest) -> Result<HistoryReply, MemberError> {
-        let probe = self.probe.ok_or(MemberError::NoAddress)?;
-        if let Some(trouble) = &probe.trouble {
-            return Err(MemberError::Down(trouble.clone()));
-        }
-        let mut config = self.connection.client_config(&probe.server)?;
-        config.max_buffer = OUTGOING_HARD;
-        let session = self.connection.open_with(config, self.timeout)?;
+        let session = self.survey.open(self.id)?;
         let reply = self.poll(&session, &request.to_path());
         session.close();
         reply

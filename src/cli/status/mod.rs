@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::connection::survey::{SurveyError, SurveyOptions};
 use super::connection::{ConnectionArgs, HEADING};
 use super::output;
 use crate::client::{ConnectString, HostPort};
@@ -24,7 +25,6 @@ use crate::config::EXIT_BAD_CONFIG;
 use member::OutputStyle;
 pub(super) use member::default_config;
 use report::EnsembleHealth;
-use survey::{SurveyError, SurveyOptions};
 
 const TIMEOUT_SECONDS: u64 = 5;
 

@@ -11,8 +11,9 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::survey::{CATCH_UP, EnsembleSurvey, MemberSource, SiteMembers, lag};
+use super::survey::{CATCH_UP, EnsembleSurvey, SiteMembers, lag};
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
+use crate::cli::connection::survey::MemberSource;
 use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;

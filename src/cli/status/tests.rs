@@ -2,9 +2,10 @@
 
 use super::problems;
 use super::report::{EnsembleHealth, SiteRole};
-use super::survey::{EnsembleSurvey, MemberSource, SiteMembers};
+use super::survey::{EnsembleSurvey, SiteMembers};
 use super::table;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, parse_members};
+use crate::cli::connection::survey::MemberSource;
 use crate::client::parse_pairs;
 
 const LEADER_ZXID: &str = "0x200000009";

@@ -19,9 +19,10 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use crate::cli::connection::probe::{ProbeResult, Prober, read_members};
-use crate::cli::connection::{ConnectionArgs, ConnectionConfig, join};
-use crate::client::{ClientError, ConnectString, HostPort};
+use crate::cli::connection::probe::ProbeResult;
+use crate::cli::connection::survey::{self, ServerSurvey};
+use crate::cli::connection::{ConnectionArgs, ConnectionConfig};
+use crate::client::ClientError;
 use crate::config::settings::Settings;
 use plan::MembershipPlan;
 
@@ -126,24 +127,7 @@ fn compare(
             "this configuration has errors, so the addresses of its members are unknown".to_owned(),
         ));
     }
-    let addresses = ConnectString::parse(&connection.connect_string())?.servers;
-    let servers = Prober::new(connection.connector(connection.transport(&addresses))?, PROBE_TIMEOUT)
-        .details(&addresses);
-    let serving: Vec<HostPort> = addresses
-        .into_iter()
-        .zip(&servers)
-        .filter(|(_, probe)| probe.trouble.is_none())
-        .map(|(address, _)| address)
-        .collect();
-    let members = if serving.is_empty() {
-        Err("no server is serving requests".to_owned())
-    } else {
-        read_members(connection, &join(&serving))
-    };
-    // Reading the znode needs a session, which may be refused. In that case, fall back to the member list in
-    // a reply to `conf`.
-    let members =
-        members.or_else(|why| servers.iter().find_map(ProbeResult::membership).map(Some).ok_or(why));
+    let ServerSurvey { probes: servers, members } = survey::query_servers(connection, PROBE_TIMEOUT)?;
     let lines = judge::evaluate(settings, &servers, &members, plan);
     Ok(EnsembleComparison { servers, lines })
 }
