@@ -105,6 +105,11 @@ impl ConnectionArgs {
         self.tls.requested() == Some(true)
     }
 
+    /// Returns whether `--no-tls` was given.
+    pub(crate) fn disables_tls(&self) -> bool {
+        self.tls.requested() == Some(false)
+    }
+
     /// Like [`ConnectionArgs::resolve`], but for a command that has already loaded the configuration and
     /// selected `krb5.conf`.
     pub(crate) fn with_settings(
@@ -193,9 +198,13 @@ impl ConnectionConfig {
         if let Some(server) = &self.server {
             return server.clone();
         }
-        let transport = self.transport(&[]);
-        let configured = self.settings.as_ref().map(|settings| addresses::all_addresses(settings, transport));
-        match configured.filter(|servers| !servers.is_empty()) {
+        let configured = |transport| {
+            let servers = addresses::all_addresses(self.settings.as_ref()?, transport);
+            (!servers.is_empty()).then_some(servers)
+        };
+        // If no port has the requested transport, the connection should fail at the configured servers. The
+        // default port may belong to another ensemble.
+        match [self.transport(&[]), Transport::Tls, Transport::Plain].into_iter().find_map(configured) {
             Some(servers) => join(&servers),
             None => format!("localhost:{DEFAULT_PORT}"),
         }

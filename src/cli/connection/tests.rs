@@ -44,6 +44,14 @@ fn the_configuration_names_the_members_and_the_transport() {
 }
 
 #[test]
+fn a_transport_without_a_port_does_not_select_the_default_server() {
+    for (option, plain, secure) in [("--no-tls", None, Some(2300)), ("--tls", Some(2300), None)] {
+        let connection = connection(&[option], &settings(THREE, plain, secure));
+        assert_eq!(connection.connect_string(), "zk2:2300,zk1:2300,zk3:2300");
+    }
+}
+
+#[test]
 fn ports_of_members_that_share_a_host_are_not_guessed() {
     let members = "server.1=h:1:2;2191\nserver.2=h:3:4\nserver.3=h:5:6";
     let settings = settings(members, Some(2182), Some(2282));

@@ -44,7 +44,7 @@ pub(crate) fn run(
 ) -> i32 {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
-            let Some((target, keys)) = print_config_lookup(config, style) else { return 1 };
+            let Some((target, keys)) = print_config_lookup(config, style, args) else { return 1 };
             query_configured_server(&target, config, &keys, args, properties, timeout)
         }
         None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
@@ -73,6 +73,7 @@ pub(crate) fn run(
 fn print_config_lookup(
     config: &Path,
     style: OutputStyle,
+    args: &ConnectionArgs,
 ) -> Option<(MemberEndpoint, BTreeMap<String, String>)> {
     match std::env::var("JMXDISABLE") {
         _ if style == OutputStyle::Brief => {}
@@ -86,7 +87,8 @@ fn print_config_lookup(
     if style == OutputStyle::Script || target.is_none() {
         progress.iter().for_each(|line| println!("{line}"));
     }
-    let target = target?;
+    let mut target = target?;
+    target.tls &= !args.disables_tls();
     println!(
         "Client port found: {}. Client address: {}. Client SSL: {}.",
         target.port, target.address, target.tls

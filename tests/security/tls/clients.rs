@@ -128,10 +128,14 @@ fn shell_and_status_connect_over_tls() {
         text.lines().filter(|l| !l.starts_with("clientPort")).map(|l| format!("{l}\n")).collect();
     let only = pki.write("only-secure.cfg", &only);
     let mut asks = ox::command(&["status"]);
-    asks.arg(only);
+    asks.arg(&only);
     let (status, output) = process::run(asks, None, LIMIT).expect("status ends");
     assert!(status.success() && output.contains("Mode: standalone"), "{output}\n{}", server.log());
     assert!(output.contains("Client SSL: true"), "{output}");
+    let mut plain = ox::command(&["status", "--no-tls", "--timeout", "1"]);
+    plain.arg(&only);
+    let (status, output) = process::run(plain, None, LIMIT).expect("status ends");
+    assert!(status.code() == Some(1) && output.contains("Client SSL: false"), "{output}");
     if let Err(why) = java::classpath(Kind::Java396) {
         skip::not_run("TLS: Java beside the shell", &why);
     }
