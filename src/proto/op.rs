@@ -143,6 +143,12 @@ impl OpCode {
         )
     }
 
+    /// Returns whether the request asks to create, change or delete znodes.
+    pub(crate) fn is_write(self) -> bool {
+        use OpCode::*;
+        self.is_ordered() && !matches!(self, Check | Sync | CreateSession | CloseSession)
+    }
+
     /// Returns the short name that `cons` and the audit log print (`Request.op2String`).
     pub fn name(self) -> &'static str {
         use OpCode::*;

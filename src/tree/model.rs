@@ -155,7 +155,7 @@ impl Model {
                 (Code::Ok, None)
             }
             Txn::Error { err } => (Code::from_number(*err).unwrap(), None),
-            _ => (Code::Ok, None),
+            Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Multi(_) => (Code::Ok, None),
         };
         ModelResult(code, stat, vec![])
     }

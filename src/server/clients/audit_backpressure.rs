@@ -55,7 +55,7 @@ impl AuditBackpressure {
     pub(super) fn pause_if_needed(self: &Arc<Self>, conn: &Arc<Conn>, body: &[u8], now: Instant) -> bool {
         let must_wait = match self.trail.backlog() {
             AuditBacklog::Normal => false,
-            AuditBacklog::Full => request::operation(body).is_some_and(is_write),
+            AuditBacklog::Full => request::operation(body).is_some_and(OpCode::is_write),
             AuditBacklog::Overfull => {
                 !matches!(request::operation(body), Some(OpCode::Ping | OpCode::CloseSession))
             }
@@ -92,24 +92,4 @@ impl AuditBackpressure {
         let paused = self.paused.lock().take();
         paused.iter().flat_map(HashMap::values).for_each(|entry| entry.conn.wake());
     }
-}
-
-fn is_write(op: OpCode) -> bool {
-    use OpCode::{
-        Create, Create2, CreateContainer, CreateTtl, Delete, DeleteContainer, Multi, Reconfig, SetAcl,
-        SetData,
-    };
-    matches!(
-        op,
-        Create
-            | Create2
-            | CreateContainer
-            | CreateTtl
-            | Delete
-            | DeleteContainer
-            | Multi
-            | Reconfig
-            | SetAcl
-            | SetData
-    )
 }
