@@ -10,13 +10,11 @@
 //!   transaction cannot overtake the reply.
 //! * A read that fails sets no watch, except for `exists` on a missing znode.
 
-mod access_report;
 pub(crate) mod ask;
-mod history;
 mod large_data;
 pub(crate) mod listing;
-mod load_report;
 pub(crate) mod long_answer;
+mod reports;
 pub(crate) mod set_watches;
 
 use crate::auth::masked;
@@ -230,13 +228,13 @@ fn get_data<'s>(
     out: &mut Vec<u8>,
 ) -> Result<Option<NodeView<'s>>, Code> {
     if path.starts_with(HISTORY_PREFIX) {
-        return history::write(shared, ask.conn, path, out).map(|()| None);
+        return reports::write_history(shared, ask.conn, path, out).map(|()| None);
     }
     if path == LOAD_REPORT_PATH {
-        return load_report::write(shared, ask.conn, out).map(|()| None);
+        return reports::write_load_report(shared, ask.conn, out).map(|()| None);
     }
-    if path == REPORT_PATH && access_report::is_offered(shared) {
-        return access_report::write(shared, ask, out).map(|()| None);
+    if path == REPORT_PATH && reports::offers_access_report(shared) {
+        return reports::write_access_report(shared, ask, out).map(|()| None);
     }
     let node = readable_node(shared, store, ask, path)?;
     if watched {
