@@ -1,5 +1,7 @@
 //! The entry point of the `oxkeeper` binary. All functionality is in the library.
 
+// jemalloc's background thread returns freed pages to the operating system within seconds. glibc's allocator
+// would keep most of them.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
