@@ -263,9 +263,9 @@ mod tests {
 
     #[test]
     fn the_manual_names_codes_that_exist() {
-        let manual = include_str!("../../../docs/doctor.md");
-        let rows: Vec<&str> =
-            manual.lines().filter(|line| line.starts_with("| ") && line.contains('`')).collect();
+        let manual = include_str!("../../../docs/troubleshooting.md");
+        let table = manual.lines().skip_while(|line| !line.starts_with("| Message or symptom |"));
+        let rows: Vec<&str> = table.skip(2).take_while(|line| line.starts_with('|')).collect();
         assert_eq!(rows.len(), 24);
         for row in rows {
             let column = row.split('|').nth(3).unwrap();

@@ -5,7 +5,8 @@
 //! finding must not appear. Every run must finish within ten seconds and report the expected code, a cause,
 //! and a remedy that fits the case.
 //!
-//! The case numbers in these tests are the row numbers of the table of common failures in `docs/doctor.md`.
+//! The case numbers in these tests are the row numbers of the table of Kerberos and ACL messages in
+//! `docs/troubleshooting.md`.
 
 mod aliases;
 mod files;
