@@ -23,15 +23,14 @@ use std::time::Instant;
 use crate::limits::GSS_SLOW_QUEUE;
 
 /// Maximum number of threads that process authentications. Machines with fewer CPUs use one thread per CPU.
-/// One thread handles more than 10,000 authentications per second.
 const GSS_THREADS: usize = 4;
 
 /// Maximum number of SASL tokens waiting for an authentication thread. Further ones are refused with
 /// `SASL_BUSY`. This bounds the memory that a burst of authentications can take.
 const GSS_QUEUE: usize = 1024;
 
-/// The nice value of the authentication threads. An authentication takes a large fraction of a millisecond of
-/// CPU time, while a normal request takes a few microseconds, so normal requests get priority.
+/// The nice value of the authentication threads. An authentication takes far more CPU time than a normal
+/// request, so normal requests get priority.
 const LOGIN_NICENESS: i32 = 5;
 
 /// The nice value of the thread that serves the slow queue. It is high enough that the thread mostly uses CPU

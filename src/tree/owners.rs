@@ -21,6 +21,8 @@ pub(super) struct Owners {
 impl Owners {
     pub(super) fn add(&mut self, id: u32, owner: Owner) {
         match owner {
+            // The root cannot be deleted, even if a damaged snapshot has given it an owner.
+            _ if id == ROOT => {}
             Owner::Persistent => {}
             Owner::Session(session) => {
                 if self.ephemerals.entry(session).or_default().insert(id) {
@@ -60,10 +62,9 @@ impl Owners {
         self.ephemerals.get(&session).into_iter().flatten().copied()
     }
 
-    /// Returns the session's ephemeral with the lowest ID. The root cannot be deleted, so it is skipped even if
-    /// a damaged snapshot has given it an owner.
+    /// Returns the session's ephemeral with the lowest ID.
     pub(super) fn first_of(&self, session: i64) -> Option<u32> {
-        self.ephemerals.get(&session)?.iter().copied().find(|id| *id != ROOT)
+        self.ephemerals.get(&session)?.first().copied()
     }
 
     /// Returns the (session ID, node ID) pairs of all ephemerals in ascending order, starting at the given
@@ -92,5 +93,18 @@ impl Owners {
 
     pub(super) fn ttls_from(&self, id: u32) -> impl Iterator<Item = u32> + '_ {
         self.ttls.range(id..).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_root_never_belongs_to_a_session() {
+        let mut owners = Owners::default();
+        owners.add(ROOT, Owner::Session(7));
+        owners.add(ROOT + 1, Owner::Session(7));
+        assert_eq!(owners.of_session(7).collect::<Vec<_>>(), [ROOT + 1]);
     }
 }
