@@ -33,6 +33,25 @@ pub fn generate(algorithm: DigestAlgorithm, user_password: &str) -> String {
     format!("{user}:{}", hash(user_password))
 }
 
+/// Returns whether `id` may come from credentials without a colon. Their whole text, which may be a password,
+/// takes the place of the user name.
+pub(crate) fn may_reveal_password(id: &str) -> bool {
+    use DigestAlgorithm as A;
+    /// Longer names are not hashed, which bounds the cost of listing clients.
+    const CHECKED_NAME_BYTES: usize = 1024;
+    let Some((name, hash)) = id.split_once(':') else { return false };
+    let candidates: &[A] = match hash.len() {
+        24 => &[A::Md2, A::Md5],
+        28 => &[A::Sha1],
+        40 => &[A::Sha224, A::Sha512_224, A::Sha3_224],
+        44 => &[A::Sha256, A::Sha512_256, A::Sha3_256, A::Shake128],
+        64 => &[A::Sha384, A::Sha3_384],
+        88 => &[A::Sha512, A::Sha3_512, A::Shake256],
+        _ => return false,
+    };
+    name.len() > CHECKED_NAME_BYTES || candidates.iter().any(|algorithm| generate(*algorithm, name) == id)
+}
+
 fn encoded<D: Digest>(text: &str) -> String {
     STANDARD.encode(D::digest(text))
 }
@@ -77,6 +96,16 @@ mod tests {
         ] {
             let algorithm = DigestAlgorithm::from_name(name).unwrap();
             assert_eq!(generate(algorithm, "super:test"), format!("super:{hash}"));
+        }
+    }
+
+    #[test]
+    fn credentials_without_a_colon_are_recognized_with_every_algorithm() {
+        for name in DigestAlgorithm::standard_names().split(", ") {
+            let algorithm = DigestAlgorithm::from_name(name).unwrap();
+            for (credentials, is_bare) in [("secret", true), ("bob:secret", false), ("bob:", false)] {
+                assert_eq!(may_reveal_password(&generate(algorithm, credentials)), is_bare, "{name}");
+            }
         }
     }
 

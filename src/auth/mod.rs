@@ -25,6 +25,7 @@ mod x509;
 
 pub use acl::{AclCaller, all_of, any_of, fix_up};
 pub(crate) use acl::{AclChecks, CheckOutcome, is_super, masked};
+pub(crate) use digest::may_reveal_password;
 pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;

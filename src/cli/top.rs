@@ -137,6 +137,10 @@ pub(crate) fn run(args: &TopArgs) -> i32 {
 }
 
 fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
+    if args.connection.has_chroot() {
+        let why = "the report covers the whole tree; remove the chroot from --server";
+        return Err(CommandError::Usage(why.to_owned()));
+    }
     let config = args.config.clone().or_else(|| args.connection.server.is_none().then(default_config));
     let connection = args.connection.resolve(config.as_deref(), &args.property)?;
     let timeout = Duration::from_secs(args.timeout);

@@ -55,7 +55,7 @@ impl DigestAlgorithm {
     }
 
     /// Returns the standard names of all algorithms, separated by commas.
-    pub(super) fn standard_names() -> String {
+    pub(crate) fn standard_names() -> String {
         NAMES.map(|(_, _, names)| names[0]).join(", ")
     }
 }

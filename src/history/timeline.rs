@@ -8,6 +8,7 @@ use crate::types::java::rfc3339;
 use crate::types::{SessionEnd, SessionId, Zxid};
 
 const UNCERTAIN: &str = "client uncertain";
+const NO_END: &str = "still open, unless the record of its end is missing";
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct ClientColumns {
@@ -150,7 +151,7 @@ fn event_row(event: &LogEvent, records: &SessionRecords) -> EventRow {
 
 fn session_row(id: i64, record: Option<&SessionRecord>) -> SessionRow {
     let reason = record.and_then(SessionRecord::end_reason);
-    let mut facts = vec![reason.map_or_else(|| "no end is recorded".to_owned(), |reason| reason.to_string())];
+    let mut facts = vec![reason.map_or_else(|| NO_END.to_owned(), |reason| reason.to_string())];
     if reason != Some(EndReason::Closed) {
         facts.extend(record.into_iter().flat_map(SessionRecord::evidence));
     }

@@ -79,6 +79,10 @@ struct EnsembleViolations {
 
 /// Prints the report. Returns `true` if it is complete.
 pub(crate) fn run(args: &AclReportArgs, property: &[String]) -> Result<bool, CommandError> {
+    if args.connection.has_chroot() {
+        let why = "the report covers the whole tree; remove the chroot from --server";
+        return Err(CommandError::Usage(why.to_owned()));
+    }
     let config = args.config.clone().or_else(|| args.connection.server.is_none().then(default_config));
     let connection = args.connection.resolve(config.as_deref(), property)?;
     let timeout = Duration::from_secs(args.timeout);

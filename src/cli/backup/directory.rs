@@ -49,11 +49,12 @@ impl<'a> PendingBackup<'a> {
     pub(super) fn copy(self, backup: &mut Backup) -> Result<Outcome, CommandError> {
         let Self { root, mut manifest, plan } = self;
         let notices = plan.notices.clone();
+        let omits_records = plan.omits_records;
         let snapshots = plan.snapshots.iter().map(|(s, _)| s.zxid.0).collect();
         let Manifest { made, source, .. } = backup.empty_manifest();
         let progress = &mut Progress::on_terminal();
         folder::add(&backup.disk, root, &mut manifest, (made, source), plan, &mut backup.pace, progress)?;
-        Ok(Outcome { manifest, notices, snapshots })
+        Ok(Outcome { manifest, notices, omits_records, snapshots })
     }
 }
 

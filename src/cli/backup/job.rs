@@ -50,16 +50,19 @@ impl Backup {
     }
 }
 
-/// The result of a successful run.
+/// The result of a run that has written its archive.
 pub(super) struct Outcome {
     pub manifest: Manifest,
     pub notices: Vec<String>,
+    /// Whether valid transactions were left out because they follow an invalid record.
+    pub omits_records: bool,
     /// The snapshots that this run has copied.
     pub snapshots: Vec<Zxid>,
 }
 
 impl Outcome {
-    pub(super) fn print(&self, start: &BackupStart, out: &mut dyn Write) -> Result<(), CommandError> {
+    /// Prints the summary, and fails if the archive lacks transactions.
+    pub(super) fn report(&self, start: &BackupStart, out: &mut dyn Write) -> Result<(), CommandError> {
         for notice in &self.notices {
             eprintln!("note: {notice}");
         }
@@ -69,6 +72,11 @@ impl Outcome {
         start.report_age(&self.manifest, out)?;
         let from = self.manifest.snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
         writeln!(out, "the backup covers zxids {from} to {}", self.manifest.last())?;
+        if self.omits_records {
+            let why = "the backup was kept, but it lacks the last transactions, because the newest log may be \
+                       damaged; back up another member, and check this one with oxkeeper fsck";
+            return Err(CommandError::Refused(why.to_owned()));
+        }
         Ok(())
     }
 }

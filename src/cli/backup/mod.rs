@@ -177,13 +177,14 @@ fn backup_to_stdout(backup: &mut Backup) -> Result<(), CommandError> {
     }
     let plan = backup.plan_full()?;
     let notices = plan.notices.clone();
+    let omits_records = plan.omits_records;
     let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
     let mut out = io::BufWriter::new(destination.stdout());
     let progress = &mut Progress::on_terminal();
     let manifest = tar::write(backup.empty_manifest(), plan, seconds, &mut backup.pace, progress, &mut out)?;
     let snapshots = manifest.snapshots.iter().map(|s| s.zxid.0).collect();
     // Standard output carries the archive, so the summary goes to standard error.
-    Outcome { manifest, notices, snapshots }.print(&backup.start, &mut output::stderr())
+    Outcome { manifest, notices, omits_records, snapshots }.report(&backup.start, &mut output::stderr())
 }
 
 fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandError> {
@@ -192,7 +193,7 @@ fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandEr
     let oldest = pending.manifest().snapshots.first().map(|s| s.zxid.0);
     let outcome = pending.copy(backup)?;
     directory::mark_complete(root)?;
-    outcome.print(&backup.start, &mut output::stdout())?;
+    outcome.report(&backup.start, &mut output::stdout())?;
     if let Some(oldest) = oldest.filter(|_| backup.all)
         && find_valid(&backup.disk, &backup.dirs.snap(), usize::MAX)?.iter().any(|s| s.zxid < oldest)
     {

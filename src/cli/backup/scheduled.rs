@@ -135,7 +135,7 @@ pub(super) fn run(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Resul
     }
     let _name = backup.disk.sync_dir(root).map_err(|e| CommandError::io("cannot sync", root, &e))?;
     println!("backed up to {}", archive.path.display());
-    outcome.print(&backup.start, &mut output::stdout())?;
+    outcome.report(&backup.start, &mut output::stdout())?;
     if is_deleting && backup.start.is_current(&outcome.manifest) {
         for old in expired(list()?, days).iter().filter(|old| **old != archive) {
             println!("deleting {}", old.path.display());

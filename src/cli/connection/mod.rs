@@ -80,6 +80,11 @@ pub(crate) struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
+    /// Returns whether `--server` ends with a chroot other than `/`.
+    pub(crate) fn has_chroot(&self) -> bool {
+        self.server.as_ref().is_some_and(|servers| servers.trim_end_matches('/').contains('/'))
+    }
+
     /// Combines these options with `properties` (each `NAME=VALUE`) and the `zoo.cfg` at `config`.
     ///
     /// This must be called before the process starts any thread; see [`ConnectionConfig::load`].

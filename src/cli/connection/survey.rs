@@ -22,6 +22,13 @@ pub(crate) struct SurveyOptions {
     pub confirms_members: bool,
 }
 
+impl SurveyOptions {
+    fn check_ids(&self, is_member: impl Fn(u64) -> bool) -> Result<(), SurveyError> {
+        let unknown = self.addresses.keys().find(|id| !is_member(**id));
+        unknown.map_or(Ok(()), |id| Err(SurveyError::UnknownMember(*id)))
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SurveyError {
     #[error(transparent)]
@@ -126,14 +133,14 @@ pub(crate) fn run<'a>(
     surveyor.query(first);
 
     if let Some(address) = surveyor.standalone() {
+        let own_id = surveyor.answer(address).and_then(ProbeResult::server_id);
+        request.check_ids(|id| id == 0 || Some(id) == own_id || configured.members.contains_key(&id))?;
         let addresses = BTreeMap::from([(0, address.clone())]);
         return Ok(surveyor.finish(Ensemble::default(), MemberSource::Config, addresses));
     }
     let failed_session = request.confirms_members.then(|| surveyor.cause_write().err()).flatten();
     let (ensemble, source) = surveyor.members(configured, failed_session.clone())?;
-    if let Some(id) = request.addresses.keys().copied().find(|id| !ensemble.members.contains_key(id)) {
-        return Err(SurveyError::UnknownMember(id));
-    }
+    request.check_ids(|id| ensemble.members.contains_key(&id))?;
     let addresses = surveyor.addresses(&ensemble);
     ensure_distinct(&addresses)?;
     surveyor.query(addresses.values().cloned());

@@ -107,8 +107,7 @@ impl HistoryArgs {
         if self.since.is_some_and(|since| since > clock::wall_ms()) {
             return Err(CommandError::Usage("--since is in the future; check its time zone".to_owned()));
         }
-        if self.connection.server.as_ref().is_some_and(|servers| servers.trim_end_matches('/').contains('/'))
-        {
+        if self.connection.has_chroot() {
             let why = "the log contains full paths; move the chroot from --server to the start of the path";
             return Err(CommandError::Usage(why.to_owned()));
         }

@@ -92,7 +92,7 @@ pub(crate) struct SetupArgs {
     key_type: Option<KeyType>,
     /// The number of days for which the hosts' new certificates are valid [default: 825]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=3650), help_heading = CERTIFICATES)]
-    days: Option<u16>,
+    pub(super) days: Option<u16>,
     /// Accept a certificate that fails verification, with a warning
     #[arg(long, help_heading = CERTIFICATES)]
     pub(super) force: bool,

@@ -32,7 +32,7 @@ use directory::{Directory, File};
 use error::SetupError;
 use generated::Checksums;
 pub(crate) use layout::check_config_link;
-use plan::{Member, SetupPlan};
+use plan::{Issuer, Member, SetupPlan};
 use report::Warnings;
 
 /// Runs `oxkeeper setup` and returns the exit code.
@@ -83,6 +83,10 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
         directory.put(File::public(member.folder().join("myid"), format!("{}\n", member.id)));
     }
     trust::update(&mut directory, args, &mut plan, &members, warnings)?;
+    if args.days.is_some() && plan.issuer == Issuer::Site {
+        warnings
+            .push("--days does not affect signing requests; ask your authority for that lifetime".to_owned());
+    }
     certificates::update(&mut directory, args, &plan, &members, warnings)?;
     session_secret::update(&mut directory, saved.as_ref(), &plan, &members)?;
     site_settings::create(&mut directory)?;

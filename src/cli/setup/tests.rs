@@ -483,3 +483,14 @@ fn renewal_takes_the_expiry_of_authorities_into_account() {
         setup(out, words).unwrap();
     }
 }
+
+#[test]
+fn a_lifetime_for_signing_requests_causes_a_warning() {
+    for (option, warns) in [("--csr", true), ("", false)] {
+        let out = tempfile::tempdir().unwrap();
+        for words in [format!("{option} --days 500 {THREE}"), "--renew --days 500".to_owned()] {
+            let report = setup(out.path(), &words).unwrap();
+            assert_eq!(report.contains("warning: --days"), warns, "{report}");
+        }
+    }
+}

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tracing::{debug, info};
 
 use crate::admin::console::report::{EndedSession, LastHeard, truncate_name};
+use crate::auth::may_reveal_password;
 use crate::os::clock;
 use crate::replica::{Conn, SessionEnded};
 use crate::server::runtime::dispose::dispose;
@@ -180,6 +181,9 @@ pub(crate) fn identity_of(conn: &Conn) -> Option<String> {
 
 fn first_name(identities: &[Id]) -> Option<String> {
     let named = identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super"))?;
+    if named.scheme == "digest" && may_reveal_password(&named.id) {
+        return Some("digest:***".to_owned());
+    }
     // `Display` omits the password hash of a digest identity.
     Some(truncate_name(&named.to_string()))
 }

@@ -225,3 +225,17 @@ fn a_change_that_the_leader_has_purged_is_found_on_a_follower() {
         history(&["/lock", "--server", &server, "--member", &members.join(","), "--auth-file", &auth]);
     assert!(events(&timeline).contains(&"created ephemeral"), "{timeline}");
 }
+
+#[test]
+fn a_live_session_is_shown_without_its_bare_password() {
+    let spec = Spec::new().cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")));
+    let server = ox::start(&spec).expect("Oxkeeper");
+    let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
+    wire.add_auth("digest", b"hushed").expect("authenticated");
+    assert_eq!(wire.create("/lock", b"", 1).expect("a reply"), 0);
+    let is_masked = |text: &str| text.contains("digest:***") && !text.contains("hushed");
+    let live = online("/lock", &server.address(), "ops:pw").1.to_string();
+    assert!(is_masked(&live) && live.contains("still open"), "{live}");
+    wire.close().expect("closed");
+    eventually("the journal is written", || is_masked(&offline("/lock", server.data_dir()).1.to_string()));
+}

@@ -205,3 +205,14 @@ fn check_does_not_print_a_password_that_a_backslash_joined_to_another_value() {
         assert_eq!(output.status.code(), Some(status), "{printed}");
     }
 }
+
+#[test]
+fn a_path_that_is_named_after_a_secret_is_accepted() {
+    let dir = Dir::new("named");
+    let home = dir.path().display();
+    for name in ["ssl.keyStore.password", "ssl.keyStore.password.d", "\\\n  ssl.keyStore.password  "] {
+        let config = dir.write("zoo.cfg", &format!("clientPort={}\ndataDir={home}/{name}\n", ports::free()));
+        let output = ox::command(&["check", "--current-user"]).arg(config).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}

@@ -89,3 +89,19 @@ fn only_a_role_shows_the_load_and_names_are_escaped() {
     let (status, output) = top(&server, "digest:ops:wrong", &[]);
     assert!(status == Some(1) && output.contains("admin role") && !output.contains("/private"), "{output}");
 }
+
+#[test]
+fn reports_refuse_an_unknown_member_and_a_chroot() {
+    let server = start();
+    let address = server.address();
+    for command in ["top", "history /", "acl report"] {
+        for (rest, why) in
+            [(format!(" --member 9={address}"), "no member with ID 9"), ("/app".to_owned(), "chroot")]
+        {
+            let line = format!("{command} --server {address}{rest}");
+            let output = ox::command(&line.split(' ').collect::<Vec<_>>()).output().unwrap();
+            assert_eq!(output.status.code(), Some(2), "{line}: {output:?}");
+            assert!(String::from_utf8_lossy(&output.stderr).contains(why), "{line}: {output:?}");
+        }
+    }
+}

@@ -333,3 +333,30 @@ fn check_diff_command(home: &Dir, at: &str, zk: &Blocking, backup: &Path) {
     let (code, said) = diff(path_str(backup), "127.0.0.1:1", &[]);
     assert!(code == 2 && said.contains("127.0.0.1:1"), "{said}");
 }
+
+#[test]
+fn a_backup_that_stops_at_damage_is_kept_but_fails() {
+    let home = Dir::new("partial");
+    let data = home.path().join("data");
+    let mut server = ox::start(&spec(&data)).unwrap();
+    let (zk, _events) = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap();
+    for path in ["/before", "/damaged", "/after"] {
+        zk.wait(zk.client().create(path, None, &[Acl::open()], CreateMode::Persistent)).unwrap();
+    }
+    zk.close();
+    server.kill();
+    let log = data.join("version-2/log.1");
+    let mut bytes = fs::read(&log).unwrap();
+    let at = bytes.windows(8).position(|window| window == b"/damaged").unwrap();
+    bytes[at + 1] ^= 1;
+    fs::write(log, bytes).unwrap();
+    let plain = home.path().join("plain");
+    let daily = home.path().join("daily");
+    for to in [vec![path_str(&plain)], vec!["-"], vec![path_str(&daily), "--keep-days", "1"]] {
+        let output =
+            ox::command(&["backup", "--data-dir", path_str(&data), "--to"]).args(to).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(1) && said.contains("the backup was kept"), "{said}");
+    }
+    run_ok(&["backup", "verify", path_str(&plain)]);
+}
