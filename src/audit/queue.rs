@@ -24,7 +24,7 @@ use parking_lot::{Condvar, Mutex};
 const AUDIT_QUEUE: usize = 4 << 20;
 
 /// Bytes of queued audit records at which reads and authentications wait too, and new sessions are refused.
-/// Writes already wait at [`AUDIT_QUEUE`](super::AUDIT_QUEUE).
+/// Writes already wait at [`AUDIT_QUEUE`].
 const AUDIT_QUEUE_OVERFULL: usize = 8 << 20;
 
 /// Bytes of queued audit records at which the threads that record handshakes block. The rest of the queue is

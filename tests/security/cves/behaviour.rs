@@ -117,7 +117,6 @@ fn no_decision_asks_for_the_name_of_an_address() {
         "tls",
         "kerberos/acceptor.rs",
         "kerberos/server.rs",
-        "kerberos/quorum/drive.rs",
         "kerberos/quorum/judge.rs",
         "kerberos/quorum/members.rs",
         "kerberos/quorum/server.rs",
