@@ -25,6 +25,14 @@ const CHUNK: usize = 8 << 10;
 /// The maximum number of bytes that a leader may read to find a learner's position in its log (I15).
 const LONGEST_SEARCH: u64 = 4 << 20;
 
+/// Moves a failure that began between two counts of disk operations to the next operation. A member tolerates a failed
+/// checkpoint or snapshot of its own, so it need not notice before its next write.
+fn tolerate_failure(fails_at: &mut Option<u64>, before: u64, after: u64) {
+    if let Some(at) = fails_at.as_mut().filter(|at| **at > before) {
+        *at = (*at).max(after + 1);
+    }
+}
+
 impl World {
     /// Queues an operation for the disk thread, and updates the log in the member's record.
     pub(super) fn queue_disk_op(&mut self, who: MemberIndex, op: DiskOp) {
@@ -90,7 +98,6 @@ impl World {
         let mut ops = std::mem::take(&mut p.queue);
         let searches = ops.iter().filter(|op| matches!(op, DiskOp::Find { .. })).count() as u64;
         let before = machine.disk.bytes_read();
-        let ops_before = machine.disk.ops();
         let done = p.worker.handle(&mut ops);
         let read = (machine.disk.bytes_read() - before).checked_div(searches).unwrap_or(0);
         assert!(
@@ -98,7 +105,7 @@ impl World {
             "I15: {} reads {read} bytes to find a learner's position in the log",
             id(who)
         );
-        self.finish_disk_ops(who, ops_before, done);
+        self.finish_disk_ops(who, done);
     }
 
     /// Runs the periodic disk check, unless the disk thread is busy, and schedules the next one.
@@ -111,26 +118,26 @@ impl World {
             return;
         }
         if self.plan.shape.guards_data {
+            let before = machine.disk.ops();
             p.worker.refresh();
+            tolerate_failure(&mut machine.fails_at, before, machine.disk.ops());
         }
-        let ops_before = machine.disk.ops();
         let done = p.worker.check_space();
         if !done.is_empty() {
             if let Some(p) = &mut self.machines[who].process {
                 p.busy = true;
             }
-            self.finish_disk_ops(who, ops_before, done);
+            self.finish_disk_ops(who, done);
         }
     }
 
     /// Records the results of executed disk operations, and schedules their report to the member.
-    fn finish_disk_ops(&mut self, who: MemberIndex, ops_before: u64, done: Vec<DiskDone>) {
+    fn finish_disk_ops(&mut self, who: MemberIndex, done: Vec<DiskDone>) {
         if self.crash_if_due(who) {
             return;
         }
         let machine = &self.machines[who];
-        // A failed snapshot or checkpoint is tolerated, so the member need not notice before its next write.
-        if machine.fails_at.is_some_and(|at| machine.disk.ops() >= at.max(ops_before + 1)) {
+        if machine.fails_at.is_some_and(|at| machine.disk.ops() >= at) {
             self.book.members[who].disk_failed_at.get_or_insert(self.heap.now());
         }
         for d in &done {
@@ -233,9 +240,11 @@ impl World {
         let disk = self.machines[who].disk.clone();
         let Some(p) = &mut self.machines[who].process else { return };
         if p.job.is_none() {
+            let before = disk.ops();
             p.job = SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.history_lock())
                 .ok()
                 .flatten();
+            tolerate_failure(&mut self.machines[who].fails_at, before, disk.ops());
             self.heap.after(MS, Event::SnapshotStep { who, life });
         }
     }
@@ -245,6 +254,7 @@ impl World {
         let life = self.machines[who].life;
         let Some(p) = &mut self.machines[who].process else { return };
         let Some(mut job) = p.job.take() else { return };
+        let before = self.machines[who].disk.ops();
         match job.step(CHUNK) {
             Ok(true) => {
                 p.job = Some(job);
@@ -257,6 +267,8 @@ impl World {
             }
             Err(_) => {}
         }
+        let machine = &mut self.machines[who];
+        tolerate_failure(&mut machine.fails_at, before, machine.disk.ops());
         self.crash_if_due(who);
     }
 
