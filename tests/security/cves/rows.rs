@@ -45,8 +45,8 @@ pub const ROWS: &[Row] = &[
         "CVE-2018-8012",
         "If quorum authentication is required, a joining server must authenticate before any of its other messages are read, and a failed attempt closes the connection.",
         &[
-            "src/kerberos/quorum/tests.rs:unauthenticated_learner_is_admitted_only_if_sasl_is_optional",
-            "src/kerberos/quorum/tests.rs:failed_authentication_is_refused_even_if_not_required",
+            "src/net/peering/auth.rs:unauthenticated_learner_is_admitted_only_if_sasl_is_optional",
+            "src/net/peering/auth.rs:failed_authentication_is_refused_even_if_not_required",
             "tests/security/cves/served.rs:no_port_is_open_but_those_that_are_asked_for",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],

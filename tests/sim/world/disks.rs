@@ -252,9 +252,9 @@ impl World {
     /// Writes the next chunk of the snapshot that is in progress.
     pub(super) fn write_snapshot_chunk(&mut self, who: MemberIndex) {
         let life = self.machines[who].life;
+        let before = self.machines[who].disk.ops();
         let Some(p) = &mut self.machines[who].process else { return };
         let Some(mut job) = p.job.take() else { return };
-        let before = self.machines[who].disk.ops();
         match job.step(CHUNK) {
             Ok(true) => {
                 p.job = Some(job);
