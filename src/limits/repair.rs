@@ -26,8 +26,9 @@ pub(crate) const RESTORE_BATCH_BYTES: usize = 256 << 10;
 /// and the audit log.
 pub(crate) const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
 
-/// Default of `--rate` for bulk writes, in operations per second. A million znodes take 200 seconds.
-pub(crate) const BULK_WRITE_RATE: u32 = 5_000;
+/// Default of `--rate` for bulk writes, in operations per second. A million znodes take 500 seconds. On a small
+/// machine, much higher rates more than double the 99th percentile of other clients' latency.
+pub(crate) const BULK_WRITE_RATE: u32 = 2_000;
 
 /// Maximum length of each list in the plan of `undelete`, so that the plan fits on a screen.
 pub(crate) const UNDELETE_LISTED: usize = 10;

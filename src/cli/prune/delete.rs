@@ -104,6 +104,10 @@ impl Deletion<'_> {
         Ok(())
     }
 
+    fn batch_len(&self) -> usize {
+        PRUNE_BATCH.min(self.writes.batch_len())
+    }
+
     /// Takes as many whole subtrees as belong into one multi, and at least one.
     fn next_batch<'p>(
         &self,
@@ -115,9 +119,7 @@ impl Deletion<'_> {
         while let Some(&znodes) = planned.peek() {
             count += znodes.len();
             bytes += request_bytes(znodes);
-            if !batch.is_empty()
-                && (count > PRUNE_BATCH.min(self.writes.batch_len()) || bytes > self.multi_bytes)
-            {
+            if !batch.is_empty() && (count > self.batch_len() || bytes > self.multi_bytes) {
                 break;
             }
             batch.push(Subtree { znodes, records: 0..0, obstacle: None });
@@ -185,7 +187,7 @@ impl Deletion<'_> {
         self.undo.sync()?;
         let before = self.deleted;
         let longest = subtree.znodes.chunks(1).map(request_bytes).max().unwrap_or(1);
-        for part in znodes.chunks((self.multi_bytes / longest).clamp(1, PRUNE_BATCH)) {
+        for part in znodes.chunks((self.multi_bytes / longest).clamp(1, self.batch_len())) {
             self.writes.wait(part.len());
             subtree.obstacle = if self.changed(part, false)?.is_empty() {
                 self.send(part, progress)?.map(|(_, reason)| reason)
