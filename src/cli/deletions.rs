@@ -317,6 +317,24 @@ pub(crate) fn doubtful<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d
         .collect()
 }
 
+/// Returns the earlier deletions that may be the start of `chosen`, even if they are too small to be
+/// [`doubtful`]: those by the same session, and unfinished ones by a session that only deletes.
+pub(crate) fn fragments<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d Deletion> {
+    let (Some(first), Some(last)) = (chosen.first(), chosen.last()) else { return Vec::new() };
+    let mut found: Vec<&Deletion> = others(all, chosen)
+        .into_iter()
+        .rev()
+        .skip_while(|other| other.last.zxid > last.last.zxid)
+        .take_while(|earlier| earlier.extent != Extent::Root && earlier.is_shortly_before(first))
+        .filter(|earlier| {
+            chosen.iter().any(|part| part.first.client_id == earlier.first.client_id)
+                || (earlier.extent == Extent::Partial && !earlier.is_by_writer)
+        })
+        .collect();
+    found.reverse();
+    found
+}
+
 /// Returns the deletions that are not in `chosen`.
 pub(crate) fn others<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d Deletion> {
     all.iter().filter(|other| !chosen.iter().any(|deletion| deletion.contains(&other.first))).collect()
@@ -383,6 +401,20 @@ mod tests {
         let begun =
             [2, 3, 4, 5].map(|point| in_progress_at(&all, Zxid(point)).map(|found| found.first.zxid.0));
         assert_eq!(begun, [None, Some(3), Some(3), None]);
+    }
+
+    #[test]
+    fn a_fragment_is_recent_and_either_unfinished_or_by_the_same_session() {
+        let all = scanned(&[
+            (1, 0, "/a/old"),
+            (2, 9000, "/a/routine"),
+            (3, 9001, "/a/1"),
+            (3, 9001, "/a/2"),
+            (1, 9002, "/a/3"),
+            (1, 9003, "/a/4 /a"),
+            (1, 9004, "/a/later"),
+        ]);
+        assert_eq!(starts(&fragments(&all, &latest(&all))), [3, 5]);
     }
 
     #[test]

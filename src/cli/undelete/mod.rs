@@ -117,6 +117,9 @@ fn undelete(args: &UndeleteArgs) -> Result<bool, CommandError> {
         chosen,
         ..Report::default()
     };
+    if args.deletion.is_empty() {
+        report.warnings.extend(omitted_fragments(&all, &report.chosen));
+    }
     let session = connection.open(&servers)?;
     let result = restore(args, &session, deleted, &mut report, &mut progress);
     session.close();
@@ -175,6 +178,18 @@ fn look_up<'d>(all: &'d [Deletion], starts: &[Zxid]) -> Result<Vec<&'d Deletion>
         })
     };
     starts.iter().map(find).collect()
+}
+
+/// A few deletes do not justify delaying the repair, but the result must not look complete without them.
+fn omitted_fragments(all: &[Deletion], chosen: &[&Deletion]) -> Option<String> {
+    let fragments = deletions::fragments(all, chosen);
+    (!fragments.is_empty()).then(|| {
+        format!(
+            "these earlier deletes may belong to the same accident, and are not undone; if they do, run the \
+             command again with --deletion ZXID,ZXID:{}",
+            list(&fragments)
+        )
+    })
 }
 
 fn missing_history(chosen: &[&Deletion], deleted: &DeletedNodes) -> Vec<String> {

@@ -21,7 +21,7 @@ pub(super) struct Report<'d> {
     pub znodes: RecreateCounts,
     pub ephemerals: u64,
     pub counters: CounterCounts,
-    /// Reasons to believe that the files show only a part of the deletion.
+    /// Reasons to believe that only a part of the deletion was found.
     pub warnings: Vec<String>,
 }
 

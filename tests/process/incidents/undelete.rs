@@ -230,3 +230,18 @@ fn a_create_by_the_deleting_session_does_not_hide_its_earlier_deletes() {
     delete("/app");
     assert!(site.undelete("--apply", 1).contains("deleted 12 znodes"));
 }
+
+#[test]
+fn a_small_first_attempt_makes_the_result_incomplete() {
+    let site = Site::with_items(9);
+    let operator = connect(&site.server);
+    (0..3).for_each(|number| operator.wait(operator.client().delete(&item(number), -1)).unwrap());
+    operator.close();
+    site.delete_all(4);
+    let output = site.undelete("--apply", 1);
+    assert_eq!(site.children("/app"), Some(6));
+    let (_, listed) = output.split_once("--deletion ZXID,ZXID:").expect(&output);
+    let fragment = listed.split_whitespace().next().unwrap();
+    site.undelete(&format!("--apply --deletion {fragment}"), 0);
+    assert_eq!(site.children("/app"), Some(9));
+}
