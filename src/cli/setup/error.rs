@@ -21,6 +21,8 @@ pub(crate) enum SetupError {
     TooManyMembers(u8),
     #[error("--admin cannot be used with --preset mrs, where the super user is the servers' own principal")]
     AdminWithMrs,
+    #[error("--days does not affect signing requests; omit it, and ask your authority for that lifetime")]
+    DaysWithRequests,
     #[error("{} is not empty, and is not the directory of a completed run; choose a new directory", .0.display())]
     NotEmpty(PathBuf),
     #[error("{} has no setup.json; name the directory of an earlier run, or give --realm and the hosts", .0.display())]
@@ -98,6 +100,7 @@ impl SetupError {
             | Self::Address(_)
             | Self::TooManyMembers(_)
             | Self::AdminWithMrs
+            | Self::DaysWithRequests
             | Self::NoAuthority
             | Self::UnexpectedAuthority => 2,
             _ => 1,

@@ -84,8 +84,7 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
     }
     trust::update(&mut directory, args, &mut plan, &members, warnings)?;
     if args.days.is_some() && plan.issuer == Issuer::Site {
-        warnings
-            .push("--days does not affect signing requests; ask your authority for that lifetime".to_owned());
+        return Err(SetupError::DaysWithRequests);
     }
     certificates::update(&mut directory, args, &plan, &members, warnings)?;
     session_secret::update(&mut directory, saved.as_ref(), &plan, &members)?;

@@ -485,12 +485,13 @@ fn renewal_takes_the_expiry_of_authorities_into_account() {
 }
 
 #[test]
-fn a_lifetime_for_signing_requests_causes_a_warning() {
-    for (option, warns) in [("--csr", true), ("", false)] {
-        let out = tempfile::tempdir().unwrap();
-        for words in [format!("{option} --days 500 {THREE}"), "--renew --days 500".to_owned()] {
-            let report = setup(out.path(), &words).unwrap();
-            assert_eq!(report.contains("warning: --days"), warns, "{report}");
-        }
-    }
+fn a_lifetime_is_refused_only_for_signing_requests() {
+    let out = tempfile::tempdir().unwrap();
+    assert_refused(out.path(), &format!("--csr --days 500 {THREE}"), "--days");
+    setup(out.path(), &format!("--csr {THREE}")).unwrap();
+    assert_refused(out.path(), "--renew --days 500", "--days");
+
+    let out = tempfile::tempdir().unwrap();
+    setup(out.path(), &format!("--days 500 {THREE}")).unwrap();
+    setup(out.path(), "--renew --days 400").unwrap();
 }
