@@ -87,7 +87,10 @@ impl Code {
     pub(crate) const fn explained(self) -> (&'static str, &'static str) {
         match self {
             Code::Ok => ("the request succeeded", "nothing"),
-            Code::SystemError => ("the server's disk is nearly full or has failed", "check the server's log"),
+            Code::SystemError => (
+                "the server's disk or memory is nearly full, or its disk has failed",
+                "check the server's log",
+            ),
             Code::RuntimeInconsistency => (
                 "this operation of a multi was not executed, because an earlier one failed",
                 "look for the operation that has a different error code",
