@@ -13,7 +13,7 @@
 use super::archive::Archive;
 use super::archive::verify::log_file;
 use super::archive::walk::walk;
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::output::counted;
 use super::progress::Progress;
 use crate::disk::Disk;

@@ -7,7 +7,7 @@
 pub(crate) mod owner;
 
 use super::configuration::OnDisk;
-use super::fault::CommandError;
+use super::error::CommandError;
 use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, load};
 use crate::storage::Dirs;
 use clap::Args;

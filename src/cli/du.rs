@@ -3,7 +3,7 @@
 //! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
 
 use super::connection::ConnectionArgs;
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::tree_args::{TreeArgs, VisitedZnode};
 use crate::cli::output::{self, counted};
 use crate::types::usage::{is_near_max_buffer, list_reply_bytes};
@@ -56,7 +56,7 @@ pub(crate) struct DuArgs {
 pub(crate) fn run(args: &DuArgs) -> i32 {
     match measure_and_print(args) {
         Ok(near) => i32::from(near),
-        Err(fault) => fault.report("du", FAILED),
+        Err(error) => error.report("du", FAILED),
     }
 }
 

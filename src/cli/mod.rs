@@ -29,9 +29,9 @@ pub(crate) mod directories;
 pub(crate) mod doctor;
 pub(crate) mod du;
 pub(crate) mod dump;
+pub mod error;
 #[cfg(test)]
 mod errors_page;
-pub mod fault;
 pub(crate) mod fsck;
 pub(crate) mod generate;
 mod help;

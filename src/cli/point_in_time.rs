@@ -13,7 +13,7 @@
 //!   same transactions.
 
 use super::archive::walk::walk;
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::progress::Progress;
 use crate::disk::Disk;
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};

@@ -10,7 +10,7 @@
 //! * A znode is created with its final data and ACL. An interrupted run therefore exposes nothing, and a
 //!   second run continues where it stopped. Only data that is too large for a create is written separately.
 
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::pacer::Pacer;
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
 use crate::error::Code;

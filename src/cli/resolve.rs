@@ -5,7 +5,7 @@
 
 use super::directories::DataArgs;
 use super::directories::owner::act_as_owner;
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::restore::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
 use super::restore::staging::Staging;
 use crate::lineage::{Conflict, ConflictKind, HistorySummary, SpanOrigin};

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use super::connection::{ConnectionArgs, HEADING};
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::output;
 use super::progress::Progress;
 use super::status::{default_config, parse_member};

@@ -11,7 +11,7 @@
 use super::archive::{CopyThrottle, open, verify};
 use super::connection::{ConnectionArgs, HEADING};
 use super::directories::DataArgs;
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use super::progress::Progress;
 use super::walking::{Walk, WalkOptions};

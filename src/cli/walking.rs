@@ -8,7 +8,7 @@
 //! * A znode that is deleted during the walk is skipped.
 //! * A znode whose ACL denies access is counted, and never skipped silently.
 
-use super::fault::CommandError;
+use super::error::CommandError;
 use crate::client::{Blocking, Client, ClientError};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;

@@ -10,7 +10,7 @@
 use super::plan::{self, AclChange, grants_admin, is_masked};
 use super::text::display_acl;
 use crate::cli::connection::{ConnectionArgs, HEADING};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;

@@ -7,7 +7,7 @@ use super::policies::{grants_of_any_user, is_protected};
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::doctor::keytab::qualified;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::output::counted;
 use crate::cli::tree_args::TreeArgs;
 use crate::kerberos;

@@ -7,7 +7,7 @@ use super::policies;
 use super::text::{PERMISSIONS, display_acl};
 use crate::auth::policy::Verdict;
 use crate::cli::doctor::context::DoctorContext;
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::tree_args::TreeArgs;
 use crate::types::perms;
 use clap::Args;

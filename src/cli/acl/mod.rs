@@ -50,6 +50,6 @@ pub(crate) fn run(args: &AclArgs) -> i32 {
     };
     match done {
         Ok(well) => i32::from(!well),
-        Err(fault) => fault.report("acl", FAILED),
+        Err(error) => error.report("acl", FAILED),
     }
 }

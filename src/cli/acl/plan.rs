@@ -6,7 +6,7 @@
 //!   valid path, a non-empty ACL, valid permissions and no masked digest.
 
 use super::text::{PERMISSIONS, letters};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::config::properties::byte_order_mark;
 use crate::types::{Acl, Id, path, perms};
 use serde::{Deserialize, Serialize};

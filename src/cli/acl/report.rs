@@ -13,7 +13,7 @@ use super::text::letters;
 use crate::auth::policy::report::{AccessReport, ClientViolations, REPORT_PATH};
 use crate::cli::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use crate::cli::connection::{ConnectionArgs, HEADING};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
 use crate::cli::status::{default_config, parse_member};
 use crate::client::{ClientError, HostPort};

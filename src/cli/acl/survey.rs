@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::plan::grants_admin;
 use super::text::display_acl;
 use crate::auth::{DigestAlgorithm, Providers};
-use crate::cli::fault::sanitize;
+use crate::cli::error::sanitize;
 use crate::limits::AUDIT_IDENTITIES;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};

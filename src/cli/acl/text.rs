@@ -1,6 +1,6 @@
 //! Formats ACLs as text, both for display and for commands that an operator can paste into a shell.
 
-use crate::cli::fault::sanitize;
+use crate::cli::error::sanitize;
 use crate::cli::shell;
 use crate::types::{Acl, perms};
 

@@ -7,7 +7,7 @@
 //! * A new file is durable before it gets its final name.
 
 use super::manifest::{FileSums, hex};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::ARCHIVE_BLOCK;
 use crate::os::clock;

@@ -9,7 +9,7 @@
 use super::checksum::{CopyThrottle, NewFile};
 use super::manifest::{FOLDER, FileSums, LogMember, MANIFEST, Manifest, SnapshotMember, Source};
 use super::plan::{BackupPlan, PlannedMember};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::Disk;
 use crate::limits::ARCHIVE_MANIFEST_BYTES;

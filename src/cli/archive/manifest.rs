@@ -7,7 +7,7 @@
 //!   only valid snapshot and log file names, each once and in order, with a checksum for every block.
 //! * The manifest's own checksum covers all of its contents.
 
-use super::super::fault::CommandError;
+use super::super::error::CommandError;
 use crate::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::storage::log::follows;
 use crate::storage::names::{log_zxid, snapshot_zxid};
@@ -281,7 +281,7 @@ impl Manifest {
 
 /// Validates the manifest entry of one member. `named` is whether its file name matches its kind and zxid.
 fn check_file(file: &FileSums, named: bool) -> Result<(), String> {
-    let shown = super::super::fault::sanitize(&file.name);
+    let shown = super::super::error::sanitize(&file.name);
     if !named {
         return Err(format!(
             "{shown} is not a valid snapshot or log file name, or does not match the zxid in the manifest"

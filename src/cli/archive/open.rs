@@ -8,7 +8,7 @@
 use super::disk::{ArchiveDisk, MemberLocation};
 use super::manifest::Manifest;
 use super::{folder, tar};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::Dirs;
 use std::collections::BTreeMap;

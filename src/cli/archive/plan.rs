@@ -14,7 +14,7 @@ use super::checksum::{CopyThrottle, MemberHasher, copy};
 use super::disk::MemberLocation;
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
 use super::walk::{WalkedRecord, walk};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;

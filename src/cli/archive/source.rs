@@ -10,7 +10,7 @@ use super::manifest::{FileSums, HexZxid, Manifest, Source};
 use super::open::{Archive, is_folder, open};
 use super::plan::{self, BackupPlan, PlannedMember};
 use super::verify::verify;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk as _, DiskFile as _};
 use crate::limits::SMALL_FILE_BYTES;

@@ -12,7 +12,7 @@ use super::checksum::{CopyThrottle, write_all};
 use super::disk::MemberLocation;
 use super::manifest::{LogMember, MANIFEST, Manifest, SnapshotMember};
 use super::plan::{BackupPlan, PlannedMember};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};

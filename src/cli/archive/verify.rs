@@ -12,7 +12,7 @@ use super::checksum::CopyThrottle;
 use super::manifest::{FileSums, LogMember, SnapshotMember, hex};
 use super::open::Archive;
 use super::walk::walk;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::ARCHIVE_BLOCK;

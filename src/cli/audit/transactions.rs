@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use crate::cli::archive::walk::walk;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::names::{self, Dirs};

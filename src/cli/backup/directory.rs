@@ -8,7 +8,7 @@ use std::path::Path;
 use super::job::{Backup, Outcome};
 use crate::cli::archive::plan::BackupPlan;
 use crate::cli::archive::{Manifest, folder};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::progress::Progress;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;

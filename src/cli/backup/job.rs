@@ -7,7 +7,7 @@ use crate::cli::archive::CopyThrottle;
 use crate::cli::archive::manifest::Manifest;
 use crate::cli::archive::plan::{self, BackupPlan, PreviousBackup};
 use crate::cli::archive::source::{plan_with_retries, read_source};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::types::Zxid;

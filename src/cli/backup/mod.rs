@@ -21,7 +21,7 @@ use self::job::{Backup, Outcome};
 use super::archive::manifest::{Manifest, RecordedDigest};
 use super::archive::{CopyThrottle, open, tar, verify};
 use super::directories::DataArgs;
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::progress::Progress;
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
@@ -97,7 +97,7 @@ pub(crate) fn run(args: &BackupArgs) -> i32 {
     };
     match done {
         Ok(()) => 0,
-        Err(fault) => fault.report("backup", FAILED),
+        Err(error) => error.report("backup", FAILED),
     }
 }
 

@@ -22,7 +22,7 @@ use crate::admin::console::units::bytes;
 use crate::cli::archive::manifest::{FOLDER, MANIFEST, Manifest};
 use crate::cli::archive::{open, verify};
 use crate::cli::directories::owner::act_as_owner;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::output;
 use crate::cli::progress::Progress;
 use crate::disk::Disk as _;

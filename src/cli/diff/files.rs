@@ -7,7 +7,7 @@
 use super::row::{StatFields, ZnodeKind, ZnodeSummary};
 use super::sort::{SortedZnodes, Sorter};
 use crate::cli::archive::{CopyThrottle, open, verify};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use crate::cli::progress::Progress;
 use crate::disk::Disk;

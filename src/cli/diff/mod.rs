@@ -13,7 +13,7 @@ mod row;
 mod sort;
 
 use super::connection::{ConnectionArgs, HEADING};
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::progress::Progress;
 use super::walking::{Walk, WalkOptions};
 use crate::cli::output;
@@ -76,7 +76,7 @@ pub(crate) struct DiffArgs {
 pub(crate) fn run(args: &DiffArgs) -> i32 {
     match diff(args, &mut BufWriter::new(output::stdout())) {
         Ok(same) => i32::from(!same),
-        Err(fault) => fault.report("diff", FAILED),
+        Err(error) => error.report("diff", FAILED),
     }
 }
 

@@ -13,7 +13,7 @@ use super::codes::Doc;
 use super::kdc::Kdc;
 use super::report::{DoctorReport, Finding};
 use crate::cli::configuration::ConfigArgs;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::config::jaas;
 use crate::config::{LoadedConfig, Settings, Severity};
 use crate::kerberos::keytab_of;

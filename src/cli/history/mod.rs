@@ -10,7 +10,7 @@ use clap::Args;
 
 use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::{ConnectionArgs, HEADING};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
 use crate::cli::prune::parse_age_ms;
 use crate::cli::restore::point::parse_time;
@@ -140,7 +140,7 @@ impl HistoryArgs {
 pub(crate) fn run(args: &HistoryArgs) -> i32 {
     let timeline = match args.timeline() {
         Ok(timeline) => timeline,
-        Err(fault) => return fault.report("history", 2),
+        Err(error) => return error.report("history", 2),
     };
     let mut out = output::stdout();
     let written = if args.json {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::cli::connection::ConnectionConfig;
 use crate::cli::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;

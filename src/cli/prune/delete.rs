@@ -15,7 +15,7 @@ use super::plan::{KeepReason, KeptByReason, Plan, PlannedZnode};
 use super::restore::Restoration;
 use super::undo::{Record, SavedZnode, UndoWriter};
 use crate::cli::acl::plan::is_masked;
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
 use crate::cli::walking::pipeline;

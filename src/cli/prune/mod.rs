@@ -14,7 +14,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::connection::{ConnectionArgs, HEADING};
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::output::{self, counted};
 use super::pacer::Pacer;
 use super::recreate::RecreateOptions;
@@ -94,7 +94,7 @@ pub(super) fn parse_age_ms(text: &str) -> Result<i64, &'static str> {
 pub(crate) fn run(args: &PruneArgs) -> i32 {
     match connect_and_run(args) {
         Ok(is_complete) => i32::from(!is_complete),
-        Err(fault) => fault.report("prune", 1),
+        Err(error) => error.report("prune", 1),
     }
 }
 

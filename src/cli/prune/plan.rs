@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::undo::EarlierRuns;
 use crate::cli::acl::plan::is_masked;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
 use crate::cli::walking::{FetchedZnode, Walk, WalkOptions};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::undo::{Record, UndoReader};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::output::{self, counted};
 use crate::cli::progress::Progress;
 use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode, exists};

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::restore::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
 use crate::types::{Acl, Id, Stat};

@@ -23,7 +23,7 @@ use clap::Args;
 use super::check;
 use super::configuration::ConfigArgs;
 use super::connection::{ConnectionArgs, HEADING};
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::output::{self, counted};
 use super::service::{Assessment, ServiceArgs};
 use super::status::survey::SurveyOptions;

@@ -1,7 +1,7 @@
 //! Steps shared by the commands that replace a history: choosing and writing a new epoch, and moving the
 //! records of the old history aside.
 
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::lineage_files::{read_lineage, replace_lineage, write_conflict};

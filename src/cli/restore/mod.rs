@@ -20,7 +20,7 @@ use super::archive::source;
 use super::connection::ConnectionArgs;
 use super::deletions;
 use super::directories::DataArgs;
-use super::fault::CommandError;
+use super::error::CommandError;
 use super::progress::Progress;
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS};
 use crate::os::disk::RealDisk;
@@ -112,7 +112,7 @@ pub(crate) fn run(args: &RestoreArgs) -> i32 {
     match restore(args) {
         Ok(true) => 0,
         Ok(false) => FAILED,
-        Err(fault) => fault.report("restore", FAILED),
+        Err(error) => error.report("restore", FAILED),
     }
 }
 

@@ -15,7 +15,7 @@
 use super::RestoreArgs;
 use super::directory::{begin_chosen_epoch, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix};
 use crate::cli::directories::owner::act_as_owner;
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::log_witness;
 use crate::storage::recover::{OlderState, find_older_state, lock_dirs};

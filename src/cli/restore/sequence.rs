@@ -9,7 +9,7 @@
 //! and one delete make a *step*. Because a multi is atomic, no client can read that child, and an interrupted
 //! run does not leave it behind.
 
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::output::counted;
 use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;

@@ -8,7 +8,7 @@ use super::point::RestorePoint;
 use super::sequence::{CounterAdvancer, SequenceCounter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
-use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::output::counted;
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, for_each_znode, rebuild};
 use crate::cli::progress::Progress;

@@ -20,7 +20,7 @@ use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::cli::archive::manifest::FileSums;
 use crate::cli::configuration::OnDisk;
 use crate::cli::directories::owner::{act_as_owner, as_invoking_user};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::config::{Invocation, LoadRequest, load};
 use crate::disk::Disk;
@@ -143,7 +143,7 @@ fn myid_to_write(args: &RestoreArgs, dirs: &Dirs) -> Result<Option<(PathBuf, Str
     match fs::read_to_string(&path) {
         Ok(text) if text.trim() == id.to_string() => Ok(None),
         Ok(text) => {
-            let has = crate::cli::fault::sanitize(text.trim());
+            let has = crate::cli::error::sanitize(text.trim());
             Err(CommandError::Refused(format!(
                 "{} contains the server ID {has}, but --myid is {id}; nothing was changed",
                 path.display()

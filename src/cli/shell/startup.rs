@@ -4,7 +4,7 @@
 //! `ZooKeeperMain`, it rejects unknown options: a misspelled `-server` would send a command to another server.
 
 use crate::cli::connection::{ConnectionConfig, TlsArgs};
-use crate::cli::fault::sanitize;
+use crate::cli::error::sanitize;
 use crate::client::{ClientConfig, ClientError, LoginOptions};
 use crate::config::Secret;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};

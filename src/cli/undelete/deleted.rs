@@ -6,7 +6,7 @@
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
 use crate::cli::deletions::{Deletion, Effects};
-use crate::cli::fault::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::cli::progress::Progress;
 use crate::cli::recreate::{Znode, create_options};

@@ -11,7 +11,7 @@ use super::archive::{Archive, source};
 use super::connection::{ConnectionArgs, HEADING};
 use super::deletions::{self, Deletion};
 use super::directories::DataArgs;
-use super::fault::{CommandError, sanitize};
+use super::error::{CommandError, sanitize};
 use super::output::{self, counted};
 use super::progress::Progress;
 use super::recreate::{RecreateOptions, Recreator, exists};

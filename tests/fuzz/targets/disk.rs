@@ -360,7 +360,7 @@ pub mod datadir {
 /// A backup. The input is used both as a tar archive and as the text of a manifest.
 pub mod archive {
     use oxkeeper::cli::archive::{CopyThrottle, Manifest, open, verify};
-    use oxkeeper::cli::fault::CommandError;
+    use oxkeeper::cli::error::CommandError;
     use oxkeeper::cli::progress::Progress;
     use oxkeeper::disk::mem::MemDisk;
     use oxkeeper::disk::{Disk, DiskFile};

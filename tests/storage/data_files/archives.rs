@@ -5,7 +5,7 @@ use crate::data_files::files::recorded;
 use crate::support::dirs::Dir;
 use crate::support::ox;
 use oxkeeper::cli::archive::{CopyThrottle, open, verify};
-use oxkeeper::cli::fault::CommandError;
+use oxkeeper::cli::error::CommandError;
 use oxkeeper::cli::progress::Progress;
 use oxkeeper::config::settings::Compression;
 use oxkeeper::disk::mem::MemDisk;
