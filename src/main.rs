@@ -6,7 +6,7 @@
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ! {
-    let code = oxkeeper::cli::main();
+    let code = oxkeeper::cli::main().number();
     // Exit without running exit handlers. The Kerberos library's handler destroys its locks, which aborts the
     // process if another thread is still using the library.
     oxkeeper::kerberos::exit_immediately(u8::try_from(code).unwrap_or(1))

@@ -16,8 +16,8 @@ use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
 use crate::audit::verify::{VerificationReport, verify};
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::counted;
-use crate::config::EXIT_BAD_CONFIG;
 pub(crate) use znode::ZnodeArgs;
 
 /// Verify and search audit files
@@ -49,7 +49,7 @@ pub(crate) struct VerifyArgs {
 }
 
 /// Runs `oxkeeper audit` and returns the exit status.
-pub(crate) fn run(args: &AuditArgs) -> i32 {
+pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
     let args = match &args.command {
         AuditCommand::Verify(args) => args,
         AuditCommand::Znode(args) => return znode::run(args),
@@ -61,16 +61,16 @@ pub(crate) fn run(args: &AuditArgs) -> i32 {
                 "oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
                  or its directory"
             );
-            return EXIT_BAD_CONFIG;
+            return ExitStatus::NoResult;
         }
         Err(e) => {
             eprintln!("oxkeeper audit verify: {}", printable(&e));
-            return EXIT_BAD_CONFIG;
+            return ExitStatus::NoResult;
         }
     };
     let out = &mut io::stdout().lock();
     super::output::report_write_error("audit verify", print(&report, out).and_then(|()| out.flush()));
-    i32::from(!report.findings.is_empty())
+    ExitStatus::success_if(report.findings.is_empty())
 }
 
 /// Escapes text for printing. The names and contents of the files are untrusted, because they may have been
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     fn verdict(paths: Vec<PathBuf>) -> i32 {
-        run(&AuditArgs { command: AuditCommand::Verify(VerifyArgs { paths }) })
+        run(&AuditArgs { command: AuditCommand::Verify(VerifyArgs { paths }) }).number()
     }
 
     #[test]

@@ -29,7 +29,7 @@ use crate::cli::output;
 use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
-use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
+use crate::config::{ConfigLocation, Findings, LoadedConfig, Severity};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::{keytab_of, name_policy};
 use crate::server::lifecycle::private_tmp;
@@ -37,6 +37,7 @@ use ensemble::{AgainstArgs, EnsembleComparison};
 
 use super::certificates;
 use super::configuration::ConfigArgs;
+use super::exit::ExitStatus;
 use super::service::inspection::{Defect, DefectKind};
 use super::service::{Assessment, ServiceArgs};
 
@@ -72,7 +73,7 @@ pub(crate) struct CheckArgs {
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
-pub(crate) fn run(args: &CheckArgs) -> i32 {
+pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     if args.directories {
         let loaded = if args.service.has_unit() {
             args.service.assess(&args.config).loaded
@@ -126,14 +127,14 @@ pub(crate) fn warn_about_names(loaded: &mut LoadedConfig) {
 
 /// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints
 /// the configuration errors instead.
-fn print_directories(loaded: &LoadedConfig) -> i32 {
+fn print_directories(loaded: &LoadedConfig) -> ExitStatus {
     let Some((data, logs)) = &loaded.directories else {
         let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
         let _ = output::stderr().write_all(errors.as_bytes());
-        return EXIT_BAD_CONFIG;
+        return ExitStatus::Usage;
     };
     let written = writeln!(output::stdout(), "{}\n{}", data.display(), logs.display());
-    i32::from(output::report_write_error("check", written))
+    ExitStatus::failure_if(output::report_write_error("check", written))
 }
 
 /// The complete result of `check`, which is printed as text or as JSON.
@@ -177,9 +178,9 @@ impl CheckReport {
         }
     }
 
-    fn exit_code(&self) -> i32 {
+    fn exit_code(&self) -> ExitStatus {
         let fits = self.against.as_ref().is_none_or(EnsembleComparison::agrees);
-        if self.findings.has_errors() { EXIT_BAD_CONFIG } else { i32::from(!fits) }
+        if self.findings.has_errors() { ExitStatus::Usage } else { ExitStatus::success_if(fits) }
     }
 
     fn print(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -393,7 +394,7 @@ mod tests {
             assert!(said.contains(line), "{line:?} is not in\n{said}");
         }
         assert!(!said.contains("hunter2"));
-        assert_eq!(report.exit_code(), 0);
+        assert_eq!(report.exit_code().number(), 0);
         let json = serde_json::to_value(&report).unwrap();
         assert_eq!(json["starts"], true);
         assert_eq!(json["jaas"][0]["users"][0], "bob");
@@ -416,7 +417,7 @@ mod tests {
         assert!(said.contains("error: DIR/zoo.cfg:4: ssl.keyStore.location: tls: DIR/key.pem: "), "{said}");
         assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is not a directory"), "{said}");
         assert!(said.contains("a server cannot start with this configuration (errors: 2"), "{said}");
-        assert_eq!(report.exit_code(), 2);
+        assert_eq!(report.exit_code().number(), 2);
     }
 
     #[test]
@@ -424,7 +425,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("zoo.cfg"), "dataDir=/d\nclientPort=x\n").unwrap();
         let report = report(folder.path());
-        assert_eq!(report.exit_code(), 2);
+        assert_eq!(report.exit_code().number(), 2);
         let said = text(&report, folder.path());
         assert!(said.contains("a server cannot start with this configuration (errors: 1"), "{said}");
     }

@@ -4,6 +4,7 @@
 
 use super::connection::ConnectionArgs;
 use super::error::{CommandError, sanitize};
+use super::exit::ExitStatus;
 use super::tree_args::{TreeArgs, VisitedZnode};
 use crate::cli::output::{self, counted};
 use crate::types::usage::{is_near_max_buffer, list_reply_bytes};
@@ -13,9 +14,6 @@ use hashbrown::HashMap;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::io::Write;
-
-/// Exit status when the tree cannot be read.
-const FAILED: i32 = 2;
 
 /// Show which parts of a tree are large
 ///
@@ -53,10 +51,10 @@ pub(crate) struct DuArgs {
 }
 
 /// Runs `oxkeeper du` and returns the exit status.
-pub(crate) fn run(args: &DuArgs) -> i32 {
+pub(crate) fn run(args: &DuArgs) -> ExitStatus {
     match measure_and_print(args) {
-        Ok(near) => i32::from(near),
-        Err(error) => error.report("du", FAILED),
+        Ok(near) => ExitStatus::failure_if(near),
+        Err(error) => error.report("du", ExitStatus::NoResult),
     }
 }
 

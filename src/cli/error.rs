@@ -3,8 +3,8 @@
 //! Each message should say where the problem is, what caused it and how to fix it. Untrusted text must be
 //! escaped with [`sanitize`] before it goes into a message.
 
+use crate::cli::exit::ExitStatus;
 use crate::client::ClientError;
-use crate::config::EXIT_BAD_CONFIG;
 use crate::error::Culprit;
 use crate::limits::QUOTED_INPUT;
 use crate::storage::StorageError;
@@ -72,15 +72,15 @@ impl CommandError {
     }
 
     /// Returns the exit status for this error: 2 for a usage error, and `failed` for any other.
-    pub(crate) fn exit_code(&self, failed: i32) -> i32 {
+    pub(crate) fn exit_code(&self, failed: ExitStatus) -> ExitStatus {
         match self {
-            CommandError::Usage(_) => EXIT_BAD_CONFIG,
+            CommandError::Usage(_) => ExitStatus::Usage,
             _ => failed,
         }
     }
 
     /// Prints the error to standard error and returns the exit status.
-    pub(crate) fn report(&self, command: &str, failed: i32) -> i32 {
+    pub(crate) fn report(&self, command: &str, failed: ExitStatus) -> ExitStatus {
         match self {
             // The reader has stopped reading (`| head`), which is not worth a message.
             CommandError::Output(e) if e.kind() == io::ErrorKind::BrokenPipe => {}

@@ -10,6 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::exit::ExitStatus;
 use clap::{Args, Command, Subcommand};
 use clap_complete::{Shell, generate_to};
 use clap_mangen::Man;
@@ -38,7 +39,7 @@ enum GenerateCommand {
 }
 
 /// Runs `oxkeeper generate` for the command line that `command` defines, and returns the exit status.
-pub(crate) fn run(args: &GenerateArgs, command: Command) -> i32 {
+pub(crate) fn run(args: &GenerateArgs, command: Command) -> ExitStatus {
     let done = match &args.what {
         GenerateCommand::Man { directory } => write_man_pages(command, directory),
         GenerateCommand::Completions { shell, directory } => {
@@ -47,10 +48,10 @@ pub(crate) fn run(args: &GenerateArgs, command: Command) -> i32 {
         }
     };
     match done {
-        Ok(()) => 0,
+        Ok(()) => ExitStatus::Success,
         Err(e) => {
             eprintln!("oxkeeper generate: {e}; check that the directory exists and is writable");
-            1
+            ExitStatus::Failure
         }
     }
 }

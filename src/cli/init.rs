@@ -26,6 +26,7 @@ use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
 
 use super::configuration::OnDisk;
+use super::exit::ExitStatus;
 
 /// Prepare the data directories of a new server
 #[derive(Debug, Clone, Args)]
@@ -43,17 +44,14 @@ pub(crate) struct InitArgs {
     pub force: bool,
 }
 
-/// Exit status on failure, the same as that of `zkServer-initialize.sh`.
-const REFUSED: i32 = 1;
-
 /// Runs `oxkeeper init` and returns the exit status.
-pub(crate) fn run(args: &InitArgs) -> i32 {
+pub(crate) fn run(args: &InitArgs) -> ExitStatus {
     let config = args.configfile.clone().unwrap_or_else(|| default_config(&|name| std::env::var_os(name)));
     match initialize(&config, args, &mut output::stdout()) {
-        Ok(()) => 0,
+        Ok(()) => ExitStatus::Success,
         Err(why) => {
             eprintln!("{why}");
-            REFUSED
+            ExitStatus::Failure
         }
     }
 }

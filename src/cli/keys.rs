@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use clap::Args;
 
+use super::exit::ExitStatus;
 use super::output;
 use crate::config::describe;
 
@@ -20,14 +21,14 @@ pub(crate) struct KeysArgs {
 }
 
 /// Runs `oxkeeper keys` and returns the exit status.
-pub(crate) fn run(args: &KeysArgs) -> i32 {
+pub(crate) fn run(args: &KeysArgs) -> ExitStatus {
     let part = args.text.as_deref().unwrap_or_default();
     let text = describe::text(part);
     if text.is_empty() {
         eprintln!("oxkeeper keys: no key contains {part:?}");
-        return 1;
+        return ExitStatus::Failure;
     }
     let mut out = output::stdout();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-    i32::from(output::report_write_error("keys", written))
+    ExitStatus::failure_if(output::report_write_error("keys", written))
 }

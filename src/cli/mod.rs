@@ -32,6 +32,7 @@ pub(crate) mod dump;
 pub mod error;
 #[cfg(test)]
 mod errors_page;
+pub mod exit;
 pub(crate) mod fsck;
 pub(crate) mod generate;
 mod help;
@@ -69,6 +70,7 @@ use std::path::Path;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
+use exit::ExitStatus;
 
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.
 #[derive(Debug, Clone, Args)]
@@ -159,7 +161,7 @@ impl Command {
         matches!(self, Command::Serve(_) | Command::Container(_) | Command::Init(_) | Command::Generate(_))
     }
 
-    fn run(&self) -> i32 {
+    fn run(&self) -> ExitStatus {
         match self {
             // clap does not handle `--help` for commands with raw arguments, so it is handled here.
             Command::Container(raw) if raw.words == ["--help"] => print_help("container"),
@@ -199,10 +201,10 @@ impl Command {
 }
 
 /// Prints the help of a command that parses its own arguments, and returns the exit status.
-fn print_help(name: &str) -> i32 {
+fn print_help(name: &str) -> ExitStatus {
     let help = CommandLine::command().try_get_matches_from(["oxkeeper", "help", name]);
     output::check_write(help.expect_err("clap reports a request for help as an error").print());
-    0
+    ExitStatus::Success
 }
 
 /// Returns the script name and the arguments if the program was invoked under the name of a ZooKeeper script.
@@ -217,11 +219,11 @@ fn script_invocation() -> Option<Vec<String>> {
 }
 
 /// Runs the command given on this process's command line, and returns its exit status.
-pub fn main() -> i32 {
+pub fn main() -> ExitStatus {
     output::final_status(dispatch())
 }
 
-fn dispatch() -> i32 {
+fn dispatch() -> ExitStatus {
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("OXKEEPER_MUTANT") {
         crate::types::mutant::everywhere(name);
@@ -239,7 +241,7 @@ fn dispatch() -> i32 {
         }
         Err(e) => {
             output::check_write(e.print());
-            e.exit_code()
+            if e.use_stderr() { ExitStatus::Usage } else { ExitStatus::Success }
         }
     }
 }

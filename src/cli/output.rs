@@ -14,6 +14,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::exit::ExitStatus;
 use crate::types::text;
 
 /// Whether a write to standard output has failed, other than by a closed pipe.
@@ -49,12 +50,12 @@ pub(crate) fn print_text(text: &str, ending: &str) {
 }
 
 /// Returns the exit status of the process: `status`, or 1 if a successful command has lost output.
-pub(super) fn final_status(status: i32) -> i32 {
-    if status != 0 {
+pub(super) fn final_status(status: ExitStatus) -> ExitStatus {
+    if status != ExitStatus::Success {
         return status;
     }
     check_write(io::stdout().flush());
-    i32::from(OUTPUT_LOST.load(Ordering::Relaxed))
+    ExitStatus::failure_if(OUTPUT_LOST.load(Ordering::Relaxed))
 }
 
 /// Like [`report_write_error`], for a caller that does not know the command.

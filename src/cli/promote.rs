@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
+use super::exit::ExitStatus;
 use super::rescue::{self, RescueSocketError};
 use crate::limits::{HEARTBEAT_TIMEOUT_MS, RESCUE_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
 use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict, SiteState};
@@ -87,12 +88,12 @@ pub(crate) struct PromoteArgs {
 }
 
 /// Runs `oxkeeper promote` and returns the exit status.
-pub(crate) fn run(args: &PromoteArgs) -> i32 {
+pub(crate) fn run(args: &PromoteArgs) -> ExitStatus {
     rescue::print(promote(args))
 }
 
 /// Returns the message to print on success, or the exit status of a failure that has already been printed.
-fn promote(args: &PromoteArgs) -> Result<String, i32> {
+fn promote(args: &PromoteArgs) -> Result<String, ExitStatus> {
     let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
     if !args.planned && !args.force {
         wait_for_timeout_of_active_site(args)?;
@@ -112,7 +113,7 @@ fn promote(args: &PromoteArgs) -> Result<String, i32> {
 /// Waits while the active site is unreachable but has not yet timed out.
 ///
 /// Only dry runs are sent, so the operator can safely interrupt the wait.
-fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
+fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), ExitStatus> {
     let begun = Instant::now();
     let mut next_notice = Duration::ZERO;
     loop {
@@ -143,7 +144,7 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
 ///
 /// While the request is pending, this keeps waiting even after `--timeout`, so that the command can report
 /// whether anything has changed.
-fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
+fn wait_until_serving(args: &PromoteArgs) -> Result<String, ExitStatus> {
     let begun = Instant::now();
     loop {
         sleep(POLL_INTERVAL);
@@ -191,7 +192,7 @@ fn send_request(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport,
 /// Reports a failure to poll the member, and returns the exit status.
 ///
 /// The member has already accepted the promotion, so any such failure leaves the outcome unknown.
-fn poll_failed(error: &RescueSocketError) -> i32 {
+fn poll_failed(error: &RescueSocketError) -> ExitStatus {
     let code = error.report("promote", OUTCOME_UNKNOWN);
     // `report` has already printed this advice for `OutcomeUnknown`.
     if !matches!(error, RescueSocketError::OutcomeUnknown(_)) {
@@ -200,7 +201,7 @@ fn poll_failed(error: &RescueSocketError) -> i32 {
     code
 }
 
-fn report_failure(why: &str) -> i32 {
+fn report_failure(why: &str) -> ExitStatus {
     eprintln!("oxkeeper promote: {why}");
-    1
+    ExitStatus::Failure
 }

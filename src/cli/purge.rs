@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use crate::cli::directories::owner::act_as_owner;
+use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
@@ -24,28 +25,25 @@ const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLo
                      snapDir -- path to the snapshot directory\n\tcount -- the number of old snaps/logs you want to \
                      keep, value should be greater than or equal to 3";
 
-/// Exit status for every kind of failure.
-const FAILED: i32 = 1;
-
 /// Runs `oxkeeper purge` and returns the exit status.
-pub(crate) fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> ExitStatus {
     if matches!(words, [word] if word == "-h" || word == "--help") {
         println!("{USAGE}");
-        return 0;
+        return ExitStatus::Success;
     }
     let (dirs, count) = match parse(words) {
         Ok(asked) => asked,
         Err(why) => {
             why.iter().for_each(|why| eprintln!("{why}"));
             println!("{USAGE}");
-            return FAILED;
+            return ExitStatus::Failure;
         }
     };
     match purge(&dirs, count, &mut output::stdout()) {
-        Ok(()) => 0,
+        Ok(()) => ExitStatus::Success,
         Err(why) => {
             eprintln!("{why}");
-            FAILED
+            ExitStatus::Failure
         }
     }
 }

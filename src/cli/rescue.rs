@@ -14,7 +14,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::connection::{HEADING, read_settings};
-use crate::config::EXIT_BAD_CONFIG;
+use super::exit::ExitStatus;
 use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_TIMEOUT_MS};
 
 /// Maximum number of bytes that a tool reads for one response from the rescue socket. The value has room for
@@ -95,11 +95,11 @@ pub(crate) struct RescueArgs {
 }
 
 /// Runs `oxkeeper rescue` and returns the exit status.
-pub(crate) fn run(args: &RescueArgs) -> i32 {
+pub(crate) fn run(args: &RescueArgs) -> ExitStatus {
     // The request is a single line of space-separated fields, so whitespace would change its meaning.
     if args.session.contains(char::is_whitespace) {
         eprintln!("oxkeeper rescue: --session must be a session id, such as 0x100000a1b2c0000");
-        return EXIT_BAD_CONFIG;
+        return ExitStatus::Usage;
     }
     let request = format!("super {} {}", args.session, args.minutes);
     print(args.socket.send_request(&request, ANSWER_TIMEOUT).map_err(|e| e.report("rescue", OUTCOME_UNKNOWN)))
@@ -107,8 +107,8 @@ pub(crate) fn run(args: &RescueArgs) -> i32 {
 
 /// Prints a successful answer and returns 0. An error has already been printed, so only its exit status is
 /// returned.
-pub(super) fn print(answer: Result<String, i32>) -> i32 {
-    answer.inspect(|text| println!("{text}")).err().unwrap_or(0)
+pub(super) fn print(answer: Result<String, ExitStatus>) -> ExitStatus {
+    answer.inspect(|text| println!("{text}")).err().unwrap_or(ExitStatus::Success)
 }
 
 /// The reason why a request to the rescue socket failed.
@@ -142,14 +142,14 @@ fn remedy_for(error: &io::Error) -> &'static str {
 impl RescueSocketError {
     /// Prints the error with `command` as its prefix, and returns the exit status. If the outcome is unknown,
     /// also prints the advice `if_unknown`.
-    pub(super) fn report(&self, command: &str, if_unknown: &str) -> i32 {
+    pub(super) fn report(&self, command: &str, if_unknown: &str) -> ExitStatus {
         eprintln!("oxkeeper {command}: {self}");
         match self {
-            RescueSocketError::NotSent { .. } | RescueSocketError::NoSocket(_) => EXIT_BAD_CONFIG,
-            RescueSocketError::Refused(_) => 1,
+            RescueSocketError::NotSent { .. } | RescueSocketError::NoSocket(_) => ExitStatus::NoResult,
+            RescueSocketError::Refused(_) => ExitStatus::Failure,
             RescueSocketError::OutcomeUnknown(_) => {
                 eprintln!("oxkeeper {command}: {if_unknown}");
-                1
+                ExitStatus::Failure
             }
         }
     }

@@ -6,6 +6,7 @@
 use super::directories::DataArgs;
 use super::directories::owner::act_as_owner;
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::restore::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
 use super::restore::staging::Staging;
 use crate::lineage::{Conflict, ConflictKind, HistorySummary, SpanOrigin};
@@ -17,9 +18,6 @@ use crate::storage::recover::{check_restore_finished, lock_dirs};
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 use clap::{Args, ValueEnum};
-
-/// Exit status if a conflict was shown but not resolved, or if the command failed.
-const UNRESOLVED: i32 = 1;
 
 /// The number of spans that are printed for each history.
 const SHOWN_SPANS: usize = 8;
@@ -55,11 +53,11 @@ enum KeptHistory {
 }
 
 /// Runs `oxkeeper resolve` and returns the exit status.
-pub(crate) fn run(args: &ResolveArgs) -> i32 {
-    resolve(args).unwrap_or_else(|error| error.report("resolve", UNRESOLVED))
+pub(crate) fn run(args: &ResolveArgs) -> ExitStatus {
+    resolve(args).unwrap_or_else(|error| error.report("resolve", ExitStatus::Failure))
 }
 
-fn resolve(args: &ResolveArgs) -> Result<i32, CommandError> {
+fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
     // A directory or a record that cannot be read must not look like the absence of a conflict.
@@ -78,7 +76,7 @@ fn resolve(args: &ResolveArgs) -> Result<i32, CommandError> {
         None => println!("This member has recorded no conflict."),
     }
     let Some(keep) = args.keep else {
-        return Ok(conflict.inspect(print_choices).map_or(0, |_| UNRESOLVED));
+        return Ok(conflict.inspect(print_choices).map_or(ExitStatus::Success, |_| ExitStatus::Failure));
     };
     let _owner = act_as_owner(&dirs)?;
     refuse_if_in_use(&dirs)?;
@@ -94,7 +92,7 @@ fn resolve(args: &ResolveArgs) -> Result<i32, CommandError> {
             ));
         }
     }
-    Ok(0)
+    Ok(ExitStatus::Success)
 }
 
 /// Starts an epoch above those of both histories, so that no client has seen a later zxid.

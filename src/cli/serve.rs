@@ -20,9 +20,10 @@ use tracing::{Level, error, info, warn};
 
 use super::check::warn_about_names;
 use super::configuration::{ConfigArgs, OnDisk};
+use super::exit::ExitStatus;
 use super::logging::{self, Logging};
 use crate::config::report::{KeyReport, changed_keys};
-use crate::config::{EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity, load};
+use crate::config::{Findings, LoadedConfig, Severity, load};
 use crate::kerberos::configure_library;
 use crate::os::log::{LogFileOptions, LogFormat, LogGuard, LogLevel, LogOptions, install};
 use crate::server;
@@ -137,12 +138,12 @@ impl ServeArgs {
 }
 
 /// Runs `oxkeeper serve` and returns the exit status.
-pub(crate) fn run(args: &ServeArgs) -> i32 {
+pub(crate) fn run(args: &ServeArgs) -> ExitStatus {
     run_with(args, &ContainerOverrides::default())
 }
 
 /// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
-pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 {
+pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> ExitStatus {
     // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
     // is safe only before the first thread starts. The file is therefore selected before logging is set up,
     // and a failure to select it is reported afterwards.
@@ -155,7 +156,7 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
         Ok(log) => log,
         Err(why) => {
             eprintln!("oxkeeper serve: {why}");
-            return EXIT_BAD_CONFIG;
+            return ExitStatus::Usage;
         }
     };
     if !has_log_file && (args.log_file_size.is_some() || args.log_file_count.is_some()) {
@@ -168,14 +169,19 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 
         Ok(()) => serve(args, additions, loaded, &log),
         Err(why) => {
             report_error(&why);
-            EXIT_BAD_CONFIG
+            ExitStatus::Usage
         }
     };
     log.flush();
     code
 }
 
-fn serve(args: &ServeArgs, additions: &ContainerOverrides, mut loaded: LoadedConfig, log: &LogGuard) -> i32 {
+fn serve(
+    args: &ServeArgs,
+    additions: &ContainerOverrides,
+    mut loaded: LoadedConfig,
+    log: &LogGuard,
+) -> ExitStatus {
     warn_about_names(&mut loaded);
     log_findings(&loaded.findings);
     let Some(settings) = loaded.settings else {
@@ -183,14 +189,14 @@ fn serve(args: &ServeArgs, additions: &ContainerOverrides, mut loaded: LoadedCon
             &"the configuration has errors, so the server was not started (run `oxkeeper check` for a \
              report on every key)",
         );
-        return EXIT_BAD_CONFIG;
+        return ExitStatus::Usage;
     };
     let mut keys = loaded.keys;
     match server::run(settings, &mut || args.reload(additions, &mut keys, log)) {
-        Ok(()) => 0,
+        Ok(()) => ExitStatus::Success,
         Err(failure) => {
             report_error(&failure.text);
-            failure.code.number()
+            ExitStatus::Server(failure.code)
         }
     }
 }

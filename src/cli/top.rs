@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::output;
 use super::progress::Progress;
 use super::status::{default_config, parse_member};
@@ -21,8 +22,6 @@ use crate::os::clock;
 use crate::types::load::{LOAD_REPORT_PATH, Load, LoadMeasure, LoadReport, LoadTable};
 use crate::types::{Stat, text};
 
-/// Exit status when the command could not be carried out.
-const FAILED: i32 = 2;
 const POLL: Duration = Duration::from_millis(50);
 
 /// Show which clients and subtrees cause the current load
@@ -128,12 +127,12 @@ struct EnsembleLoad {
 }
 
 /// Runs `oxkeeper top` and returns the exit status.
-pub(crate) fn run(args: &TopArgs) -> i32 {
+pub(crate) fn run(args: &TopArgs) -> ExitStatus {
     let printed = gather(args).and_then(|load| {
         load.print(args.json)?;
-        Ok(i32::from(!load.problems.is_empty()))
+        Ok(ExitStatus::success_if(load.problems.is_empty()))
     });
-    printed.unwrap_or_else(|error| error.report("top", FAILED))
+    printed.unwrap_or_else(|error| error.report("top", ExitStatus::NoResult))
 }
 
 fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {

@@ -6,6 +6,7 @@
 
 use clap::Args;
 
+use super::exit::ExitStatus;
 use super::rescue::{ANSWER_TIMEOUT, SocketArgs, print};
 
 const OUTCOME_UNKNOWN: &str =
@@ -28,7 +29,7 @@ pub(crate) struct TransferArgs {
 }
 
 /// Runs `oxkeeper transfer` and returns the exit status.
-pub(crate) fn run(args: &TransferArgs) -> i32 {
+pub(crate) fn run(args: &TransferArgs) -> ExitStatus {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
     print(
         args.socket

@@ -21,6 +21,7 @@ use crate::storage::log::format::{END, HEADER, MAGIC};
 use crate::txn;
 
 use super::dump::log::line;
+use super::exit::ExitStatus;
 use super::output::{self, Destination};
 
 const USAGE: &str = "\
@@ -32,10 +33,6 @@ usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
  -v,--verbose      Recovery mode: print all entries, not only repaired ones.
  -y,--yes          Recovery mode: repair without asking.
  -z,--zxid <arg>   With chop: the last zxid that stays.";
-
-/// Exit statuses of `TxnLogToolkit`.
-const FAILED: i32 = 1;
-const BAD_INVOCATION: i32 = 2;
 
 /// The parsed command line.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -51,36 +48,40 @@ struct TxnlogOptions {
 }
 
 /// The exit status and message with which the command stops early.
-type EarlyExit = (i32, String);
+type EarlyExit = (ExitStatus, String);
 
 fn io_failure(e: &io::Error) -> EarlyExit {
-    (FAILED, e.to_string())
+    (ExitStatus::Failure, e.to_string())
 }
 
 /// Runs `oxkeeper txnlog` and returns the exit status.
-pub(crate) fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> ExitStatus {
     let flags = match TxnlogOptions::parse(words) {
         Ok(flags) => TxnlogOptions { destination: Destination::of_stdout(), ..flags },
         Err(why) => {
             eprintln!("{why}\n");
             println!("{USAGE}");
-            return FAILED;
+            return ExitStatus::Failure;
         }
     };
     if flags.help || flags.files.is_empty() {
         println!("{USAGE}");
-        return i32::from(!flags.help);
+        return ExitStatus::success_if(flags.help);
     }
     if flags.chop != flags.zxid.is_some() || (flags.chop && flags.recover) {
         eprintln!("To chop a log, pass both -c and -z ZXID, without -r.");
-        return BAD_INVOCATION;
+        return ExitStatus::Usage;
     }
     let mut out = BufWriter::new(flags.destination.stdout());
-    flags.files.iter().map(|file| execute(file, &flags, &mut io::stdin().lock(), &mut out)).max().unwrap_or(0)
+    flags
+        .files
+        .iter()
+        .map(|file| execute(file, &flags, &mut io::stdin().lock(), &mut out))
+        .fold(ExitStatus::Success, ExitStatus::worse)
 }
 
 /// Runs `chop` or `dump` on `file`, flushes `out`, and returns the exit status.
-fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &mut dyn Write) -> i32 {
+fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &mut dyn Write) -> ExitStatus {
     let done = match flags.zxid.filter(|_| flags.chop) {
         Some(zxid) => chop(file, zxid, out),
         None => dump(file, flags, answers, out),
@@ -89,7 +90,7 @@ fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &
     match done {
         Ok(()) => {
             let is_incomplete = output::report_write_error("txnlog", flushed);
-            if is_incomplete { FAILED } else { 0 }
+            ExitStatus::failure_if(is_incomplete)
         }
         Err((code, why)) => {
             eprintln!("{why}");
@@ -166,20 +167,21 @@ impl RawLogRecord {
     }
 
     fn text(&self, destination: Destination) -> Result<String, EarlyExit> {
-        let record = txn::decode(&self.bytes).map_err(|e| (FAILED, e.to_string()))?;
+        let record = txn::decode(&self.bytes).map_err(|e| (ExitStatus::Failure, e.to_string()))?;
         Ok(line(&record, destination).trim_end_matches('\n').to_owned())
     }
 }
 
 impl RawLogReader {
     fn open(path: &Path) -> Result<RawLogReader, EarlyExit> {
-        let missing = || (FAILED, format!("File doesn't exist or not readable: {}", path.display()));
+        let missing =
+            || (ExitStatus::Failure, format!("File doesn't exist or not readable: {}", path.display()));
         let mut input = BufReader::new(File::open(path).map_err(|_| missing())?);
         let mut header = [0; HEADER];
         let whole = input.read_exact(&mut header).is_ok();
         if !whole || !header.starts_with(&MAGIC) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            return Err((BAD_INVOCATION, format!("Invalid magic number for {name}")));
+            return Err((ExitStatus::Usage, format!("Invalid magic number for {name}")));
         }
         Ok(RawLogReader { input, header })
     }
@@ -205,13 +207,13 @@ impl RawLogReader {
             return Ok(None);
         }
         if len as usize > SNAPSHOT_RECORD_BYTES {
-            return Err((FAILED, format!("Unreasonable length = {len}")));
+            return Err((ExitStatus::Failure, format!("Unreasonable length = {len}")));
         }
         let mut bytes = Vec::new();
         let read = self.input.by_ref().take(u64::from(len)).read_to_end(&mut bytes);
         if read.map_err(|e| io_failure(&e))? < len as usize {
             // The length may be damaged, in which case further records follow.
-            return Err((FAILED, "Last transaction was partial.".to_owned()));
+            return Err((ExitStatus::Failure, "Last transaction was partial.".to_owned()));
         }
         Ok(Some(RawLogRecord { checksum: u64::from_be_bytes(sum), bytes }))
     }
@@ -222,7 +224,7 @@ impl RawLogReader {
         let mut end = [0];
         match self.input.read_exact(&mut end) {
             Ok(()) if end == [END] => Ok(()),
-            _ => Err((FAILED, "Last transaction was partial.".to_owned())),
+            _ => Err((ExitStatus::Failure, "Last transaction was partial.".to_owned())),
         }
     }
 }
@@ -266,7 +268,10 @@ fn dump(
     let mut log = RawLogReader::open(path)?;
     let mut copy = match flags.recover {
         true => Some(LogCopy::create(&fixed_path).map_err(|_| {
-            (FAILED, format!("Recovery file {} already exists or not writable", fixed_path.display()))
+            (
+                ExitStatus::Failure,
+                format!("Recovery file {} already exists or not writable", fixed_path.display()),
+            )
         })?),
         false => None,
     };
@@ -318,8 +323,8 @@ fn confirm_repair(answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<bool
         match answer.trim().chars().next().map(|c| c.to_ascii_uppercase()) {
             Some('Y') => return Ok(true),
             Some('N') => return Ok(false),
-            Some('A') => return Err((0, "Recovery aborted.".to_owned())),
-            _ if read == 0 => return Err((FAILED, "No answer: recovery aborted.".to_owned())),
+            Some('A') => return Err((ExitStatus::Success, "Recovery aborted.".to_owned())),
+            _ if read == 0 => return Err((ExitStatus::Failure, "No answer: recovery aborted.".to_owned())),
             _ => {}
         }
     }
@@ -337,7 +342,8 @@ fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<(), EarlyExit> {
     name.push(format!(".chopped{zxid}"));
     let target = PathBuf::from(name);
     let mut log = RawLogReader::open(path)?;
-    let copy = LogCopy::create(&target).map_err(|e| (FAILED, format!("{}: {e}", target.display())))?;
+    let copy =
+        LogCopy::create(&target).map_err(|e| (ExitStatus::Failure, format!("{}: {e}", target.display())))?;
     copy_up_to(&mut log, copy, path, zxid, out).inspect_err(|_| {
         let _ = std::fs::remove_file(&target); // Do not leave a partial copy.
     })
@@ -354,7 +360,7 @@ fn copy_up_to(
     copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
     let mut count = 0;
     let mut has_zxid = false;
-    let failed = |text: String| (BAD_INVOCATION, text);
+    let failed = |text: String| (ExitStatus::Usage, text);
     loop {
         let Some(entry) = log.next()? else {
             print_line(out, &format!("EOF reached after {count} txns."))?;

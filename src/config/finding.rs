@@ -1,6 +1,6 @@
 //! Errors, warnings and notes about a configuration, collectively called findings.
 //!
-//! An error prevents the server from starting, and the process exits with [`EXIT_BAD_CONFIG`]. Warnings and
+//! An error prevents the server from starting, and the process exits with status 2. Warnings and
 //! notes are only reported.
 //!
 //! # Invariants
@@ -10,9 +10,6 @@
 use std::fmt;
 
 use serde::Serialize;
-
-/// Exit code for an invalid command line or configuration (ZooKeeper's `ExitCode.INVALID_INVOCATION`).
-pub(crate) const EXIT_BAD_CONFIG: i32 = 2;
 
 /// How serious a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

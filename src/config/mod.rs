@@ -43,7 +43,6 @@ mod tls_rules;
 mod value_lints;
 pub(crate) mod values;
 
-pub(crate) use finding::EXIT_BAD_CONFIG;
 pub use finding::{ConfigLocation, Findings, Severity};
 pub use identity::ConfiguredId;
 pub use load::{LoadedConfig, load};

@@ -17,10 +17,8 @@ mod report;
 pub(in crate::cli) mod survey;
 pub(in crate::cli) mod text;
 
+use super::exit::ExitStatus;
 use clap::{Args, Subcommand};
-
-/// Exit status when the command could not be carried out.
-const FAILED: i32 = 2;
 
 /// Audit, explain or change the ACLs of a tree
 #[derive(Debug, Clone, Args)]
@@ -41,7 +39,7 @@ enum AclCommand {
 }
 
 /// Runs `oxkeeper acl` and returns the exit status.
-pub(crate) fn run(args: &AclArgs) -> i32 {
+pub(crate) fn run(args: &AclArgs) -> ExitStatus {
     let done = match &args.what {
         AclCommand::Audit(audit) => audit::run(audit, &args.property),
         AclCommand::Can(can) => can::run(can, &args.property),
@@ -49,7 +47,7 @@ pub(crate) fn run(args: &AclArgs) -> i32 {
         AclCommand::Report(report) => report::run(report, &args.property),
     };
     match done {
-        Ok(well) => i32::from(!well),
-        Err(error) => error.report("acl", FAILED),
+        Ok(well) => ExitStatus::success_if(well),
+        Err(error) => error.report("acl", ExitStatus::NoResult),
     }
 }

@@ -15,7 +15,7 @@ use super::transactions;
 use crate::audit::layout::escaped;
 use crate::audit::records::of_znode_in_all_files;
 use crate::cli::directories::DataArgs;
-use crate::config::EXIT_BAD_CONFIG;
+use crate::cli::exit::ExitStatus;
 use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
 
 const EXAMPLES: &str = "\
@@ -49,7 +49,7 @@ pub(crate) struct ZnodeArgs {
 }
 
 /// Runs `oxkeeper audit znode` and returns the exit status.
-pub(crate) fn run(args: &ZnodeArgs) -> i32 {
+pub(crate) fn run(args: &ZnodeArgs) -> ExitStatus {
     let mut found = match audit_records(args) {
         Ok(found) => found,
         Err(e) => return report_read_error(&e),
@@ -68,14 +68,14 @@ pub(crate) fn run(args: &ZnodeArgs) -> i32 {
         let ParsedAuditRecord { time, who, address, operation, result, zxid } = record;
         let zxid = zxid.as_deref().unwrap_or("-");
         if writeln!(out, "{time}\t{who}\t{address}\t{operation}\t{result}\t{zxid}").is_err() {
-            return 0; // The reader has closed the pipe (`| head`).
+            return ExitStatus::Success; // The reader has closed the pipe (`| head`).
         }
     }
     if found.truncated || found.newest.len() > args.most {
         eprintln!("there are older records: raise --most to see them");
     }
     hints.iter().for_each(|hint| eprintln!("{hint}"));
-    0
+    ExitStatus::Success
 }
 
 fn audit_records(args: &ZnodeArgs) -> io::Result<ZnodeAuditRecords> {
@@ -123,9 +123,9 @@ fn sequential_prefix(path: &str) -> Option<&str> {
     number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)
 }
 
-fn report_read_error(error: &impl std::fmt::Display) -> i32 {
+fn report_read_error(error: &impl std::fmt::Display) -> ExitStatus {
     eprintln!("oxkeeper audit znode: {}", escaped(&error.to_string(), '\t'));
-    EXIT_BAD_CONFIG
+    ExitStatus::NoResult
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use super::archive::manifest::{Manifest, RecordedDigest};
 use super::archive::{CopyThrottle, open, tar, verify};
 use super::directories::DataArgs;
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::progress::Progress;
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
@@ -40,9 +41,6 @@ const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
 
 /// The nice value of a backup process, so that a server on the same machine has priority.
 const BACKUP_NICENESS: i32 = 10;
-
-/// Exit status of a failed backup or verification.
-const FAILED: i32 = 1;
 
 /// Back up a server's data while it runs
 ///
@@ -90,14 +88,14 @@ enum BackupCommand {
 }
 
 /// Runs `oxkeeper backup` and returns the exit status.
-pub(crate) fn run(args: &BackupArgs) -> i32 {
+pub(crate) fn run(args: &BackupArgs) -> ExitStatus {
     let done = match &args.what {
         Some(BackupCommand::Verify { archive }) => verify_archive(archive),
         None => backup(args),
     };
     match done {
-        Ok(()) => 0,
-        Err(error) => error.report("backup", FAILED),
+        Ok(()) => ExitStatus::Success,
+        Err(error) => error.report("backup", ExitStatus::Failure),
     }
 }
 

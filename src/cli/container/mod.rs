@@ -18,9 +18,9 @@ use setup::{JAAS_FILE, JAAS_PROPERTY, config_directory, prepare};
 use variables::ContainerEnv;
 
 use super::configuration::ConfigArgs;
+use super::exit::ExitStatus;
 use super::serve::{self, ContainerOverrides, ServeArgs};
 use super::{shell, status};
-use crate::config::EXIT_BAD_CONFIG;
 use crate::config::jaas::parse_jaas;
 use crate::config::sources::FLAG_VARIABLES;
 
@@ -30,14 +30,14 @@ const COMMANDS: &str = "the available commands are zkServer.sh start-foreground 
      zkCli.sh, and any oxkeeper command can be run with --entrypoint oxkeeper";
 
 /// Runs the command that the container was started with, and returns the exit status.
-pub(crate) fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> ExitStatus {
     dispatch(words, ContainerEnv::of_process()).unwrap_or_else(|error| {
         eprintln!("oxkeeper container: {error}");
-        EXIT_BAD_CONFIG
+        ExitStatus::Usage
     })
 }
 
-fn dispatch(words: &[String], variables: ContainerEnv) -> Result<i32, ContainerError> {
+fn dispatch(words: &[String], variables: ContainerEnv) -> Result<ExitStatus, ContainerError> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     // Manifests often refer to a script by its full path in the original image, so compare only the file
     // name.
@@ -65,14 +65,14 @@ fn dispatch(words: &[String], variables: ContainerEnv) -> Result<i32, ContainerE
             println!(
                 "The entry point of the container image. Without a command it starts the server; {COMMANDS}."
             );
-            Ok(0)
+            Ok(ExitStatus::Success)
         }
         _ => {
             eprintln!(
                 "oxkeeper container: {} is not available in this image; {COMMANDS}",
                 words.join(" ").escape_debug()
             );
-            Ok(EXIT_BAD_CONFIG)
+            Ok(ExitStatus::Usage)
         }
     }
 }
@@ -99,7 +99,7 @@ fn client_jaas_flag(directory: &Path, variables: &ContainerEnv) -> Option<String
 }
 
 /// Generates any missing files and runs the server until it stops.
-fn serve(config: &Path, variables: ContainerEnv) -> Result<i32, ContainerError> {
+fn serve(config: &Path, variables: ContainerEnv) -> Result<ExitStatus, ContainerError> {
     let mut additions = ContainerOverrides::default();
     for name in FLAG_VARIABLES {
         additions.environment.extend(variables.flags(name)?.map(|flags| (name.to_owned(), flags)));

@@ -14,6 +14,7 @@ mod sort;
 
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::progress::Progress;
 use super::walking::{Walk, WalkOptions};
 use crate::cli::output;
@@ -25,9 +26,6 @@ use sort::SortedZnodes;
 use std::cmp::Ordering;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
-
-/// Exit status if the comparison could not be completed.
-const FAILED: i32 = 2;
 
 /// Compare two data directories, backups or running ensembles
 ///
@@ -73,10 +71,10 @@ pub(crate) struct DiffArgs {
 }
 
 /// Runs `oxkeeper diff` and returns the exit status.
-pub(crate) fn run(args: &DiffArgs) -> i32 {
+pub(crate) fn run(args: &DiffArgs) -> ExitStatus {
     match diff(args, &mut BufWriter::new(output::stdout())) {
-        Ok(same) => i32::from(!same),
-        Err(error) => error.report("diff", FAILED),
+        Ok(same) => ExitStatus::success_if(same),
+        Err(error) => error.report("diff", ExitStatus::NoResult),
     }
 }
 

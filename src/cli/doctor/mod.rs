@@ -32,12 +32,10 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::configuration::ConfigArgs;
+use super::exit::ExitStatus;
 use super::service::{Assessment, ServiceArgs};
 use context::DoctorContext;
 use report::DoctorReport;
-
-/// Exit status for a usage error.
-const WRONG_USAGE: i32 = 2;
 
 /// The check cannot run because an argument is missing or invalid. Holds the message for the user.
 #[derive(Debug)]
@@ -100,7 +98,7 @@ impl DoctorArgs {
 }
 
 /// Runs `oxkeeper doctor` and returns the exit status.
-pub(crate) fn run(args: &DoctorArgs) -> i32 {
+pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
     let mut report = DoctorReport::default();
     let here = match args.assess() {
         Some(assessment) => {
@@ -109,7 +107,7 @@ pub(crate) fn run(args: &DoctorArgs) -> i32 {
         }
         None if args.service.has_unit() => {
             eprintln!("oxkeeper doctor: --unit applies to the files of a configuration; add --config");
-            return WRONG_USAGE;
+            return ExitStatus::Usage;
         }
         None => DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone()),
     };
@@ -135,7 +133,7 @@ pub(crate) fn run(args: &DoctorArgs) -> i32 {
         Ok(()) => report.finish(args.json),
         Err(DoctorUsageError(what)) => {
             eprintln!("oxkeeper doctor: {what}");
-            WRONG_USAGE
+            ExitStatus::Usage
         }
     }
 }

@@ -14,12 +14,10 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::codes::{Doc, FindingCode};
+use crate::cli::exit::ExitStatus;
 use crate::cli::service::Assessment;
 use crate::cli::service::inspection::{Defect, DefectKind};
 use crate::config::Severity;
-
-/// Exit status if at least one problem was found.
-const EXIT_PROBLEM_FOUND: i32 = 1;
 
 /// One problem that a check found.
 #[derive(Clone, Debug, Serialize)]
@@ -153,7 +151,7 @@ impl DoctorReport {
     }
 
     /// Prints the report and returns the exit status: 0 if no problem was found, and 1 otherwise.
-    pub(crate) fn finish(mut self, json: bool) -> i32 {
+    pub(crate) fn finish(mut self, json: bool) -> ExitStatus {
         // A specific diagnosis comes before the failed start that it explains.
         self.findings.sort_by_key(|f| (Reverse(f.severity), f.code == Doc::Config.text().0));
         let out = &mut crate::cli::output::stdout();
@@ -164,7 +162,7 @@ impl DoctorReport {
             false => self.print(out),
         };
         crate::cli::output::report_write_error("doctor", written.and_then(|()| out.flush()));
-        if self.is_healthy() { 0 } else { EXIT_PROBLEM_FOUND }
+        ExitStatus::success_if(self.is_healthy())
     }
 
     fn print(&self, out: &mut dyn Write) -> io::Result<()> {

@@ -11,6 +11,7 @@
 pub(super) mod log;
 mod snapshot;
 
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, Destination};
 use crate::config::settings::Compression;
 use crate::os::clock;
@@ -74,7 +75,7 @@ impl From<io::Error> for DumpError {
 }
 
 /// Runs `oxkeeper dump` and returns the exit status.
-pub(crate) fn run(args: &DumpArgs) -> i32 {
+pub(crate) fn run(args: &DumpArgs) -> ExitStatus {
     let destination = Destination::of_stdout();
     let mut out = BufWriter::new(match args.what {
         // The text format of a log is the only one that prints znode data unencoded. The others use Base64.
@@ -89,17 +90,17 @@ pub(crate) fn run(args: &DumpArgs) -> i32 {
         }
     };
     match done.and_then(|()| out.flush().map_err(DumpError::Output)) {
-        Ok(()) => 0,
+        Ok(()) => ExitStatus::Success,
         // The reader has closed the pipe (`| head`). This is not a failure.
-        Err(DumpError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(DumpError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => ExitStatus::Success,
         Err(DumpError::Output(e)) => {
             eprintln!("cannot write the output: {e}");
-            1
+            ExitStatus::Failure
         }
         Err(DumpError::File(text)) => {
             let _ = out.flush();
             eprintln!("{text}");
-            1
+            ExitStatus::Failure
         }
     }
 }

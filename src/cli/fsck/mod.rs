@@ -13,6 +13,7 @@
 mod loader;
 mod repair;
 
+use super::exit::ExitStatus;
 use super::progress::Progress;
 use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output::{self, counted};
@@ -51,7 +52,7 @@ pub(crate) struct FsckArgs {
 }
 
 /// Runs `oxkeeper fsck` and returns the exit code.
-pub(crate) fn run(args: &FsckArgs) -> i32 {
+pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
     let mut out = output::stdout();
@@ -61,16 +62,15 @@ pub(crate) fn run(args: &FsckArgs) -> i32 {
         .map_err(FsckError::from)
         .and_then(|_owner| check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::on_terminal()));
     match checked {
-        Ok(true) => 0,
-        Ok(false) => 1,
+        Ok(is_intact) => ExitStatus::success_if(is_intact),
         Err(FsckError::Storage(e)) => {
             eprintln!("{e}");
-            e.exit_code().number()
+            ExitStatus::Server(e.exit_code())
         }
-        Err(FsckError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 1,
+        Err(FsckError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => ExitStatus::Failure,
         Err(FsckError::Output(e)) => {
             eprintln!("cannot write the output: {e}");
-            1
+            ExitStatus::Failure
         }
     }
 }

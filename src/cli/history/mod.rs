@@ -11,6 +11,7 @@ use clap::Args;
 use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::error::{CommandError, sanitize};
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, counted};
 use crate::cli::prune::parse_age_ms;
 use crate::cli::restore::point::parse_time;
@@ -137,10 +138,10 @@ impl HistoryArgs {
 }
 
 /// Runs `oxkeeper history` and returns the exit status.
-pub(crate) fn run(args: &HistoryArgs) -> i32 {
+pub(crate) fn run(args: &HistoryArgs) -> ExitStatus {
     let timeline = match args.timeline() {
         Ok(timeline) => timeline,
-        Err(error) => return error.report("history", 2),
+        Err(error) => return error.report("history", ExitStatus::NoResult),
     };
     let mut out = output::stdout();
     let written = if args.json {
@@ -154,7 +155,7 @@ pub(crate) fn run(args: &HistoryArgs) -> i32 {
     if !args.json {
         timeline.problems.iter().for_each(|problem| eprintln!("incomplete: {}", escape(problem)));
     }
-    i32::from(has_failed || !timeline.problems.is_empty())
+    ExitStatus::failure_if(has_failed || !timeline.problems.is_empty())
 }
 
 fn print(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> {

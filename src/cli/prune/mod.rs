@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::{CommandError, sanitize};
+use super::exit::ExitStatus;
 use super::output::{self, counted};
 use super::pacer::Pacer;
 use super::recreate::RecreateOptions;
@@ -91,10 +92,10 @@ pub(super) fn parse_age_ms(text: &str) -> Result<i64, &'static str> {
 }
 
 /// Runs `oxkeeper prune` and returns the exit status.
-pub(crate) fn run(args: &PruneArgs) -> i32 {
+pub(crate) fn run(args: &PruneArgs) -> ExitStatus {
     match connect_and_run(args) {
-        Ok(is_complete) => i32::from(!is_complete),
-        Err(error) => error.report("prune", 1),
+        Ok(is_complete) => ExitStatus::success_if(is_complete),
+        Err(error) => error.report("prune", ExitStatus::Failure),
     }
 }
 

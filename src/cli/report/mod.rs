@@ -24,6 +24,7 @@ use super::check;
 use super::configuration::ConfigArgs;
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::output::{self, counted};
 use super::service::{Assessment, ServiceArgs};
 use super::status::survey::SurveyOptions;
@@ -84,15 +85,16 @@ pub(crate) struct ReportArgs {
 }
 
 /// Runs `oxkeeper report` and returns the exit status.
-pub(crate) fn run(args: &ReportArgs) -> i32 {
+pub(crate) fn run(args: &ReportArgs) -> ExitStatus {
     let name = format!("oxkeeper-report-{}-{}", host::name(), host::now().strftime("%Y%m%dT%H%M%SZ"));
     let out = args.out.clone().unwrap_or_else(|| format!("{name}.tar.gz").into());
     let mut bundle = collect(args);
     if let Err(error) = bundle.write(&out, &name) {
-        return CommandError::named_file("cannot create", &out, &error).report("report", 2);
+        return CommandError::named_file("cannot create", &out, &error)
+            .report("report", ExitStatus::NoResult);
     }
     let is_output_lost = output::report_write_error("report", print(&bundle, &out, args.json));
-    i32::from(is_output_lost || !bundle.problems().is_empty())
+    ExitStatus::failure_if(is_output_lost || !bundle.problems().is_empty())
 }
 
 fn collect(args: &ReportArgs) -> Bundle {

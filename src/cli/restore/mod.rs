@@ -21,6 +21,7 @@ use super::connection::ConnectionArgs;
 use super::deletions;
 use super::directories::DataArgs;
 use super::error::CommandError;
+use super::exit::ExitStatus;
 use super::progress::Progress;
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS};
 use crate::os::disk::RealDisk;
@@ -28,9 +29,6 @@ use crate::types::java::rfc3339;
 use clap::Args;
 use point::PointSpec;
 use std::path::PathBuf;
-
-/// Exit code of a restore that failed or was incomplete.
-const FAILED: i32 = 1;
 
 /// The options that conflict with `--subtree`. If one is present, clap waives `requires = "subtree"`, so the
 /// options of a subtree restore have to conflict with them too.
@@ -108,11 +106,10 @@ pub(crate) struct RestoreArgs {
 }
 
 /// Runs `oxkeeper restore` and returns the exit code.
-pub(crate) fn run(args: &RestoreArgs) -> i32 {
+pub(crate) fn run(args: &RestoreArgs) -> ExitStatus {
     match restore(args) {
-        Ok(true) => 0,
-        Ok(false) => FAILED,
-        Err(error) => error.report("restore", FAILED),
+        Ok(is_complete) => ExitStatus::success_if(is_complete),
+        Err(error) => error.report("restore", ExitStatus::Failure),
     }
 }
 

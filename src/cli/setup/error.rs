@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use openssl::error::ErrorStack;
 
 use super::names::Host;
+use crate::cli::exit::ExitStatus;
 use crate::tls::TlsError;
 
 #[derive(Debug, thiserror::Error)]
@@ -94,7 +95,7 @@ impl SetupError {
     }
 
     /// Returns 2 for a usage error, like every other command, and 1 otherwise.
-    pub(crate) fn exit_code(&self) -> i32 {
+    pub(crate) fn exit_code(&self) -> ExitStatus {
         match self {
             Self::Duplicate(_)
             | Self::Address(_)
@@ -102,8 +103,8 @@ impl SetupError {
             | Self::AdminWithMrs
             | Self::DaysWithRequests
             | Self::NoAuthority
-            | Self::UnexpectedAuthority => 2,
-            _ => 1,
+            | Self::UnexpectedAuthority => ExitStatus::Usage,
+            _ => ExitStatus::Failure,
         }
     }
 }

@@ -27,6 +27,7 @@ mod trust;
 
 use std::path::Path;
 
+use super::exit::ExitStatus;
 pub(crate) use args::SetupArgs;
 use directory::{Directory, File};
 use error::SetupError;
@@ -36,7 +37,7 @@ use plan::{Issuer, Member, SetupPlan};
 use report::Warnings;
 
 /// Runs `oxkeeper setup` and returns the exit code.
-pub(crate) fn run(args: &SetupArgs) -> i32 {
+pub(crate) fn run(args: &SetupArgs) -> ExitStatus {
     let mut warnings = Warnings::new(args.force);
     let result = execute(args, &mut warnings);
     for warning in warnings.lines() {
@@ -45,7 +46,7 @@ pub(crate) fn run(args: &SetupArgs) -> i32 {
     match result {
         Ok(report) => {
             print!("{report}");
-            0
+            ExitStatus::Success
         }
         Err(error) => {
             eprintln!("oxkeeper setup: {error}");

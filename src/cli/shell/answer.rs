@@ -8,6 +8,7 @@
 //! * JSON output is one object per line, and goes only to standard output.
 
 use super::localtime;
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, Destination};
 use crate::client::{ClientError, WatchedEvent};
 use crate::error::Code;
@@ -257,7 +258,7 @@ pub(crate) struct ShellError {
     /// in the usage text.
     pub message: String,
     /// The exit code of the shell if this was its last command.
-    pub exit: i32,
+    pub exit: ExitStatus,
     /// The ZooKeeper error code, if the error came from a server or from the session.
     pub code: Option<Code>,
 }
@@ -265,7 +266,7 @@ pub(crate) struct ShellError {
 impl ShellError {
     /// Creates an error for an invalid command line.
     pub(crate) fn usage(message: impl Into<String>) -> ShellError {
-        ShellError { message: message.into(), exit: 1, code: None }
+        ShellError { message: message.into(), exit: ExitStatus::Failure, code: None }
     }
 
     /// Creates an error without a message, for arguments that do not fit the command. The shell prints the
@@ -284,7 +285,8 @@ impl ShellError {
     pub(crate) fn print(&self, voice: ShellPrinter) {
         if voice.json {
             let code = self.code.map(|c| format!("{c:?}"));
-            let line = json!({ "error": { "message": self.message, "code": code, "exit": self.exit } });
+            let line =
+                json!({ "error": { "message": self.message, "code": code, "exit": self.exit.number() } });
             let _ = writeln!(output::stdout(), "{line}");
         } else {
             let _ = writeln!(output::stderr(), "{}", self.message);
@@ -295,7 +297,11 @@ impl ShellError {
 impl ShellError {
     /// Creates an error for a failed operation on `path`, which is empty if the operation has no path.
     pub(crate) fn from_client_error(e: &ClientError, path: &str) -> ShellError {
-        ShellError { message: super::messages::error_message(e, path), exit: 1, code: Some(e.code()) }
+        ShellError {
+            message: super::messages::error_message(e, path),
+            exit: ExitStatus::Failure,
+            code: Some(e.code()),
+        }
     }
 }
 

@@ -23,6 +23,7 @@ mod walk;
 mod watching;
 mod writes;
 
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::report_write_error;
 use crate::client::{Client, ClientError};
 use answer::{ShellError, ShellOutput, ShellPrinter};
@@ -37,11 +38,6 @@ use std::time::Duration;
 /// How long the shell waits for its session to be established before it shows the first prompt anyway, in
 /// milliseconds.
 const SHELL_SETTLE_MS: u64 = 300;
-
-/// Exit code for an unknown command.
-const NOT_FOUND: i32 = 127;
-/// Exit code for invalid options or client settings.
-const BAD_INVOCATION: i32 = 2;
 
 /// Tells the input loop whether to continue after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,24 +61,24 @@ pub(crate) struct Shell {
     /// The number of the current line, which is shown in the prompt and is its index in `history`.
     count: usize,
     /// Exit code of the last command.
-    exit: i32,
+    exit: ExitStatus,
     /// Whether a result could not be written, as on a full disk.
     has_lost_output: Cell<bool>,
 }
 
 /// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
-pub(crate) fn run(args: &[String]) -> i32 {
+pub(crate) fn run(args: &[String]) -> ExitStatus {
     let (mut startup, complaint) = ShellOptions::parse(args);
     startup.apply_environment(|name| std::env::var(name).ok());
     let voice = ShellPrinter { json: startup.json };
     if let Some(complaint) = complaint {
-        ShellError { message: complaint, exit: BAD_INVOCATION, code: None }.print(voice);
-        return BAD_INVOCATION;
+        ShellError { message: complaint, exit: ExitStatus::Usage, code: None }.print(voice);
+        return ExitStatus::Usage;
     }
     if startup.help {
         let text = format!("{}{}\n{EXAMPLES}", startup::USAGE, table::usages());
         voice.print(&ShellOutput::Line("usage", text.trim_end_matches('\n').to_owned()));
-        return 0;
+        return ExitStatus::Success;
     }
     // This must happen before the first thread is started. `connection` selects `krb5.conf`. The Kerberos
     // library takes that path only from the environment, which cannot be changed safely once there are other
@@ -90,8 +86,8 @@ pub(crate) fn run(args: &[String]) -> i32 {
     let servers = match startup.connection() {
         Ok(connection) => connection.connect_string(),
         Err(why) => {
-            ShellError { message: why.to_string(), exit: BAD_INVOCATION, code: None }.print(voice);
-            return BAD_INVOCATION;
+            ShellError { message: why.to_string(), exit: ExitStatus::Usage, code: None }.print(voice);
+            return ExitStatus::Usage;
         }
     };
     if !voice.json {
@@ -111,7 +107,7 @@ pub(crate) fn run(args: &[String]) -> i32 {
         }
         None => interactive::run(&mut shell),
     }
-    shell.exit.max(i32::from(shell.has_lost_output.get()))
+    shell.exit.worse(ExitStatus::failure_if(shell.has_lost_output.get()))
 }
 
 /// Parses a line as the shell would, without executing it. Returns the words of the command without its
@@ -144,7 +140,7 @@ impl Shell {
             host,
             history: Vec::new(),
             count: 0,
-            exit: 0,
+            exit: ExitStatus::Success,
             has_lost_output: Cell::new(false),
         })
     }
@@ -191,7 +187,7 @@ impl Shell {
     /// Prints why a part of the current command was not carried out, and makes its exit code 1.
     fn print_failure(&mut self, answer: ShellOutput) {
         self.print(answer);
-        self.exit = 1;
+        self.exit = ExitStatus::Failure;
     }
 
     fn prompt(&self) -> String {
@@ -212,7 +208,7 @@ impl Shell {
 
     /// Executes one command, prints its error if it fails, and records its exit code.
     fn process(&mut self, words: &[String]) -> LoopAction {
-        let previous = std::mem::take(&mut self.exit);
+        let previous = std::mem::replace(&mut self.exit, ExitStatus::Success);
         match self.dispatch(words) {
             Ok(LoopAction::Continue) => LoopAction::Continue,
             Ok(LoopAction::Quit) => {
@@ -238,7 +234,7 @@ impl Shell {
                 self.print(ShellOutput::Note(table::overview().trim_end_matches('\n').to_owned()));
             }
             let message = format!("Command not found: Command not found {name}");
-            return Err(ShellError { message, exit: NOT_FOUND, code: None });
+            return Err(ShellError { message, exit: ExitStatus::UnknownCommand, code: None });
         };
         let argument = words.get(1).map(String::as_str);
         // The shell handles these commands itself. Unlike the others, they work without a live session.
@@ -263,7 +259,7 @@ impl Shell {
         if !self.session.is_alive() {
             self.print(ShellOutput::Line("state", "Not connected".into()));
             if command.run.is_some() {
-                self.exit = 1;
+                self.exit = ExitStatus::Failure;
             }
             return Ok(LoopAction::Continue);
         }
@@ -324,7 +320,7 @@ fn open_session(
     host: &str,
     watching: &EventPrinter,
 ) -> Result<ShellSession, ShellError> {
-    let wrong = |e: ClientError| ShellError { message: e.to_string(), exit: BAD_INVOCATION, code: None };
+    let wrong = |e: ClientError| ShellError { message: e.to_string(), exit: ExitStatus::Usage, code: None };
     let config = startup.client(host).map_err(wrong)?;
     let identity = startup.connection().and_then(|connection| connection.identity()).map_err(wrong)?;
     let limit = config.timeout;
@@ -333,11 +329,15 @@ fn open_session(
         && let Err(e) = link.wait(link.client().wait_connected(limit))
     {
         link.wait(link.client().close());
-        return Err(ShellError { message: e.to_string(), exit: 1, code: Some(e.code()) });
+        return Err(ShellError { message: e.to_string(), exit: ExitStatus::Failure, code: Some(e.code()) });
     }
     if let Some((scheme, auth)) = identity {
         let added = link.wait(link.client().add_auth(&scheme, auth.reveal().as_bytes()));
-        added.map_err(|e| ShellError { message: e.to_string(), exit: 1, code: Some(e.code()) })?;
+        added.map_err(|e| ShellError {
+            message: e.to_string(),
+            exit: ExitStatus::Failure,
+            code: Some(e.code()),
+        })?;
     }
     Ok(link)
 }

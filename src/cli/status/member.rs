@@ -9,6 +9,7 @@
 use super::problems;
 use crate::cli::connection::probe::{ProbeFailure, Prober};
 use crate::cli::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
+use crate::cli::exit::ExitStatus;
 use crate::client::{ConnectString, HostPort};
 use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
@@ -41,10 +42,12 @@ pub(crate) fn run(
     args: &ConnectionArgs,
     properties: &[String],
     timeout: Duration,
-) -> i32 {
+) -> ExitStatus {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
-            let Some((target, keys)) = print_config_lookup(config, style, args) else { return 1 };
+            let Some((target, keys)) = print_config_lookup(config, style, args) else {
+                return ExitStatus::Failure;
+            };
             query_configured_server(&target, config, &keys, args, properties, timeout)
         }
         None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
@@ -58,12 +61,12 @@ pub(crate) fn run(
     match mode {
         Ok(mode) => {
             println!("Mode: {mode}");
-            0
+            ExitStatus::Success
         }
         Err(why) => {
             println!("Error contacting service. It is probably not running.");
             eprintln!("{why}");
-            1
+            ExitStatus::Failure
         }
     }
 }

@@ -19,9 +19,9 @@ use clap::Args;
 
 use super::connection::survey::{SurveyError, SurveyOptions};
 use super::connection::{ConnectionArgs, HEADING};
+use super::exit::ExitStatus;
 use super::output;
 use crate::client::{ConnectString, HostPort};
-use crate::config::EXIT_BAD_CONFIG;
 use member::OutputStyle;
 pub(super) use member::default_config;
 use report::EnsembleHealth;
@@ -80,7 +80,7 @@ pub(super) fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
 }
 
 /// Runs `oxkeeper status` and returns the exit code.
-pub(crate) fn run(args: &StatusArgs) -> i32 {
+pub(crate) fn run(args: &StatusArgs) -> ExitStatus {
     let named = args.config.as_ref().or(args.file.as_ref()).cloned();
     let config = named.or_else(|| args.connection.server.is_none().then(default_config));
     let timeout = Duration::from_secs(args.timeout);
@@ -107,14 +107,14 @@ pub(crate) fn run(args: &StatusArgs) -> i32 {
         }
         Err(why) => {
             eprintln!("oxkeeper status: {why}");
-            EXIT_BAD_CONFIG
+            ExitStatus::NoResult
         }
     }
 }
 
 /// Runs the equivalent of `zkServer.sh status` for the server configured in `config`, and returns the exit
 /// code.
-pub(crate) fn run_for_config(config: PathBuf) -> i32 {
+pub(crate) fn run_for_config(config: PathBuf) -> ExitStatus {
     run(&StatusArgs { file: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }
 

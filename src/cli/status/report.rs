@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::survey::{CATCH_UP, EnsembleSurvey, SiteMembers, lag};
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
 use crate::cli::connection::survey::MemberSource;
+use crate::cli::exit::ExitStatus;
 use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
@@ -139,8 +140,8 @@ impl EnsembleHealth {
 
     /// Returns 0 if the ensemble is healthy, and 1 otherwise. With `--safe-to-stop`, only the verdict
     /// decides.
-    pub(crate) fn exit_code(&self) -> i32 {
-        i32::from(!self.safe_to_stop.as_ref().map_or(self.healthy, |verdict| verdict.safe))
+    pub(crate) fn exit_code(&self) -> ExitStatus {
+        ExitStatus::success_if(self.safe_to_stop.as_ref().map_or(self.healthy, |verdict| verdict.safe))
     }
 }
 

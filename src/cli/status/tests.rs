@@ -157,6 +157,6 @@ The ensemble is NOT healthy.
 It is NOT safe to stop member 2: the other voters that are in sync (1) are not a quorum.
 ";
     assert_eq!(String::from_utf8(out).unwrap(), expected);
-    assert_eq!(report.exit_code(), 1);
-    assert_eq!(EnsembleHealth::new(&survey, Some(3)).unwrap().exit_code(), 0);
+    assert_eq!(report.exit_code().number(), 1);
+    assert_eq!(EnsembleHealth::new(&survey, Some(3)).unwrap().exit_code().number(), 0);
 }

@@ -73,7 +73,7 @@ fn a_bad_checksum_is_reported_and_repaired_only_if_confirmed() {
         fs::remove_file(&fixed).unwrap();
     }
     let (done, _) = run_dump(&path, &["-r"], "abort\n");
-    assert_eq!(done, Err((0, "Recovery aborted.".to_owned())));
+    assert_eq!(done, Err((ExitStatus::Success, "Recovery aborted.".to_owned())));
     let (done, _) = run_dump(&path, &["-r"], "");
     assert!(
         done.unwrap_err().1.contains("already exists"),
@@ -96,7 +96,7 @@ fn a_chopped_log_ends_at_the_given_zxid() {
     assert!(text.contains(&format!("Chopping at {first:x} new log has 1 records")), "{text}");
     // A zxid after the end or before the start of the log is rejected, and no output file remains.
     for zxid in [i64::MAX, first - 1] {
-        assert_eq!(chop(&path, zxid, &mut Vec::new()).unwrap_err().0, BAD_INVOCATION);
+        assert_eq!(chop(&path, zxid, &mut Vec::new()).unwrap_err().0, ExitStatus::Usage);
         assert!(!dir.path().join(format!("log.1.chopped{zxid}")).exists());
     }
     let mut full = [0; 0];
@@ -113,7 +113,9 @@ fn flags_match_txn_log_toolkit() {
         |words: &[&str]| TxnlogOptions::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>());
     assert_eq!(parse(&["-x", "log"]), Err("Unrecognized option: -x".to_owned()));
     assert_eq!(parse(&["--zxid"]), Err("Missing argument for option: z".to_owned()));
-    assert!(RawLogReader::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == FAILED));
+    assert!(
+        RawLogReader::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == ExitStatus::Failure)
+    );
 }
 
 #[test]
@@ -121,9 +123,9 @@ fn a_dump_fails_if_the_final_flush_fails() {
     let dir = tempfile::tempdir().unwrap();
     let path = copy_zookeeper_log(dir.path());
     let mut whole = Vec::new();
-    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut whole), 0);
+    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut whole), ExitStatus::Success);
     // The buffer holds the whole dump, so only the flush finds out that the destination is too small.
     let mut full_disk = [0; 8];
     let mut out = BufWriter::with_capacity(2 * whole.len(), &mut full_disk[..]);
-    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut out), FAILED);
+    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut out), ExitStatus::Failure);
 }

@@ -12,6 +12,7 @@ use super::connection::{ConnectionArgs, HEADING};
 use super::deletions::{self, Deletion};
 use super::directories::DataArgs;
 use super::error::{CommandError, sanitize};
+use super::exit::ExitStatus;
 use super::output::{self, counted};
 use super::progress::Progress;
 use super::recreate::{RecreateOptions, Recreator, exists};
@@ -25,8 +26,6 @@ use clap::Args;
 use deleted::{DeletedNodes, Role};
 use report::{Report, list};
 use std::path::PathBuf;
-
-const FAILED: i32 = 1;
 
 const TRY_ELSEWHERE: &str = "run the command on another member, or pass a backup to --from";
 
@@ -77,11 +76,10 @@ fn zxid(text: &str) -> Result<Zxid, &'static str> {
 }
 
 /// Runs `oxkeeper undelete` and returns the exit status.
-pub(crate) fn run(args: &UndeleteArgs) -> i32 {
+pub(crate) fn run(args: &UndeleteArgs) -> ExitStatus {
     match undelete(args) {
-        Ok(true) => 0,
-        Ok(false) => FAILED,
-        Err(error) => error.report("undelete", FAILED),
+        Ok(is_complete) => ExitStatus::success_if(is_complete),
+        Err(error) => error.report("undelete", ExitStatus::Failure),
     }
 }
 
