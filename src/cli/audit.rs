@@ -6,7 +6,6 @@
 //!
 //! `audit znode` lists the records of one znode.
 
-mod transactions;
 mod znode;
 
 use std::io::{self, Write};
