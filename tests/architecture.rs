@@ -63,9 +63,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Modules whose files must not form an import cycle.
+///
+/// `proto` is missing because a multi is a request that contains requests. `tree` and `zab` are missing because
+/// their files implement methods of one type, which in turn contains the state of those files.
 const ACYCLIC: &[&str] = &[
     "types", "config", "disk", "jute", "lineage", "peer", "txn", "auth", "session", "replica", "driver",
-    "os", "kerberos", "client", "net", "server", "cli",
+    "os", "kerberos", "client", "net", "server", "cli", "watch", "storage", "tls", "admin", "metrics",
+    "audit", "history",
 ];
 
 /// The sans-IO modules, which must not perform any I/O themselves.

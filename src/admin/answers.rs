@@ -11,13 +11,12 @@
 //!   field `truncated`.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
 use super::command::Command;
 use super::facts::AdminSource;
 use super::fourlw::{FourLetterWords, NOT_SERVING};
-use super::json::{JavaDouble, JsonObject};
+use super::json::{JavaDouble, JsonObject, host_and_port};
 use super::members;
 use super::status::{ConnectionRow, ConnectionVisitor, ListItem, SessionsStatus};
 use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER};
@@ -249,11 +248,6 @@ fn connections(source: &dyn AdminSource, brief: bool, data: &mut JsonObject) {
     data.put("connections", rows(&|visit| source.connections(visit)));
     data.put("secure_connections", rows(&|visit| source.secure_connections(visit)));
     room.report_truncation(data);
-}
-
-/// Formats a socket address as `host:port`, which is how Jackson serializes it.
-pub(super) fn host_and_port(address: SocketAddr) -> String {
-    SocketAddr::new(address.ip().to_canonical(), address.port()).to_string()
 }
 
 fn connection(row: &ConnectionRow, brief: bool) -> JsonObject {

@@ -10,6 +10,7 @@
 //! * Quotes, backslashes and control characters in strings and field names are always escaped.
 
 use std::io::{self, Write};
+use std::net::SocketAddr;
 
 use serde::{Serialize, Serializer};
 use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
@@ -190,6 +191,11 @@ impl Formatter for JacksonFormatter {
         self.new_line(out)?;
         out.write_all(b"}")
     }
+}
+
+/// Formats a socket address as `host:port`, which is how Jackson serializes it.
+pub(super) fn host_and_port(address: SocketAddr) -> String {
+    SocketAddr::new(address.ip().to_canonical(), address.port()).to_string()
 }
 
 #[cfg(test)]

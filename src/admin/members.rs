@@ -5,7 +5,7 @@
 //! no ZAB phase.
 
 use super::facts::AdminSource;
-use super::json::JsonObject;
+use super::json::{JsonObject, host_and_port};
 use crate::config::quorum::{ConfiguredMember, MemberKind};
 use crate::types::ServerRole;
 
@@ -58,7 +58,7 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
     let rows = source.observers();
     data.put("synced_observers", rows.len());
     let rows = rows.into_iter().map(|row| {
-        let address = row.address.map(|a| format!("/{}", super::answers::host_and_port(a)));
+        let address = row.address.map(|a| format!("/{}", host_and_port(a)));
         JsonObject::new()
             .with("remote_socket_address", address.unwrap_or_default())
             .with("sid", row.server.0)

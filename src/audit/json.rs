@@ -7,7 +7,7 @@
 
 use serde::Serialize;
 
-use super::layout::{push_entry, redacted_id, result, znode_type};
+use super::values::{push_entry, redacted_id, result, znode_type};
 use crate::types::Acl;
 use crate::types::decision::Decision;
 use crate::types::java::{java_ip, rfc3339};

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::error::Code;
-use crate::types::decision::{AuditSubject, AuditedPart, Operation};
-use crate::types::{Id, SessionId, Zxid};
+use crate::types::decision::{AuditSubject, AuditedPart, Operation, Outcome};
+use crate::types::{Acl, CreateMode, Id, SessionId, Zxid, perms};
 
 /// Audit records written by Apache ZooKeeper 3.9.5, without the logger's prefix.
 const JAVA: &str = include_str!("../../tests/data/audit.txt");

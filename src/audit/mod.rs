@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`trail`] | accepts decisions in a running server, and owns the writer thread |
 //! | [`queue`] | passes records to the writer thread |
-//! | [`layout`], `json` | format a record as one line |
+//! | [`layout`], `json`, `values` | format a record as one line |
 //! | [`shorten`] | limits the length of the text that a client can put into a record |
 //! | `fields` | parses the fields of a record |
 //! | [`chain`] | computes the hash chain that links the lines of the files |
@@ -36,6 +36,7 @@ pub(crate) mod scan;
 pub(crate) mod shorten;
 pub(crate) mod throttle;
 pub(crate) mod trail;
+mod values;
 pub mod verify;
 
 pub use layout::Layout;

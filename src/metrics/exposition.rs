@@ -8,23 +8,27 @@
 //!   exception and have a description.
 //! * The quantiles of an empty summary are NaN.
 
+use std::collections::HashMap;
+
 use prometheus::TextEncoder;
 use prometheus::proto::{
     Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType, Quantile, Summary as Samples,
 };
 
 use super::decisions;
+use super::descriptions::OWN;
 use super::gauges::{GAUGES, Gauges};
 use super::histogram::HistogramCheckpoint;
-use super::kinds::{Detail, Summary};
+use super::kinds::{Detail, Kind, Summary};
 use super::logins;
 use super::oxkeeper;
-use super::server_facts::OWN;
-use super::table::{Kind, Metrics};
+use super::table::Metrics;
 use super::tls;
-use super::window::SummaryCheckpoints;
 use crate::os::clock;
 use crate::types::text::escape_key;
+
+/// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
+pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;
 
 /// The name of the only label of a keyed metric.
 const LABEL: &str = "key";

@@ -4,8 +4,9 @@
 //! `Gauges` for each request. A gauge that does not apply to the server's current role is `None` and is not
 //! printed.
 
+use super::kinds::Kind;
 use super::stats::ServerStats;
-use super::table::{Kind, Row};
+use super::table::Row;
 use crate::types::process::ProcessStats;
 
 /// A metric value. The variant determines the format in `mntr`.

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 
 use super::kinds::Summary;
-use super::table::Metrics;
+use super::stats::ServerStats;
 use crate::types::Instant;
 
 /// Number of data points in the console's charts, which together cover one hour.
@@ -63,12 +63,12 @@ pub struct History(Mutex<VecDeque<HistorySample>>);
 
 impl History {
     /// Takes a sample of the current totals, and drops the oldest sample if the history is full.
-    pub(crate) fn sample(&self, metrics: &Metrics, now: Instant) {
+    pub(crate) fn sample(&self, stats: &ServerStats, fsync: &Summary, now: Instant) {
         let totals = HistorySample {
             at: now,
-            requests: metrics.stats.packets_received.get(),
-            latency: TimingTotals::of(&metrics.stats.request_latency),
-            fsync: TimingTotals::of(&metrics.fsynctime),
+            requests: stats.packets_received.get(),
+            latency: TimingTotals::of(&stats.request_latency),
+            fsync: TimingTotals::of(fsync),
         };
         let mut all = self.0.lock();
         all.push_back(totals);
@@ -96,7 +96,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Provider;
+    use crate::metrics::{Metrics, Provider};
 
     #[test]
     fn points_are_differences_of_a_bounded_number_of_totals() {
@@ -104,7 +104,7 @@ mod tests {
         let history = History::default();
         assert!(history.points().is_empty());
         for n in 0..2 * HISTORY_POINTS as u64 {
-            history.sample(&metrics, Instant::from_millis(n * 10_000));
+            history.sample(&metrics.stats, &metrics.fsynctime, Instant::from_millis(n * 10_000));
             metrics.stats.packets_received.add(50);
             metrics.stats.request_latency.record(2);
             metrics.stats.request_latency.record(4);

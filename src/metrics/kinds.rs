@@ -14,6 +14,23 @@ use super::histogram::{HistogramCheckpoint, MergedHistogram};
 use super::slots::Pool;
 use crate::types::java;
 
+/// The type of a metric.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A monotonically increasing count.
+    Counter,
+    /// One counter per key.
+    CounterSet,
+    /// A distribution of values.
+    Summary(Detail),
+    /// One distribution per key.
+    SummarySet(Detail),
+    /// A value that is read from the server's state when the metrics are requested.
+    Gauge,
+    /// One gauge per key.
+    GaugeSet,
+}
+
 /// A monotonically increasing count, like ZooKeeper's `SimpleCounter`.
 pub struct Counter {
     pool: Arc<Pool>,

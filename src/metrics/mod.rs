@@ -34,6 +34,7 @@
 //! | [`top`] | the busiest clients and path prefixes |
 //! | [`steps`] | the longest uninterrupted work on latency-critical threads |
 //! | [`server_facts`] | values that are collected for each scrape, and the `jvm_` aliases |
+//! | `descriptions` | the help texts of these metrics |
 //!
 //! # Invariants
 //!
@@ -46,6 +47,7 @@
 #[cfg(test)]
 mod absent;
 pub(crate) mod decisions;
+mod descriptions;
 pub(crate) mod exposition;
 pub(crate) mod gauges;
 mod histogram;
@@ -78,10 +80,10 @@ pub(crate) use sets::top_namespace;
 pub(crate) use slow::SlowOperation;
 pub(crate) use stats::{BufferSizes, ServerStats};
 pub(crate) use steps::{Step, StepStart};
-#[cfg(test)]
-pub(crate) use table::{Kind, Row};
 pub(crate) use table::{Metrics, Provider};
 pub(crate) use window::QuantileWindow;
+#[cfg(test)]
+pub(crate) use {kinds::Kind, table::Row};
 
 #[cfg(test)]
 mod tests {

@@ -8,7 +8,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::table::Kind;
+use super::kinds::Kind;
 
 /// The value of a counter or a gauge. All threads share one atomic, so it should not be updated on a path
 /// where contention matters.

@@ -6,12 +6,12 @@
 use std::fmt::Write as _;
 
 use super::absent::{ABSENT, ALWAYS_ZERO, REASON};
+use super::descriptions::OWN;
 use super::gauges::GAUGES;
-use super::kinds::Detail;
+use super::kinds::{Detail, Kind};
 use super::oxkeeper::{OxkeeperMetrics, meanings};
-use super::server_facts::OWN;
 use super::stages;
-use super::table::{Kind, RECORDED, Row};
+use super::table::{RECORDED, Row};
 use crate::limits::{METRIC_SET_KEYS, METRIC_WINDOW_MARK_SECONDS, METRIC_WINDOW_MARKS};
 
 /// Returns the texts of the `type` and `labels` columns for a kind of metric.

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::decisions::DecisionCounts;
 use super::history::History;
-use super::kinds::{Counter, Detail, SUMMARY_CELLS, Summary};
+use super::kinds::{Counter, Detail, Kind, SUMMARY_CELLS, Summary};
 use super::logins::LoginCounts;
 use super::oxkeeper::OxkeeperMetrics;
 use super::sets::{CounterSet, SummarySet};
@@ -29,23 +29,6 @@ use super::steps::Steps;
 use super::tls::TlsCounts;
 use super::top::RecentTraffic;
 use crate::types::backup::LastBackup;
-
-/// The type of a metric.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// A monotonically increasing count.
-    Counter,
-    /// One counter per key.
-    CounterSet,
-    /// A distribution of values.
-    Summary(Detail),
-    /// One distribution per key.
-    SummarySet(Detail),
-    /// A value that is read from the server's state when the metrics are requested.
-    Gauge,
-    /// One gauge per key.
-    GaugeSet,
-}
 
 /// The name, type and description of one of ZooKeeper's metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,18 +12,14 @@
 //!
 //! * At most [`METRIC_WINDOW_MARKS`] + 1 checkpoints are kept, and each stores only non-empty buckets.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
-use super::exposition::{families_since, to_text};
+use super::exposition::{SummaryCheckpoints, families_since, to_text};
 use super::gauges::Gauges;
-use super::histogram::HistogramCheckpoint;
 use super::server_facts::{self, ServerFacts};
 use super::table::Metrics;
 use crate::limits::{METRIC_WINDOW_MARK_SECONDS, METRIC_WINDOW_MARKS};
 use crate::types::Instant;
-
-/// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
-pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;
 
 /// Produces the Prometheus output with quantiles over roughly the last ten minutes.
 pub(crate) struct QuantileWindow {

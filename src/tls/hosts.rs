@@ -15,61 +15,6 @@ use rustls::pki_types::{CertificateDer, ServerName};
 
 use super::certificate::{ALTERNATIVE_NAMES, Certificate, DNS_NAME, IP_ADDRESS, NAME_CONSTRAINTS};
 use super::error::TlsError;
-use super::trust::Trust;
-use crate::auth::reason::Reason;
-use crate::auth::sasl::AuthRefusal;
-
-/// The hosts for which the certificate of a connecting peer must be valid.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) enum AllowedHosts {
-    /// The host is not checked.
-    #[default]
-    Any,
-    /// The certificate must be valid for at least one of the hosts described here.
-    Listed {
-        /// The allowed DNS names and IP addresses.
-        names: Vec<ServerName<'static>>,
-        /// Whether a certificate for the address that the peer connects from is also accepted.
-        allow_peer_address: bool,
-    },
-}
-
-impl AllowedHosts {
-    /// Checks that the first certificate in `chain` is valid for an allowed host. The chain must already have
-    /// been verified. `from` is the peer's address.
-    ///
-    /// # Errors
-    ///
-    /// Returns a refusal with [`Reason::TlsHost`] if no allowed host matches.
-    pub(crate) fn check(
-        &self,
-        chain: &[CertificateDer<'_>],
-        from: IpAddr,
-        trust: &Trust,
-    ) -> Result<(), AuthRefusal> {
-        let (AllowedHosts::Listed { names, allow_peer_address: own_address }, [own, issuers @ ..]) =
-            (self, chain)
-        else {
-            return Ok(());
-        };
-        // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses, but certificates contain the
-        // plain IPv4 address.
-        let address = own_address.then(|| ServerName::IpAddress(from.to_canonical().into()));
-        if address.iter().chain(names).any(|name| trust.is_valid_for_host(own, issuers, name)) {
-            return Ok(());
-        }
-        let listed = names.len();
-        let wanted = match (own_address, listed) {
-            (true, 0) => format!("the peer's address {from}"),
-            (true, _) => format!("the peer's address {from} or any of the {listed} allowed names"),
-            (false, _) => format!("any of the {listed} allowed names"),
-        };
-        Err(AuthRefusal::new(
-            Reason::TlsHost,
-            format!("the certificate is for {}, not for {wanted}", describe_hosts(own)),
-        ))
-    }
-}
 
 /// Formats the hosts of a certificate as a comma-separated list, for use in messages.
 pub(crate) fn describe_hosts(certificate: &CertificateDer<'_>) -> String {
@@ -167,8 +112,10 @@ fn is_in_network(address: &[u8], network: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::auth::reason::Reason;
     use crate::config::Settings;
     use crate::tls::material::Material;
+    use crate::tls::trust::{AllowedHosts, Trust};
 
     /// Creates a self-signed certificate with the given alternative names and common name.
     fn certificate(names: &[&str], common_name: &str) -> CertificateDer<'static> {

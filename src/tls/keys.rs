@@ -16,9 +16,9 @@ use rustls::sign::CertifiedKey;
 
 use super::certificate::{Certificate, KeyUsage};
 use super::error::TlsError;
+use super::purpose::Purpose;
 use super::signature::split_public_key;
 use super::store::{self, BadStore, KeyEntry};
-use super::trust::Purpose;
 use super::{hosts, pss, weak};
 use crate::config::settings::TlsStoreSettings;
 use crate::os::clock;

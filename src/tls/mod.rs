@@ -19,7 +19,7 @@
 //! | [`expiry`] | determines when chains and revocation lists expire |
 //! | [`revocable`] | ends open connections whose certificate is revoked |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
-//! | [`trust`], [`hosts`] | verify certificate chains and host names |
+//! | [`trust`], [`hosts`], [`purpose`] | verify certificate chains, host names and key usages |
 //! | [`peers`] | provides the certificate verifiers that rustls calls |
 //! | [`path`], [`policies`], [`revocation`] | verify the chains that rustls-webpki rejects |
 //! | [`signature`], [`pss`] | verify handshake signatures, and support RSASSA-PSS keys |
@@ -53,6 +53,7 @@ mod path;
 pub(crate) mod peers;
 mod policies;
 mod pss;
+pub(crate) mod purpose;
 pub mod quorum;
 pub(crate) mod refusal;
 pub(crate) mod renewal;

@@ -18,8 +18,9 @@ use rustls::{
 
 use super::certificate::Certificate;
 use super::pss;
+use super::purpose::Purpose;
 use super::signature::verify_handshake;
-use super::trust::{Purpose, Trust};
+use super::trust::Trust;
 
 /// Maximum number of certificate authority names that the server sends to help clients choose a certificate.
 /// If the trust store has more, no names are sent, because they would enlarge every handshake.

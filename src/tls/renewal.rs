@@ -21,7 +21,8 @@ use super::error::TlsError;
 use super::hosts::{describe_hosts, is_valid_for_host, server_name};
 use super::material::{Material, files};
 use super::members::chain_defect;
-use super::trust::{Purpose, Trust};
+use super::purpose::Purpose;
+use super::trust::Trust;
 use super::watch::FileStamps;
 use crate::config::settings::TlsSide;
 

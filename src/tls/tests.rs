@@ -293,7 +293,7 @@ fn the_refusal_of_a_weak_certificate_names_it() {
     let trust = trust::Trust::new(&material).unwrap();
     let key = |bits| PKey::from_rsa(Rsa::generate(bits).unwrap()).unwrap();
     let refused = |shown: &CertificateDer<'_>| {
-        let purpose = trust::Purpose::CLIENT;
+        let purpose = purpose::Purpose::CLIENT;
         refusal::from_tls_error(&trust.verify(shown, &[], UnixTime::now(), purpose).unwrap_err())
     };
     let old = refused(&issue_with_openssl(&bench, "old", &key(2048), MessageDigest::sha1()));
@@ -335,7 +335,7 @@ fn a_cached_path_still_expires() {
         params.not_after = date_time_ymd(2020, 1, 1);
     });
     let shown = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
-    let verify = |now| trust.verify(&shown, &[], now, trust::Purpose::CLIENT);
+    let verify = |now| trust.verify(&shown, &[], now, purpose::Purpose::CLIENT);
     verify(UnixTime::since_unix_epoch(std::time::Duration::from_secs(1_500_000_000))).unwrap();
     let refusal = refusal::from_tls_error(&verify(UnixTime::now()).unwrap_err());
     assert_eq!(refusal.detail, "a certificate in the chain expired at 2020-01-01T00:00:00Z");
@@ -368,7 +368,7 @@ async fn critical_policies_are_no_reason_to_refuse() {
     let mut der = CertificateDer::from_pem_slice(text.as_bytes()).unwrap().to_vec();
     let at = der.windows(6).position(|bytes| bytes == *b"client").unwrap();
     der[at] = b'C';
-    let verdict = trust.verify(&CertificateDer::from(der), &[], UnixTime::now(), trust::Purpose::CLIENT);
+    let verdict = trust.verify(&CertificateDer::from(der), &[], UnixTime::now(), purpose::Purpose::CLIENT);
     assert_eq!(verdict, Err(rustls::CertificateError::BadSignature.into()));
 }
 

@@ -17,16 +17,14 @@
 //! * In the FIPS build, the FIPS module verifies every signature that a decision relies on.
 
 use std::iter::once;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error, RootCertStore};
-use webpki::{
-    EndEntityCert, ExpirationPolicy, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, KeyUsage,
-    RequiredEkuNotFoundContext, RevocationOptionsBuilder,
-};
+use webpki::{EndEntityCert, ExpirationPolicy, RevocationOptionsBuilder};
 
 use super::certificate::{self, Certificate};
 use super::error::TlsError;
@@ -34,64 +32,14 @@ use super::expiry::parse_all;
 use super::fips::FIPS;
 use super::material::Material;
 use super::path::{CertificationPath, PathBuilder};
+use super::purpose::Purpose;
 use super::refusal::{Rejection, in_words};
 use super::revocation::{self, RevocationList};
 use super::{hosts, policies, signature, weak};
+use crate::auth::reason::Reason;
+use crate::auth::sasl::AuthRefusal;
 use crate::limits::TLS_CHAIN_CERTIFICATES;
 use crate::os::clock;
-
-/// An extended key usage, represented by its OID without tag and length.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Purpose(&'static [u8]);
-
-impl Purpose {
-    /// `serverAuth`: the certificate may be used to accept connections.
-    pub(crate) const SERVER: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 1]);
-    /// `clientAuth`: the certificate may be used to open connections.
-    pub(crate) const CLIENT: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
-    /// `anyExtendedKeyUsage`: the certificate may be used for any purpose.
-    const ANY: Purpose = Purpose(&[0x55, 0x1d, 0x25, 0]);
-
-    /// Returns whether the certificate has no extended key usages, or has one that includes this purpose.
-    pub(super) fn is_allowed_by(self, certificate: &Certificate<'_>) -> bool {
-        const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
-        certificate.extension(EXTENDED_KEY_USAGE).is_none()
-            || certificate
-                .extension_items(EXTENDED_KEY_USAGE)
-                .any(|id| [self.0, Purpose::ANY.0].contains(&id.value))
-    }
-
-    /// Returns whether the key usage and the Netscape type of a peer's own certificate permit this purpose.
-    fn suits_peer(self, own: &Certificate<'_>) -> bool {
-        const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1];
-        const SSL_CLIENT: u8 = 0x80;
-        const SSL_SERVER: u8 = 0x40;
-        if self == Purpose::CLIENT {
-            own.allows_bit(NETSCAPE_TYPE, SSL_CLIENT) && own.allows(certificate::KeyUsage::DigitalSignature)
-        } else {
-            // The key usage that Java requires of a server depends on the cipher suite.
-            own.allows_bit(NETSCAPE_TYPE, SSL_SERVER)
-        }
-    }
-}
-
-impl ExtendedKeyUsageValidator for Purpose {
-    fn validate(&self, listed: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
-        let mut present = Vec::new();
-        for id in listed {
-            let id = id?;
-            if [*self, Purpose::ANY].iter().any(|purpose| KeyPurposeId::new(purpose.0) == id) {
-                return Ok(());
-            }
-            present.push(id.to_decoded_oid());
-        }
-        if present.is_empty() {
-            return Ok(()); // A certificate without extended key usages is valid for any purpose.
-        }
-        let required = KeyUsage::required_if_present(self.0);
-        Err(webpki::Error::RequiredEkuNotFoundContext(RequiredEkuNotFoundContext { required, present }))
-    }
-}
 
 /// The trusted certificates and revocation lists for one group of TLS settings.
 pub(crate) struct Trust {
@@ -348,4 +296,56 @@ fn check_validity_period(certificate: &Certificate<'_>, now: i64) -> Result<(), 
         return Err(CertificateError::ExpiredContext { time, not_after: unix(certificate.not_after) });
     }
     Ok(())
+}
+
+/// The hosts for which the certificate of a connecting peer must be valid.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) enum AllowedHosts {
+    /// The host is not checked.
+    #[default]
+    Any,
+    /// The certificate must be valid for at least one of the hosts described here.
+    Listed {
+        /// The allowed DNS names and IP addresses.
+        names: Vec<ServerName<'static>>,
+        /// Whether a certificate for the address that the peer connects from is also accepted.
+        allow_peer_address: bool,
+    },
+}
+
+impl AllowedHosts {
+    /// Checks that the first certificate in `chain` is valid for an allowed host. The chain must already have
+    /// been verified. `from` is the peer's address.
+    ///
+    /// # Errors
+    ///
+    /// Returns a refusal with [`Reason::TlsHost`] if no allowed host matches.
+    pub(crate) fn check(
+        &self,
+        chain: &[CertificateDer<'_>],
+        from: IpAddr,
+        trust: &Trust,
+    ) -> Result<(), AuthRefusal> {
+        let (AllowedHosts::Listed { names, allow_peer_address: own_address }, [own, issuers @ ..]) =
+            (self, chain)
+        else {
+            return Ok(());
+        };
+        // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses, but certificates contain the
+        // plain IPv4 address.
+        let address = own_address.then(|| ServerName::IpAddress(from.to_canonical().into()));
+        if address.iter().chain(names).any(|name| trust.is_valid_for_host(own, issuers, name)) {
+            return Ok(());
+        }
+        let listed = names.len();
+        let wanted = match (own_address, listed) {
+            (true, 0) => format!("the peer's address {from}"),
+            (true, _) => format!("the peer's address {from} or any of the {listed} allowed names"),
+            (false, _) => format!("any of the {listed} allowed names"),
+        };
+        Err(AuthRefusal::new(
+            Reason::TlsHost,
+            format!("the certificate is for {}, not for {wanted}", hosts::describe_hosts(own)),
+        ))
+    }
 }

@@ -29,7 +29,7 @@ use index::Index;
 use slab::Slab;
 use std::hash::BuildHasher;
 use std::num::NonZeroU8;
-use table::{ConnWatches, WatchTable, Watcher};
+use table::{ConnWatches, WatchTable, Watcher, mode};
 
 /// The watches of a closed connection are freed gradually. This is the number that are freed each time a
 /// watch or a connection is removed. Each takes about 1.5 microseconds. A connection with only a few watches
@@ -53,15 +53,6 @@ pub enum WatchKind {
     /// A persistent watch on the creation, deletion and data of a node and all its descendants (`addWatch`
     /// mode 1).
     Recursive,
-}
-
-/// Bit flags for the modes of a watch. A table has one watch per connection and path, which can have several
-/// modes at once.
-mod mode {
-    pub(super) const STANDARD: u8 = 1;
-    pub(super) const PERSISTENT: u8 = 2;
-    pub(super) const RECURSIVE: u8 = 4;
-    pub(super) const ANY: u8 = 7;
 }
 
 /// Statistics of the data table, as the `wchs` command prints them.

@@ -13,12 +13,20 @@
 //!   [`WatchTable::drop_first`] removes them.
 
 use super::index::Index;
-use super::mode;
 use super::slab::{NONE, Slab, SlabSlot};
 use crate::types::{ConnId, mutant};
 use foldhash::fast::FixedState;
 use std::hash::{BuildHasher, Hasher};
 use std::num::NonZeroU8;
+
+/// Bit flags for the modes of a watch. A table has one watch per connection and path, which can have several
+/// modes at once.
+pub(super) mod mode {
+    pub(crate) const STANDARD: u8 = 1;
+    pub(crate) const PERSISTENT: u8 = 2;
+    pub(crate) const RECURSIVE: u8 = 4;
+    pub(crate) const ANY: u8 = 7;
+}
 
 /// The memory of a watch, and of a path without its text, including their index entries.
 const WATCH_BYTES: u64 = 48;

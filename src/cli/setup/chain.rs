@@ -21,9 +21,10 @@ use crate::os::clock;
 use crate::tls::expiry::first_to_expire;
 use crate::tls::hosts::{describe_hosts, server_name};
 use crate::tls::material::Material;
+use crate::tls::purpose::Purpose;
 use crate::tls::refusal;
 use crate::tls::store::read_certificates;
-use crate::tls::trust::{Purpose, Trust, is_anchor};
+use crate::tls::trust::{Trust, is_anchor};
 
 /// A member's certificate, followed by the intermediate certificates.
 pub(super) struct Chain(Vec<X509>);

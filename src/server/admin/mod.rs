@@ -166,7 +166,7 @@ pub(crate) fn open(
 /// Periodically samples the metrics that the console's charts display.
 async fn record_history(metrics: Arc<Metrics>) {
     loop {
-        metrics.history.sample(&metrics, clock::mono());
+        metrics.history.sample(&metrics.stats, &metrics.fsynctime, clock::mono());
         tokio::time::sleep(Duration::from_millis(HISTORY_EVERY_MS)).await;
     }
 }
