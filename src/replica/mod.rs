@@ -46,7 +46,6 @@ mod conn;
 mod context;
 mod digest_check;
 mod digest_state;
-mod former_holders;
 mod input;
 mod io;
 mod lease;

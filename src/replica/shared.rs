@@ -21,19 +21,19 @@
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
-use super::former_holders::FormerHolders;
 use super::lease::Lease;
 use super::observe::{Event, Observe};
 use super::store::Store;
 use super::values::SharedValues;
+use crate::auth::sasl::SaslLogin;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
 use crate::session::SessionTracker;
 use crate::types::decision::Decision;
-use crate::types::{ConnId, Instant, mutant};
+use crate::types::{ConnId, Instant, SessionId, mutant};
 use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -283,5 +283,25 @@ impl Shared {
                 return;
             }
         }
+    }
+}
+
+const MAX_FORMER_HOLDERS: usize = 1024;
+
+/// Remembers who held the sessions that most recently lost their connection to this server, so that a principal
+/// that is denied between two connections can still be made to give up its session.
+///
+/// The newest entry comes first.
+#[derive(Default)]
+pub(super) struct FormerHolders(VecDeque<(SessionId, Arc<SaslLogin>)>);
+
+impl FormerHolders {
+    pub(super) fn add(&mut self, session: SessionId, login: Arc<SaslLogin>) {
+        self.0.truncate(MAX_FORMER_HOLDERS - 1);
+        self.0.push_front((session, login));
+    }
+
+    pub(super) fn principal(&self, session: SessionId) -> Option<&str> {
+        self.0.iter().find(|(id, _)| *id == session).map(|(_, login)| login.principal.as_str())
     }
 }

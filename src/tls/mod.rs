@@ -14,8 +14,7 @@
 //! | [`material`] | loads the key, trusted certificates and revocation lists of one side |
 //! | [`store`], [`crl`] | read key stores, certificate files and revocation lists |
 //! | [`keys`] | chooses among the keys of a key store |
-//! | [`watch`] | detects changes to those files |
-//! | [`renewal`] | decides whether changed files may replace the ones in use |
+//! | [`renewal`] | detects changed files, and decides whether they may replace the ones in use |
 //! | [`expiry`] | determines when chains and revocation lists expire |
 //! | [`revocable`] | ends open connections whose certificate is revoked |
 //! | [`engine`] | selects protocol versions and cipher suites by their Java names |
@@ -66,7 +65,6 @@ pub mod store;
 mod tests;
 pub(crate) mod trust;
 pub(crate) mod unify;
-pub(crate) mod watch;
 pub(crate) mod weak;
 
 pub(crate) use client::ClientTls;

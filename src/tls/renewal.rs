@@ -11,6 +11,8 @@
 //! * New revocation lists apply even if a store is refused or cannot be loaded.
 //! * A refusal is reconsidered regularly, because validity depends on the time.
 
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
@@ -23,7 +25,6 @@ use super::material::{Material, files};
 use super::members::chain_defect;
 use super::purpose::Purpose;
 use super::trust::Trust;
-use super::watch::FileStamps;
 use crate::config::settings::TlsSide;
 
 /// How often refused files are tried again although they have not changed.
@@ -283,6 +284,31 @@ fn other_hosts(old: &Material, new: &Material) -> Option<String> {
 /// Returns the certificate that is presented on incoming connections.
 pub(crate) fn own_certificate(material: &Material) -> Option<Certificate<'_>> {
     Certificate::read(material.chain_for(Purpose::SERVER).first()?).ok()
+}
+
+/// The device, inode, size and timestamps of a set of files at one moment. Two values differ if a file
+/// changed between them.
+///
+/// Detects changes to the TLS files by polling their metadata. Unlike change notifications, this works on
+/// every file system.
+///
+/// Each poll costs one `stat` call per configured file. A file that was replaced has a different inode, and
+/// one that was rewritten in place has different timestamps.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct FileStamps(Vec<Option<[i64; 7]>>);
+
+impl FileStamps {
+    /// Reads the metadata of `files`. A file whose metadata cannot be read is recorded as missing.
+    fn read(files: &[PathBuf]) -> FileStamps {
+        let one = |file: &PathBuf| {
+            let meta = std::fs::metadata(file).ok()?;
+            let device = meta.dev().cast_signed();
+            let inode = meta.ino().cast_signed();
+            let size = meta.size().cast_signed();
+            Some([device, inode, size, meta.mtime(), meta.mtime_nsec(), meta.ctime(), meta.ctime_nsec()])
+        };
+        FileStamps(files.iter().map(one).collect())
+    }
 }
 
 #[cfg(test)]

@@ -8,27 +8,31 @@
 //! * The first packet must be a small FOLLOWERINFO or OBSERVERINFO. The core loop learns of the connection
 //!   only after that packet is complete and the server id in it has been validated.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::bandwidth::RateLimitedWriter;
 use super::error::LinkError;
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
-use super::{LinkPort, LinksContext, same_id, send};
-use crate::limits::NAME_RETRY_MS;
+use super::{LinkPort, LinksContext, send};
+use crate::limits::{NAME_RETRY_MS, SAME_ID_SILENCE_MS};
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::names::KnownHost;
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
+use crate::types::ServerId;
+
+/// Interval at which a connection whose id is in use checks the existing link, in milliseconds.
+const SAME_ID_POLL_MS: u64 = 20;
 
 /// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. A valid
 /// first packet has a payload of 20 bytes.
@@ -265,7 +269,7 @@ async fn admit(
     let said = first.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok());
     let server = said.and_then(|info| info.server);
     if let Some(server) = server {
-        same_id::wait_until_free(shared, server, from).await;
+        wait_until_id_is_free(shared, server, from).await;
     }
     let link = shared.allocate_link_id();
     shared.register(link, server, Some(from.ip()));
@@ -329,4 +333,37 @@ pub(crate) fn run_link(
         me.close_link(link, why);
     });
     shared.attach_task(link, receiving);
+}
+
+/// Keeps two servers with the same id from replacing each other's link in turn.
+///
+/// The leader replaces a learner's link when the same id connects again, because the old link is normally dead.
+/// A learner has only one link at a time, so if the old link keeps delivering packets, there are two servers.
+/// The second one is left waiting until its handshake times out. Closing it would make it retry immediately.
+///
+/// Completes when no link from another address is active under the id `server`.
+pub(super) async fn wait_until_id_is_free(shared: &LinksContext, server: ServerId, from: SocketAddr) {
+    let silence = Duration::from_millis(SAME_ID_SILENCE_MS);
+    let mut last_events = None;
+    let mut last_active = Instant::now();
+    // Packets that were already in flight do not show that there is a second server.
+    let mut warn_after = Some(last_active + silence / 4);
+    while let Some((holder, events)) = holder_of(shared, server, from.ip()) {
+        if last_events.replace(events) != Some(events) {
+            last_active = Instant::now();
+            if warn_after.take_if(|after| *after <= last_active).is_some() {
+                shared.acceptor.log.same_id(server, holder, from.ip());
+            }
+        } else if last_active.elapsed() >= silence {
+            return;
+        }
+        sleep(Duration::from_millis(SAME_ID_POLL_MS)).await;
+    }
+}
+
+/// Returns the address and the event count of an accepted link of `server` that does not come from `except`.
+fn holder_of(shared: &LinksContext, server: ServerId, except: IpAddr) -> Option<(IpAddr, u64)> {
+    let links = shared.links.lock();
+    let mut open = links.values().filter(|link| link.member == Some(server) && !link.outbox.was_hung_up());
+    open.find_map(|link| Some((link.accepted_from.filter(|ip| *ip != except)?, link.events)))
 }

@@ -13,7 +13,6 @@
 //! | `keep_alive` | keep-alives that are sent while the core loop is busy |
 //! | `bandwidth` | the bandwidth limit for links to the other site |
 //! | `accept` | incoming connections from learners |
-//! | `same_id` | holds back a second learner with an id that is in use |
 //! | `dial` | outgoing connections to a leader, or to a follower that serves observers |
 //!
 //! # Invariants
@@ -34,7 +33,6 @@ mod error;
 mod keep_alive;
 mod outbox;
 mod receive;
-mod same_id;
 mod send;
 mod sender;
 pub(crate) mod types;

@@ -505,7 +505,7 @@ async fn a_second_server_with_the_same_id_waits_while_the_first_is_active() {
     let link = shared.allocate_link_id();
     let at = |host| SocketAddr::from(([127, 0, 0, host], 1));
     shared.register(link, Some(ServerId(2)), Some(at(2).ip()));
-    let arrive = |id, host| same_id::wait_until_free(shared, ServerId(id), at(host));
+    let arrive = |id, host| accept::wait_until_id_is_free(shared, ServerId(id), at(host));
     timeout(Duration::ZERO, arrive(2, 2)).await.expect("a restarted learner does not wait");
     timeout(Duration::ZERO, arrive(3, 9)).await.expect("another id does not wait");
 

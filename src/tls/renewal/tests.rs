@@ -302,3 +302,21 @@ fn the_latest_list_of_a_ca_is_reported_before_and_after_its_expiry() {
         assert_eq!(material.lists_refuse_everyone(now), expected == ListFreshness::Expired);
     }
 }
+
+#[test]
+fn replaced_rewritten_and_missing_files_look_different() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a");
+    let files = [file.clone()];
+    let none = FileStamps::read(&files);
+    std::fs::write(&file, "one").unwrap();
+    let first = FileStamps::read(&files);
+    assert_ne!(none, first);
+    assert_eq!(first, FileStamps::read(&files));
+    let other = dir.path().join("b");
+    std::fs::write(&other, "two").unwrap();
+    std::fs::rename(&other, &file).unwrap();
+    assert_ne!(first, FileStamps::read(&files));
+    std::fs::write(&file, "longer").unwrap();
+    assert_ne!(first, FileStamps::read(&files));
+}
