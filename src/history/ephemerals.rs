@@ -6,12 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::query::{Gap, Subject};
-use crate::limits::TIMELINE_EPHEMERAL_BYTES;
 use crate::os::disk::RealDisk;
 use crate::storage::snapshot::read_snapshot;
 use crate::storage::{SnapshotFile, SnapshotVisitor};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::{Owner, Zxid};
+
+/// Memory for the owners of ephemerals, which is needed only for logs that do not list them at a session's end.
+const TIMELINE_EPHEMERAL_BYTES: usize = 64 << 20;
 
 pub(super) struct EphemeralOwners<'a> {
     subject: &'a Subject,

@@ -17,11 +17,21 @@ use tracing::warn;
 
 use super::session::{SessionRecord, SessionRecords};
 use crate::disk::Disk as _;
-use crate::limits::{
-    JOURNAL_FILE_BYTES, JOURNAL_FLUSH_MS, JOURNAL_FREE_BYTES, JOURNAL_PAUSE_MS, JOURNAL_QUEUE,
-};
+use crate::limits::JOURNAL_FILE_BYTES;
 use crate::os::disk::RealDisk;
 use crate::storage::{Dirs, StorageError};
+
+/// How long a search or a shutdown waits for the journal's queue to be written.
+const JOURNAL_FLUSH_MS: u64 = 500;
+
+/// Free space below which the journal is not written, so that it never takes space that the log needs.
+const JOURNAL_FREE_BYTES: u64 = 128 << 20;
+
+/// Pause of the journal's thread after a write, so that a busy server rarely has to wake it.
+const JOURNAL_PAUSE_MS: u64 = 50;
+
+/// Records that may wait for the journal's thread. Further records are dropped.
+const JOURNAL_QUEUE: usize = 16_384;
 
 /// Each series is rotated separately, so that short-lived clients do not displace the record of a lost lock.
 #[derive(Debug, Clone, Copy)]

@@ -6,7 +6,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::ephemerals::EphemeralOwners;
 use super::query::{EventKind, Gap, LogEvent, LogExcerpt, LogQuery, Subject};
-use crate::limits::{TIMELINE_CLOCK_SKEW_MS, TIMELINE_EVENTS, TIMELINE_GAPS, TIMELINE_PATH_CHARS};
+use crate::limits::{TIMELINE_EVENTS, TIMELINE_PATH_CHARS};
 use crate::os::disk::RealDisk;
 use crate::storage::log::follows;
 use crate::storage::log::read::{HeaderState, SegmentReader};
@@ -15,6 +15,12 @@ use crate::storage::names::{self, SegmentFile};
 use crate::storage::{Dirs, SnapshotFile, StorageError};
 use crate::txn::{self, Record, Txn, TxnHeader, kind};
 use crate::types::Zxid;
+
+/// How far a search reads beyond each end of its period, because the clocks of successive leaders can differ.
+const TIMELINE_CLOCK_SKEW_MS: i64 = 600_000;
+
+/// Maximum number of gaps that a search lists. One is enough to make the result incomplete.
+const TIMELINE_GAPS: usize = 20;
 
 /// The number of records between two reports of progress.
 const PROGRESS_RECORDS: u64 = 128;

@@ -8,9 +8,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::TIMELINE_CONNECTIONS;
 use crate::types::SessionEnd;
 use crate::types::java::rfc3339;
+
+/// The most recent connections that are reported for a session. A client can reconnect without end.
+const TIMELINE_CONNECTIONS: usize = 16;
 
 /// How far a change may lie outside the life of its connection. The leader dates it later, and by another clock.
 const CONNECTION_TOLERANCE_MS: i64 = 1000;

@@ -24,13 +24,19 @@ use crate::history::journal::{self, Journal};
 use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery, Subject};
 use crate::history::search::search;
 use crate::history::session::{LinkState, SessionRecord};
-use crate::limits::{TIMELINE_ABANDONED_MS, TIMELINE_PATH_CHARS, TIMELINE_SEARCHES};
+use crate::limits::TIMELINE_PATH_CHARS;
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
 use crate::server::state::ServerState;
 use crate::server::telemetry::session_journal::describe;
 use crate::storage::{Dirs, StorageError};
 use crate::types::{ConnId, Id, Instant, perms};
+
+/// A search is abandoned if its client has not asked for the result for this long.
+const TIMELINE_ABANDONED_MS: u64 = 10_000;
+
+/// Searches that a server runs for clients at a time. They read from the disk that holds the log.
+const TIMELINE_SEARCHES: usize = 2;
 
 /// Bounds the threads even if abandoned searches are stuck on the disk.
 static SEARCH_THREADS: Semaphore = Semaphore::const_new(TIMELINE_SEARCHES);

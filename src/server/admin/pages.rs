@@ -42,10 +42,7 @@ use crate::config::quorum::MemberKind;
 use crate::history::query::{LogQuery, Subject};
 use crate::history::session::SessionRecords;
 use crate::history::timeline::Timeline;
-use crate::limits::{
-    CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE, TIMELINE_CONSOLE_MS,
-    TIMELINE_CONSOLE_SEGMENTS,
-};
+use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
 use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
@@ -53,6 +50,12 @@ use crate::replica::Shared;
 use crate::server::telemetry::load::load_report;
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
+
+/// Time after which the console's search stops, because a segment can have several gigabytes.
+const TIMELINE_CONSOLE_MS: u64 = 2000;
+
+/// The newest log segments that the console searches. Its page is refreshed periodically, so it must be cheap.
+const TIMELINE_CONSOLE_SEGMENTS: usize = 4;
 
 /// Refresh interval, in seconds, for pages that are cheap to build.
 const REFRESH_OFTEN: u32 = 5;
