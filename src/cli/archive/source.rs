@@ -62,7 +62,7 @@ fn is_written_by_server(disk: &RealDisk, dirs: &Dirs) -> bool {
         file.read_at(&mut byte, file.len().ok()?.checked_sub(1)?).ok()?;
         Some(byte[0])
     };
-    let markers = [dirs.oxkeeper(), dirs.data().join("myid"), dirs.snap().join("currentEpoch")];
+    let markers = [dirs.oxkeeper(), dirs.data().join("myid"), dirs.snap().join(names::CURRENT_EPOCH)];
     markers.iter().any(|marker| marker.exists()) || last_log_byte() == Some(0)
 }
 
