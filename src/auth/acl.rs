@@ -42,14 +42,13 @@ pub fn any_of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> bool {
         return true;
     }
     // Check the common case first: a `world:anyone` entry grants access whatever the caller's identities are.
-    let granted = |a: &Acl| a.perms & perms != 0;
-    if list.iter().any(|a| granted(a) && a.id.scheme == "world" && a.id.id == "anyone") {
+    if list.iter().any(|a| is_open(a, perms)) {
         return true;
     }
     if is_super(caller.identities) {
         return true;
     }
-    let mut entries = list.iter().filter(|a| granted(a));
+    let mut entries = list.iter().filter(|a| a.perms & perms != 0);
     if list.len().min(caller.identities.len()) <= ACL_COMPARED_PAIRWISE {
         return entries.any(|entry| caller.identities.iter().any(|held| matches(held, entry, caller)));
     }
@@ -66,6 +65,12 @@ pub fn any_of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> bool {
     })
 }
 
+/// Returns whether `entry` grants every client at least one of the permission bits in `perms`.
+#[inline(always)]
+fn is_open(entry: &Acl, perms: i32) -> bool {
+    entry.perms & perms != 0 && entry.id.scheme == "world" && entry.id.id == "anyone"
+}
+
 /// Returns a sort key that starts with the last eight bytes of the ID. A digest ID ends with a hash, so
 /// nearly every step of a search compares two integers instead of two pairs of strings.
 fn search_key(id: &Id) -> (u64, &Id) {
@@ -74,6 +79,7 @@ fn search_key(id: &Id) -> (u64, &Id) {
 
 /// Returns the worst-case cost of [`any_of`] in work units, which the server counts to decide when to yield.
 /// The cost is 0 for ACLs and identity lists of typical size.
+#[inline(always)]
 fn check_cost(list: &[Acl], caller: AclCaller<'_>) -> u64 {
     if caller.providers.skip_acl {
         return 0;
@@ -121,7 +127,12 @@ struct CachedCheck {
 impl AclChecks {
     /// Like [`any_of`], but uses the cache. `caller` must be the same in all calls until
     /// [`AclChecks::clear_cache`] is called.
+    #[inline(always)]
     pub(crate) fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: AclCaller<'_>) -> bool {
+        // The most common check has no cost to count and no result to cache.
+        if matches!(&list[..], [only] if is_open(only, perms)) && check_cost(list, caller) == 0 {
+            return true;
+        }
         self.check_once(list, perms, || CheckOutcome::of(list, perms, caller))
     }
 
@@ -353,5 +364,19 @@ mod tests {
     fn hashes_are_masked() {
         let list = [acl(31, "digest", "bob:abc:d"), acl(1, "ip", "::1")];
         assert_eq!(masked(&list), vec![acl(31, "digest", "bob:x"), acl(1, "ip", "::1")]);
+    }
+
+    #[test]
+    fn a_single_entry_grants_only_its_permissions_to_its_id() {
+        for (entry, expected) in [
+            (acl(perms::WRITE, "world", "anyone"), true),
+            (acl(perms::READ, "world", "anyone"), false),
+            (acl(perms::WRITE, "world", "other"), false),
+            (acl(perms::WRITE, "sasl", "anyone"), false),
+        ] {
+            let list: Arc<[Acl]> = Arc::new([entry]);
+            let is_allowed = with(&[], |c| AclChecks::default().any_of(&list, perms::WRITE, c));
+            assert_eq!(is_allowed, expected, "{list:?}");
+        }
     }
 }

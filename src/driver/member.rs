@@ -95,8 +95,9 @@ pub struct MemberWorker<D: Disk> {
     checkpoints: CheckpointSchedule,
     /// The operations that have not been executed yet, oldest first.
     waiting: VecDeque<DiskOp>,
-    /// A complete snapshot that is waiting to be installed, and the link on which it arrived.
-    staged: Option<(LinkId, StagedSnapshot<D>)>,
+    /// A complete snapshot that is waiting to be installed, and the link on which it arrived. It is boxed
+    /// because it is large, and every group of appends moves this field.
+    staged: Option<(LinkId, Box<StagedSnapshot<D>>)>,
     /// The zxid of a snapshot installed from a leader, and the last transaction appended after it. This is
     /// kept until `currentEpoch` is written.
     installed: Option<(Zxid, Option<Proposal>)>,
@@ -188,6 +189,7 @@ impl<D: Disk> MemberWorker<D> {
     /// Only the snapshot from the most recent link is kept. The member has abandoned any earlier link, even
     /// if the snapshot from that link is completed later.
     pub fn stage(&mut self, link: LinkId, staged: StagedSnapshot<D>) {
+        let staged = Box::new(staged);
         // The ids of outgoing links increase, so a lower id means an earlier link.
         let late = self.staged.as_ref().is_some_and(|(of, _)| *of > link);
         let given_up = if late { Some((link, staged)) } else { self.staged.replace((link, staged)) };
@@ -195,9 +197,9 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     /// Frees an abandoned snapshot in the background, because dropping a large tree can take seconds.
-    fn free(&self, given_up: Option<(LinkId, StagedSnapshot<D>)>) {
+    fn free(&self, given_up: Option<(LinkId, Box<StagedSnapshot<D>>)>) {
         if let Some((_, staged)) = given_up {
-            self.in_background(BackgroundWork::Free(Box::new(staged)));
+            self.in_background(BackgroundWork::Free(staged));
         }
     }
 
@@ -489,7 +491,7 @@ impl<D: Disk> MemberWorker<D> {
         };
         let history_lock = self.history_lock.clone();
         let mut held = history_lock.lock();
-        let StagedSnapshot { writer, tail, recovered } = staged;
+        let StagedSnapshot { writer, tail, recovered } = *staged;
         // An error is permanent even if the cause is a full disk, because the storage has already recorded
         // that an installation is in progress.
         let zxid = writer.zxid();

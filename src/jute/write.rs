@@ -1,5 +1,6 @@
 //! Encodes Jute fields, in the big-endian format of Java's `BinaryOutputArchive` and `BinaryInputArchive`.
 
+use crate::types::path::is_ascii;
 use bytes::BytesMut;
 
 /// A destination for encoded bytes, such as the buffer for a frame.
@@ -91,7 +92,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
     }
 
     /// Writes a byte buffer, or null for `None`.
-    #[inline]
+    #[inline(always)]
     pub fn buffer(&mut self, v: Option<&[u8]>) {
         match v {
             None => self.i32(-1),
@@ -103,13 +104,13 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
     }
 
     /// Writes a string, or null for `None`.
-    #[inline]
+    #[inline(always)]
     pub fn string(&mut self, v: Option<&str>) {
         match v {
             None => self.i32(-1),
             // In UTF-8, only characters outside the Basic Multilingual Plane start with a byte of 0xf0 or
             // above. Without them, Jute's encoding is plain UTF-8.
-            Some(s) if s.is_ascii() || s.bytes().all(|b| b < 0xf0) => {
+            Some(s) if is_ascii(s.as_bytes()) || s.bytes().all(|b| b < 0xf0) => {
                 self.length(s.len());
                 self.out.put(s.as_bytes());
             }

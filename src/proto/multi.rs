@@ -66,6 +66,25 @@ impl MultiCursor {
         Ok(Some(part))
     }
 
+    /// Decodes the next part if it is a well-formed `setData`, and returns its path, data and version.
+    /// Otherwise the cursor does not move, and [`MultiCursor::next`] gives the part or the error.
+    ///
+    /// Building, moving and dropping a [`Request`] costs several times as much as reading these fields.
+    #[inline(always)]
+    pub(crate) fn next_set_data<'a>(&mut self, record: &'a [u8]) -> Option<(&'a str, Option<&'a [u8]>, i32)> {
+        let mut r = Reader::new(&record[self.offset..]);
+        let header = MultiHeader::decode(&mut r).ok()?;
+        if header.done || header.kind != OpCode::SetData.number() || self.count >= MULTI_OPS {
+            return None;
+        }
+        let path = std::str::from_utf8(r.buffer().ok()??).ok()?;
+        let data = r.buffer().ok()?;
+        let version = r.i32().ok()?;
+        self.offset = record.len() - r.remaining();
+        self.count += 1;
+        Some((path, data, version))
+    }
+
     /// Returns whether the end marker comes next.
     pub(crate) fn is_at_end(&self, record: &[u8]) -> bool {
         MultiHeader::decode(&mut Reader::new(&record[self.offset..])).is_ok_and(|header| header.done)
@@ -242,5 +261,29 @@ mod tests {
         }
         assert!(part(Create, OpCode::Create, 0, None).is_err(), "a null ACL");
         assert!(part(Ttl(5), OpCode::CreateTtl, 5, None).is_ok(), "decodes, but this part is rejected later");
+    }
+
+    #[test]
+    fn both_decoders_agree_on_a_set_data() {
+        let request = Request::SetData { path: "/a".into(), data: Some(&b"data"[..]), version: 7 };
+        let mut whole = Vec::new();
+        write_multi(&mut whole, &[MultiOp { op: OpCode::SetData, request }]);
+        assert!(MultiCursor::default().next_set_data(&whole).is_some());
+        assert_eq!(MultiCursor { offset: 0, count: MULTI_OPS }.next_set_data(&whole), None);
+        for at in 0..whole.len() {
+            for patch in [&[0u8][..], &[1], &[0xff], &[0xff; 4]] {
+                let rest = whole.get(at + patch.len()..).unwrap_or_default();
+                let damaged = [&whole[..at], patch, rest].concat();
+                for record in [&damaged[..], &whole[..at]] {
+                    let mut fast = MultiCursor::default();
+                    let mut general = MultiCursor::default();
+                    if let Some((path, data, version)) = fast.next_set_data(record) {
+                        let request = Request::SetData { path: path.into(), data, version };
+                        assert_eq!(general.next(record), Ok(Some(MultiOp { op: OpCode::SetData, request })));
+                    }
+                    assert_eq!((fast.offset, fast.count), (general.offset, general.count));
+                }
+            }
+        }
     }
 }

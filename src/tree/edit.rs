@@ -312,6 +312,7 @@ impl Tree {
     }
 
     /// Sets a node's data and returns its new stat.
+    #[inline(always)]
     pub(super) fn set_data<'t>(
         &mut self,
         path: &'t str,

@@ -384,7 +384,7 @@ const DIGEST_LOG_INTERVAL: i64 = 128;
 
 /// Returns the length of UTF-8 text in UTF-16 code units, which is what Java's `String.length` returns.
 fn java_length(utf8: &[u8]) -> usize {
-    if utf8.is_ascii() {
+    if crate::types::path::is_ascii(utf8) {
         return utf8.len();
     }
     // Every byte other than a continuation byte starts a character. A four-byte character takes two code

@@ -178,6 +178,7 @@ impl NodeStore {
 
     /// Adds the given deltas to the totals of node `at` and of all its ancestors. `at` must have a child
     /// list.
+    #[inline(always)]
     fn add_to_totals(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
         loop {
             let node = &self.nodes[at];
@@ -377,8 +378,25 @@ impl NodeStore {
     }
 
     /// Replaces a node's data. Returns the length of the old data, or `None` if it was null.
+    #[inline(always)]
     pub(super) fn set_data(&mut self, id: u32, data: Option<&[u8]>) -> Option<usize> {
         self.compact();
+        let node = &self.nodes[id];
+        match data {
+            // Data of the same length changes neither the payload's location nor any total of sizes.
+            Some(data) if node.data_len() == Some(data.len()) && id != ROOT => {
+                let parent = node.parent;
+                let payload = self.payloads.get_mut(node.payload_location(), node.payload_len());
+                payload[node.name_len()..].copy_from_slice(data);
+                self.add_to_totals(parent, 0, 0, 1);
+                Some(data.len())
+            }
+            _ => self.resize_data(id, data),
+        }
+    }
+
+    /// Like [`NodeStore::set_data`], for data of any length.
+    fn resize_data(&mut self, id: u32, data: Option<&[u8]>) -> Option<usize> {
         let node = &mut self.nodes[id];
         let before = node.data_len();
         let old = node.payload_len();

@@ -77,6 +77,14 @@ fn is_simple_ascii_path(path: &[u8]) -> bool {
     !odd && *last != b'/'
 }
 
+/// Like `is_ascii` of the standard library, which examines text as short as a typical path byte by byte.
+#[inline]
+pub(crate) fn is_ascii(text: &[u8]) -> bool {
+    let Some(last) = text.last_chunk::<8>() else { return text.is_ascii() };
+    let is_ascii_word = |word: &[u8; 8]| u64::from_ne_bytes(*word) & 0x8080_8080_8080_8080 == 0;
+    is_ascii_word(last) && text.as_chunks::<8>().0.iter().all(is_ascii_word)
+}
+
 /// Like [`validate`], for the path of a create. The path of a sequential node may end with `/`, because the
 /// sequence number is appended to it.
 pub fn validate_create(path: &str, sequential: bool) -> Result<(), PathError> {
@@ -155,5 +163,17 @@ mod tests {
         assert_eq!(split("x"), None);
         assert_eq!(top("/a/b"), Some("a"));
         assert_eq!(top("/"), None);
+    }
+
+    #[test]
+    fn a_byte_outside_ascii_is_found_at_any_position() {
+        for len in 0..40 {
+            assert!(is_ascii(&vec![0x7f; len]));
+            for at in 0..len {
+                let mut text = vec![b'a'; len];
+                text[at] = 0x80;
+                assert!(!is_ascii(&text), "{at} of {len}");
+            }
+        }
     }
 }

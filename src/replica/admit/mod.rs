@@ -244,6 +244,7 @@ impl Admission<'_> {
     }
 
     /// Fails unless the ACL grants the caller the permission that `op` needs.
+    #[inline(always)]
     fn check_permission(&self, list: &AclList, op: OpCode) -> Result<(), AdmissionError> {
         if self.checks.any_of(list, rule(op).bits(), self.caller()) {
             Ok(())
@@ -331,6 +332,7 @@ fn next_version(current: i32, expected: i32) -> Result<i32, AdmissionError> {
 }
 
 /// Returns a request's data as a slice of its frame, without copying it.
+#[inline(always)]
 fn share_data(frame: &Bytes, data: Option<&[u8]>) -> Option<Bytes> {
     data.map(|d| if d.is_empty() { Bytes::new() } else { frame.slice_ref(d) })
 }

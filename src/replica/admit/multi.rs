@@ -46,6 +46,17 @@ struct MultiAdmission {
     errors: usize,
 }
 
+impl MultiAdmission {
+    /// Records the result of admitting the next part.
+    #[inline(always)]
+    fn record(&mut self, result: Result<SubTxn, AdmissionError>) {
+        match result {
+            Ok(part) => self.parts.push(part),
+            Err(AdmissionError(code)) => self.refused = Some((self.parts.len(), code)),
+        }
+    }
+}
+
 impl Admission<'_> {
     /// Runs the first step of admitting a multi.
     pub(super) fn multi(&mut self, frame: &Bytes) -> Admitted {
@@ -109,17 +120,22 @@ impl Admission<'_> {
             if multi.malformed || is_spent && !mutant::on("acl-checks-unbounded") {
                 break;
             }
-            match multi.cursor.next(frame) {
+            if multi.refused.is_none()
+                && let Some((path, data, version)) = multi.cursor.next_set_data(frame)
+            {
+                let result = self.set_data(path, data, version, frame, Some(&mut multi.savepoint));
+                multi.record(result);
+                continue;
+            }
+            match &mut multi.cursor.next(frame) {
                 Ok(None) => return true,
                 Ok(Some(op)) if part_of(op.op) != PartOf::Multi => multi.malformed = true,
                 // The parts after a refusal are still decoded: each needs an error result, and any of them
                 // could be malformed.
                 Ok(Some(_)) if multi.refused.is_some() => {}
-                Ok(Some(mut op)) => {
-                    match self.admit_operation(&mut op.request, frame, Some(&mut multi.savepoint)) {
-                        Ok(part) => multi.parts.push(part),
-                        Err(AdmissionError(code)) => multi.refused = Some((multi.parts.len(), code)),
-                    }
+                Ok(Some(op)) => {
+                    let result = self.admit_operation(&mut op.request, frame, Some(&mut multi.savepoint));
+                    multi.record(result);
                 }
                 Err(_) => multi.malformed = true,
             }

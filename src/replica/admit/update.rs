@@ -84,6 +84,7 @@ impl Admission<'_> {
         self.outstanding.put(self.zxid, path, at, digest, None, mark);
     }
 
+    #[inline(always)]
     pub(super) fn set_data(
         &mut self,
         path: &str,

@@ -22,6 +22,12 @@ use crate::tree::TxnResult;
 use crate::txn::{Txn, kind};
 use crate::types::{Now, SessionId, Stat, Zxid, mutant};
 
+/// The space that is reserved for each result in a reply. It holds a header, a stat and a short path.
+const RESULT_BYTES: usize = 128;
+
+/// Maximum number of results for which space is reserved, because some are much shorter than the estimate.
+const RESULTS_RESERVED: usize = 64;
+
 /// Queues the reply if a client of this server is waiting for the transaction. The caller must hold the
 /// store's lock, and must not have applied a later transaction.
 pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applied: &TxnResult, now: Now) {
@@ -132,6 +138,8 @@ fn encode_reply(
     zxid: Zxid,
     out: &mut Vec<u8>,
 ) -> usize {
+    // The queue loses its buffer with every send, and would otherwise grow again field by field.
+    out.reserve(RESULT_BYTES * applied.parts.len().clamp(1, RESULTS_RESERVED));
     let start = out.len();
     if code != Code::Ok {
         error_reply(out, origin.xid, zxid, codes.translate(code));
