@@ -17,7 +17,7 @@ use super::edit::NewNode;
 use super::view::PathBuffer;
 use super::{AclList, Tree};
 use crate::error::Code;
-use crate::limits::{BYTES_PER_UNIT, PARTS_KEPT};
+use crate::limits::{BYTES_PER_UNIT, PARTS_AT_ONCE, PARTS_KEPT};
 use crate::proto::EventKind;
 use crate::txn::{CreateTxn, SubTxn, Txn, TxnHeader, kind};
 use crate::types::mode::CONTAINER_OWNER;
@@ -189,6 +189,8 @@ impl Tree {
         assert!(self.multi.is_none(), "a close is applied in the middle of a multi");
         let mut progress = self.close.take().unwrap_or(CloseProgress { zxid: h.zxid, listed: 0 });
         assert_eq!(progress.zxid, h.zxid, "a close is applied in the middle of another one");
+        // A long list from an Oxkeeper leader is usually in the order of the IDs too.
+        self.store.prefetch(self.owners.of_session(h.client_id).take(most.min(PARTS_AT_ONCE)));
         let first = progress.listed;
         let mut cost = 0;
         let mut paths = PathBuffer::default();

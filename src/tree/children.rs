@@ -101,7 +101,7 @@ impl ChildNameCache {
     }
 
     /// Records that a child was added, removed or replaced at `position` in the child list of `parent`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn invalidate(&mut self, parent: u32, position: usize) {
         let all = self.0.get_mut();
         if !all.is_empty()

@@ -235,6 +235,7 @@ impl Tree {
         Some(path)
     }
 
+    #[inline(always)]
     fn advance_pzxid(&mut self, parent: u32, zxid: Zxid) {
         if zxid.0 > self.store.node(parent).pzxid {
             self.edit(parent, |n| n.pzxid = zxid.0);
@@ -253,7 +254,9 @@ impl Tree {
         let parent = self.store.node(id).parent;
         // Get the ACLs first, because removing the node may remove its ACL from the table.
         let acls = changes.is_recording().then(|| (self.acl_of(id), self.acl_of(parent)));
-        self.remove_descendants(id, path);
+        if !self.store.children(id).is_empty() {
+            self.remove_descendants(id, path);
+        }
         self.remove_one(id, path);
         if let Some((acl, parent_acl)) = acls {
             let path = recorded_path();
@@ -268,10 +271,8 @@ impl Tree {
     /// A deleted node normally has no children. It can have some when a log is replayed over a fuzzy
     /// snapshot. Those children belong to a later node with the same path, and later transactions in the log
     /// create them again.
+    #[cold]
     fn remove_descendants(&mut self, top: u32, top_path: &str) {
-        if self.store.children(top).is_empty() {
-            return;
-        }
         let mut at = top;
         let mut path = top_path.to_owned();
         loop {

@@ -102,17 +102,23 @@ impl Index {
         }
     }
 
+    /// Brings entries into the processor's cache.
+    ///
+    /// In a large index, nearly every lookup misses the cache. The processor overlaps the misses of a short
+    /// loop that writes nothing to the index.
+    pub(super) fn prefetch(&self, hashes: &[KeyHash]) {
+        for &hash in hashes {
+            std::hint::black_box(self.find(hash, |_| true));
+        }
+    }
+
     /// Inserts one number for each hash, counting from `first`. Skips and returns the numbers whose keys may
     /// be in the index already.
     pub(super) fn insert_consecutive(&mut self, first: u32, hashes: &[KeyHash]) -> Vec<u32> {
         let mut collisions = Vec::new();
         let mut numbers = first..;
         for group in hashes.chunks(PREFETCHED) {
-            // In a large index, nearly every lookup misses the cache. The processor overlaps the misses of
-            // a short loop that writes nothing to the index.
-            for &hash in group {
-                std::hint::black_box(self.find(hash, |_| true));
-            }
+            self.prefetch(group);
             for (&hash, number) in group.iter().zip(&mut numbers) {
                 match self.find(hash, |_| true) {
                     Some(_) => collisions.push(number),

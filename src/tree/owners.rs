@@ -43,7 +43,9 @@ impl Owners {
             Owner::Persistent => {}
             Owner::Session(session) => {
                 if let Some(set) = self.ephemerals.get_mut(&session) {
-                    self.ephemeral_count -= usize::from(set.remove(&id));
+                    // A close deletes in ascending order, for which no search is needed.
+                    let removed = if set.first() == Some(&id) { set.pop_first() } else { set.take(&id) };
+                    self.ephemeral_count -= usize::from(removed.is_some());
                     if set.is_empty() {
                         self.ephemerals.remove(&session);
                     }

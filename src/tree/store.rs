@@ -18,6 +18,7 @@ use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
 use super::size_index::SizeIndex;
 use super::slab::Slab;
+use crate::limits::BYTES_PER_UNIT;
 use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
@@ -121,7 +122,7 @@ impl NodeStore {
         self.payloads.get(node.payload_location(), node.payload_len())
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn name(&self, id: u32) -> &[u8] {
         let node = &self.nodes[id];
         &self.payload(node)[..node.name_len()]
@@ -316,6 +317,19 @@ impl NodeStore {
     /// Returns the number of node IDs allocated so far, including those that have been freed.
     pub(super) fn allocated_ids(&self) -> u32 {
         self.nodes.end()
+    }
+
+    /// Brings the index entries of nodes that are about to be detached into the processor's cache. Long names
+    /// are skipped, so that the work for each node is bounded.
+    pub(super) fn prefetch(&self, ids: impl Iterator<Item = u32>) {
+        let mut hashes = Vec::new();
+        ids.for_each(|id| {
+            let name = self.name(id);
+            if name.len() <= BYTES_PER_UNIT {
+                hashes.push(self.index.hash(self.nodes[id].parent, name));
+            }
+        });
+        self.index.prefetch(&hashes);
     }
 
     /// Removes a childless node from the tree. Its ID and payload stay valid, so that snapshots can still
