@@ -11,6 +11,7 @@
 pub(super) mod directory;
 mod older;
 pub(super) mod point;
+mod report;
 pub(super) mod sequence;
 pub(super) mod staging;
 pub(super) mod subtree;
@@ -28,6 +29,7 @@ use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use clap::Args;
 use point::PointSpec;
+use report::Report;
 use std::path::PathBuf;
 
 /// The options that conflict with `--subtree`. If one is present, clap waives `requires = "subtree"`, so the
@@ -97,6 +99,9 @@ pub(crate) struct RestoreArgs {
     /// Print what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Print the result and the warnings as JSON
+    #[arg(long)]
+    json: bool,
     /// Set a system property of the ZooKeeper Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING)]
     property: Vec<String>,
@@ -107,14 +112,19 @@ pub(crate) struct RestoreArgs {
 
 /// Runs `oxkeeper restore` and returns the exit code.
 pub(crate) fn run(args: &RestoreArgs) -> ExitStatus {
-    match restore(args) {
-        Ok(is_complete) => ExitStatus::success_if(is_complete),
+    let mut report = Report::new(args.json);
+    report.set("applied", !args.dry_run);
+    match restore(args, &mut report) {
+        Ok(is_complete) => {
+            report.finish(is_complete);
+            ExitStatus::success_if(is_complete)
+        }
         Err(error) => error.report("restore", ExitStatus::Failure),
     }
 }
 
 /// Returns whether everything was restored.
-fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
+fn restore(args: &RestoreArgs, report: &mut Report) -> Result<bool, CommandError> {
     if args.subtree.is_none() && (args.connection.is_given() || !args.property.is_empty()) {
         return Err(CommandError::Usage(
             "the connection options need --subtree; add it to restore into a running ensemble, or remove \
@@ -124,7 +134,7 @@ fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
     }
     // The argument parser allows `--from` to be absent only with `--accept-older`.
     let Some(from) = &args.from else {
-        return older::accept(args).map(|()| true);
+        return older::accept(args, report).map(|()| true);
     };
     if from.as_os_str() == "-" {
         let remedy = "save the stream to a file, or unpack it into a directory with tar -x, and pass that path \
@@ -144,20 +154,26 @@ fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
     let mut progress = Progress::on_terminal();
     let archive = source::open_verified(&disk, from, args.from_log_dir.as_deref(), &mut progress)?;
     let point = point::find(&archive, args.before.unwrap_or(args.at))?;
+    if let Some(note) = &point.note {
+        report.warn("note: ", note.clone());
+    }
+    report.set("zxid", point.zxid.to_string());
+    report.set("time", point.time.map(rfc3339));
     let when = point.time.map(|t| format!(", {}", rfc3339(t))).unwrap_or_default();
-    println!("restore point: {}{when}", point.zxid);
+    report.line(&format!("restore point: {}{when}", point.zxid));
     if point.zxid < archive.manifest.last() {
         let all = deletions::scan(&archive, args.subtree.as_deref().unwrap_or("/"), &mut progress)?;
         if let Some(deletion) = deletions::in_progress_at(&all, point.zxid) {
-            println!(
-                "warning: this point is in the middle of a deletion ({deletion}), so some of those znodes are \
+            let warning = format!(
+                "this point is in the middle of a deletion ({deletion}), so some of those znodes are \
                  already missing; to get all of them, use --before {}, or oxkeeper undelete",
                 deletion.first.zxid
             );
+            report.warn("warning: ", warning);
         }
     }
     match &args.subtree {
-        Some(subtree) => subtree::restore(args, subtree, &archive, &point, &mut progress),
-        None => whole::restore(args, &disk, &archive, &point, &mut progress).map(|()| true),
+        Some(subtree) => subtree::restore(args, subtree, &archive, &point, &mut progress, report),
+        None => whole::restore(args, &disk, &archive, &point, &mut progress, report).map(|()| true),
     }
 }

@@ -14,6 +14,7 @@
 
 use super::RestoreArgs;
 use super::directory::{begin_chosen_epoch, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix};
+use super::report::Report;
 use crate::cli::directories::owner::act_as_owner;
 use crate::cli::error::CommandError;
 use crate::os::disk::RealDisk;
@@ -22,7 +23,7 @@ use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
 use std::io::ErrorKind;
 
 /// Accepts the older state in the data directories as the server's history, giving up the later transactions.
-pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
+pub(super) fn accept(args: &RestoreArgs, report: &mut Report) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
     let _owner = if args.dry_run { None } else { act_as_owner(&dirs)? };
     let disk = RealDisk::new();
@@ -32,11 +33,15 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
         refuse_if_in_use(&dirs)?;
         lock_dirs(&disk, &dirs)?;
     }
-    let Some(OlderState { last, previous_last: had }) = find_older_state(&disk, &dirs)? else {
-        println!(
+    let older = find_older_state(&disk, &dirs)?;
+    report.set("data_dir", dirs.data().to_string_lossy());
+    report.set("older", older.is_some());
+    let Some(OlderState { last, previous_last: had }) = older else {
+        report.set("applied", false);
+        report.line(&format!(
             "the data in {} is not older than the last state of this server; nothing was changed",
             dirs.snap().display()
-        );
+        ));
         return Ok(());
     };
     // The zxids of a standalone server have epoch 0, and such a server needs no epoch files.
@@ -58,16 +63,19 @@ pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
         }
         move_records_aside(&dirs, &unused_suffix(&dirs))?;
     }
+    report.set("zxid", last.to_string());
+    report.set("previous_zxid", had.to_string());
+    report.set("epoch", epoch);
     let done = if args.dry_run { "would accept" } else { "accepted" };
-    println!(
+    report.line(&format!(
         "{done} the state at {last}, giving up all later transactions (the server had reached at least \
          {had})"
-    );
+    ));
     if let Some(epoch) = epoch {
-        println!(
+        report.line(&format!(
             "epoch {epoch}: run this command on every other member, with the same snapshot, before you \
              start any member"
-        );
+        ));
     }
     Ok(())
 }

@@ -130,20 +130,22 @@ pub(crate) struct RestorePoint<'a> {
     pub digest: Option<TxnDigest>,
     /// Number of bytes of the last log to restore, up to the end of that transaction.
     pub last_log_len: u64,
+    /// A reason why writes from before the requested time may be missing.
+    pub note: Option<String>,
 }
 
 /// Resolves `at` to a restore point, or refuses it if the archive cannot reproduce that state exactly.
 pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<RestorePoint<'_>, CommandError> {
     let m = &archive.manifest;
-    let target = match at {
-        PointSpec::End => m.last(),
+    let (target, note) = match at {
+        PointSpec::End => (m.last(), None),
         PointSpec::Zxid(zxid) if zxid > m.last() => {
             return Err(CommandError::Refused(format!(
                 "{zxid} is not in the archive, whose last zxid is {}. {BRING_UP_TO_DATE}",
                 m.last()
             )));
         }
-        PointSpec::Zxid(zxid) => zxid,
+        PointSpec::Zxid(zxid) => (zxid, None),
         PointSpec::Time(time) => last_before(archive, time)?,
     };
     // Use the newest suitable snapshot, which leaves the fewest transactions to replay.
@@ -166,8 +168,15 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
     if last < target && !next.is_some_and(|next| next.continues(last)) {
         return Err(gap_error(last, next.map_or(m.last(), |next| next.first.0), target));
     }
-    let mut point =
-        RestorePoint { snapshot, logs, zxid: snapshot.zxid.0, time: None, digest: None, last_log_len: 0 };
+    let mut point = RestorePoint {
+        snapshot,
+        logs,
+        zxid: snapshot.zxid.0,
+        time: None,
+        digest: None,
+        last_log_len: 0,
+        note,
+    };
     // Scan the last log to find the transaction at the target and the offset at which to truncate the log.
     if let Some(newest) = point.logs.last() {
         let name = newest.file.name.clone();
@@ -235,9 +244,9 @@ fn no_snapshot_error(snapshots: &[SnapshotMember], target: Zxid) -> CommandError
     ))
 }
 
-/// Finds the first transaction that is later than `time`, and returns the zxid of its predecessor. Fails if
-/// the archive may be missing transactions from before `time`.
-fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, CommandError> {
+/// Finds the first transaction that is later than `time`, and returns the zxid of its predecessor, with a
+/// [`RestorePoint::note`]. Fails if the archive may be missing transactions from before `time`.
+fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<(Zxid, Option<String>), CommandError> {
     let manifest = &archive.manifest;
     check_covered(manifest, time)?;
     let (last, next) = neighbours(archive, time)?;
@@ -252,19 +261,19 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Command
     };
     let is_after_gap = |next| manifest.logs.iter().any(|l| l.first.0 == next && !l.continues(last));
     let resumes_at = match next {
-        Some(next) if follows(last, next) && !is_after_gap(next) => return Ok(last),
+        Some(next) if follows(last, next) && !is_after_gap(next) => return Ok((last, None)),
         Some(next) => next,
         // The archive ends with a snapshot that is newer than its last log. A snapshot does not record when
         // its transactions happened, so some of them may be from before `time`.
         None if manifest.last() > last => manifest.last(),
         None => {
-            println!(
-                "note: the backup was last updated at {} and has no transaction after the requested \
+            let note = format!(
+                "the backup was last updated at {} and has no transaction after the requested \
                  time. If the member that was backed up was stopped or disconnected at that time, later \
                  writes are missing",
                 sanitize(&manifest.made)
             );
-            return Ok(last);
+            return Ok((last, Some(note)));
         }
     };
     Err(CommandError::Refused(format!(

@@ -5,6 +5,7 @@
 
 use super::RestoreArgs;
 use super::point::RestorePoint;
+use super::report::Report;
 use super::sequence::{CounterAdvancer, SequenceCounter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
@@ -22,12 +23,13 @@ use crate::types::{Acl, path};
 use bytes::Bytes;
 
 /// Restores `subtree` as it was at `point`. Returns whether every znode and sequence counter was restored.
-pub(crate) fn restore<D: Disk>(
+pub(super) fn restore<D: Disk>(
     args: &RestoreArgs,
     subtree: &str,
     archive: &Archive<D>,
     point: &RestorePoint<'_>,
     progress: &mut Progress,
+    report: &mut Report,
 ) -> Result<bool, CommandError> {
     let target = args.to.as_deref().unwrap_or(subtree);
     for path in [subtree, target] {
@@ -51,7 +53,7 @@ pub(crate) fn restore<D: Disk>(
     let connection = args.connection.resolve(args.data.config.as_deref(), &args.property)?;
     let server = connection.connect_string();
     let session = connection.open(&server)?;
-    let result = restore_nodes(args, &session, &tree, subtree, target, progress);
+    let result = restore_nodes(args, &session, &tree, subtree, target, progress, report);
     session.close();
     result
 }
@@ -83,10 +85,15 @@ fn restore_nodes(
     from: &str,
     to: &str,
     progress: &mut Progress,
+    report: &mut Report,
 ) -> Result<bool, CommandError> {
     check_parent_exists(session, to)?;
-    let options =
-        RecreateOptions { dry_run: args.dry_run, overwrite: args.overwrite, rate: args.rate, quiet: false };
+    let options = RecreateOptions {
+        dry_run: args.dry_run,
+        overwrite: args.overwrite,
+        rate: args.rate,
+        quiet: args.json,
+    };
     let mut recreator = Recreator::new(session, options);
     let mut counters = Vec::new();
     let mut ephemerals = 0u64;
@@ -114,16 +121,21 @@ fn restore_nodes(
     })?;
     let counts = recreator.finish()?;
     let prefix = if args.dry_run { "dry run: " } else { "" };
-    println!("{prefix}{counts}, ephemeral znodes skipped: {ephemerals}");
+    report.line(&format!("{prefix}{counts}, ephemeral znodes skipped: {ephemerals}"));
     for shortfall in shortfalls(&counts) {
-        println!("{shortfall}");
+        report.warn("", shortfall);
     }
     let counters =
         CounterAdvancer::new(session, args.sequence_steps, options).advance_all(counters, progress)?;
     if counters.advanced > 0 {
         let would = if args.dry_run { "that would be " } else { "" };
-        println!("sequence counters {would}advanced: {}", counters.advanced);
+        report.line(&format!("sequence counters {would}advanced: {}", counters.advanced));
     }
+    report.set("subtree", from);
+    report.set("to", to);
+    report.set("znodes", &counts);
+    report.set("ephemerals_skipped", ephemerals);
+    report.set("sequence_counters", &counters);
     Ok(counts.is_complete() && counters.too_low == 0)
 }
 

@@ -14,6 +14,7 @@
 use super::RestoreArgs;
 use super::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
 use super::point::RestorePoint;
+use super::report::Report;
 use super::staging::{Staging, create_directory};
 use crate::cli::archive::Archive;
 use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
@@ -31,12 +32,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Restores the state at `point` into the data directories given by `args`.
-pub(crate) fn restore(
+pub(super) fn restore(
     args: &RestoreArgs,
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
     point: &RestorePoint<'_>,
     progress: &mut Progress,
+    report: &mut Report,
 ) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
     // A dry run with --force may preview a restore while the server is still running.
@@ -54,16 +56,17 @@ pub(crate) fn restore(
     let myid = myid_to_write(args, &dirs)?;
     let epochs = restored_epoch(args, archive, point, &dirs)?;
     if args.myid.is_none() && args.data.config.as_deref().is_some_and(|config| lacks_myid(config, &dirs)) {
-        eprintln!(
-            "warning: {} is missing, and a member of an ensemble cannot start without it; write this \
+        report.warn_on_stderr(format!(
+            "{} is missing, and a member of an ensemble cannot start without it; write this \
              server's id to that file, or pass --myid",
             dirs.data().join("myid").display()
-        );
+        ));
     }
+    report.set("existing_data", held.is_some());
     if args.dry_run {
-        print_summary("would restore", &dirs, point, epochs, args.myid);
+        summarize(report, "would restore", &dirs, point, epochs, args.myid);
         if held.is_some() {
-            println!("the existing data would be moved aside");
+            report.line("the existing data would be moved aside");
         }
         return Ok(());
     }
@@ -80,9 +83,11 @@ pub(crate) fn restore(
             disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
     let aside = staging.exchange()?;
-    print_summary("restored", &dirs, point, epochs, args.myid);
+    summarize(report, "restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
-        println!("the previous data was moved to {}", dirs.data().join(aside).display());
+        let aside = dirs.data().join(aside);
+        report.set("moved_to", aside.to_string_lossy());
+        report.line(&format!("the previous data was moved to {}", aside.display()));
     }
     Ok(())
 }
@@ -97,23 +102,36 @@ fn lacks_myid(config: &Path, dirs: &Dirs) -> bool {
     lists_members && loaded.settings.is_none() && !dirs.data().join("myid").exists()
 }
 
-fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Option<u32>, myid: Option<u64>) {
+fn summarize(
+    report: &mut Report,
+    done: &str,
+    dirs: &Dirs,
+    point: &RestorePoint<'_>,
+    epochs: Option<u32>,
+    myid: Option<u64>,
+) {
     let folder = dirs.data().display();
     let snapshot = point.snapshot.zxid.0;
-    println!("{done} {folder} from snapshot {snapshot} and the transactions after it");
-    if let Some(digest) = point.digest {
-        println!("the digest of the restored tree is 0x{:x}", digest.digest as u64);
+    let digest = point.digest.map(|logged| format!("0x{:x}", logged.digest as u64));
+    report.set("data_dir", folder.to_string());
+    report.set("snapshot", snapshot.to_string());
+    report.set("digest", digest.as_deref());
+    report.set("epoch", epochs);
+    report.set("myid", myid);
+    report.line(&format!("{done} {folder} from snapshot {snapshot} and the transactions after it"));
+    if let Some(digest) = digest {
+        report.line(&format!("the digest of the restored tree is {digest}"));
     }
     if let Some(epoch) = epochs {
         // A restore uses the highest known epoch plus one, and `--epoch` counts as a known epoch. Passing
         // `epoch - 1` therefore makes the other members use `epoch` too.
-        println!(
+        report.line(&format!(
             "the new epoch is {epoch}; to give the other members the same epoch, restore them with --epoch {}",
             epoch.saturating_sub(1)
-        );
+        ));
     }
     if let Some(id) = myid {
-        println!("myid {id}");
+        report.line(&format!("myid {id}"));
     }
 }
 

@@ -236,6 +236,9 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
         );
         replace_data_with_snapshot(group.member(id).data_dir(), &snapshot);
         assert!(accept(&mut group, id, &["--dry-run"]).contains("would accept"));
+        let plan: serde_json::Value =
+            serde_json::from_str(&accept(&mut group, id, &["--dry-run", "--json"])).unwrap();
+        assert!(plan["older"] == true && plan["epoch"].is_u64(), "{plan}");
     }
 
     group.ids().into_iter().for_each(|id| group.launch(id).unwrap_or_else(|why| panic!("{why}")));

@@ -229,3 +229,41 @@ fn a_standalone_server_names_the_command_that_accepts_its_older_snapshot() {
     let server = ox::start(&spec).unwrap();
     assert!(!read_tree(&server.address()).contains_key("/given-up"));
 }
+
+/// Runs `restore --json`, checks its exit status, and parses all of its standard output.
+fn restore_as_json(args: &[&str], more: &[&str], code: i32) -> serde_json::Value {
+    let output = ox::command(&["restore", "--json"]).args(args).args(more).output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    let report: serde_json::Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {output:?}"));
+    assert_eq!(report["complete"], code == 0, "{report}");
+    report
+}
+
+#[test]
+fn every_mode_of_restore_prints_one_json_document() {
+    let scene = Fixture::start("java");
+    scene.queue("/app", 3, 1);
+    let idle = separating_timestamp();
+    scene.back_up();
+    scene.set("/app", b"new");
+    let backup = scene.path("backup");
+    let server = scene.server.address();
+
+    let subtree = ["--from", path_str(&backup), "--server", &server, "--subtree", "/app"];
+    let plan = restore_as_json(&subtree, &["--to", "/copy", "--at", &idle, "--dry-run"], 0);
+    assert!(plan["applied"] == false && plan["znodes"]["created"] == 2, "{plan}");
+    assert!(plan["warnings"].to_string().contains("has no transaction after"), "{plan}");
+    let partial = restore_as_json(&subtree, &[], 1);
+    assert_eq!(partial["znodes"]["conflicts"], 1);
+    assert!(partial["warnings"].to_string().contains("--overwrite"), "{partial}");
+
+    let restored = scene.path("restored");
+    let directory = ["--data-dir", path_str(&restored)];
+    let whole = restore_as_json(&directory, &["--from", path_str(&backup), "--myid", "3"], 0);
+    assert!(whole["applied"] == true && whole["myid"] == 3, "{whole}");
+    let forced = restore_as_json(&directory, &["--from", path_str(&backup), "--force"], 0);
+    assert!(PathBuf::from(forced["moved_to"].as_str().unwrap()).is_dir(), "{forced}");
+    let intact = restore_as_json(&directory, &["--accept-older"], 0);
+    assert!(intact["applied"] == false && intact["older"] == false, "{intact}");
+}
