@@ -21,9 +21,9 @@ use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
-use crate::storage::Dirs;
 use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
+use crate::storage::{Dirs, StorageError};
 
 use super::configuration::OnDisk;
 use super::exit::ExitStatus;
@@ -42,6 +42,25 @@ pub(crate) struct InitArgs {
     /// Delete the existing database, if there is one
     #[arg(long)]
     pub force: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum InitError {
+    #[error("Unable to find config file at {}", .0.display())]
+    NoConfig(PathBuf),
+    #[error("Unable to determine dataDir from {}", .0.display())]
+    NoDataDir(PathBuf),
+    #[error(
+        "ZooKeeper {what} directory already exists at {} (or use --force to force re-initialization)",
+        .directory.display()
+    )]
+    Exists { what: &'static str, directory: PathBuf },
+    #[error("{}: {}", .0.display(), .1)]
+    File(PathBuf, io::Error),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Output(io::Error),
 }
 
 /// Runs `oxkeeper init` and returns the exit status.
@@ -63,24 +82,24 @@ fn default_config(variable: &dyn Fn(&str) -> Option<OsString>) -> PathBuf {
     Path::new(&or("ZOOCFGDIR", "conf")).join(or("ZOOCFG", "zoo.cfg"))
 }
 
-fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(), String> {
+fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(), InitError> {
     if !matches!(OnDisk.read(config, 0), Ok(Some(_))) {
-        return Err(format!("Unable to find config file at {}", config.display()));
+        return Err(InitError::NoConfig(config.to_owned()));
     }
     let request = LoadRequest { invocation: Invocation::File(config.to_owned()), ..LoadRequest::file("") };
     let Some((data, log)) = load(&request, &OnDisk).directories else {
-        return Err(format!("Unable to determine dataDir from {}", config.display()));
+        return Err(InitError::NoDataDir(config.to_owned()));
     };
     let dirs = Dirs::new(&data, &log);
-    let _owner = act_as_owner(&dirs).map_err(|e| e.to_string())?;
+    let _owner = act_as_owner(&dirs)?;
     // The lock is held until `disk` is dropped. If the `oxkeeper` directory is missing, Oxkeeper has never
     // run here, and taking the lock would create the directory.
     let disk = RealDisk::new();
     let replaces_history = args.force && dirs.oxkeeper().exists();
     if replaces_history {
-        lock_dirs(&disk, &dirs).map_err(|e| e.to_string())?;
+        lock_dirs(&disk, &dirs)?;
     }
-    let mut say = |line: String| writeln!(out, "{line}").map_err(|e| e.to_string());
+    let mut say = |line: String| writeln!(out, "{line}").map_err(InitError::Output);
     if args.force {
         say("Force enabled, data/txnlog directories will be re-initialized".to_owned())?;
     } else {
@@ -88,10 +107,10 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
         refuse_existing(&log, "txnlog")?;
     }
     for directory in distinct_directories(&data, &log) {
-        prepare(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
+        prepare(directory).map_err(|e| InitError::File(directory.to_owned(), e))?;
     }
     if replaces_history {
-        remove_history_metadata(&dirs).map_err(|e| format!("{}: {e}", dirs.oxkeeper().display()))?;
+        remove_history_metadata(&dirs).map_err(|e| InitError::File(dirs.oxkeeper(), e))?;
     }
     match args.myid {
         Some(id) => {
@@ -121,13 +140,11 @@ fn distinct_directories<'a>(data: &'a Path, log: &'a Path) -> impl Iterator<Item
     std::iter::once(data).chain((log != data).then_some(log))
 }
 
-fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
+fn refuse_existing(directory: &Path, what: &'static str) -> Result<(), InitError> {
     if !directory.join(names::VERSION_DIR).is_dir() {
         return Ok(());
     }
-    let shown = directory.display();
-    let remedy = "(or use --force to force re-initialization)";
-    Err(format!("ZooKeeper {what} directory already exists at {shown} {remedy}"))
+    Err(InitError::Exists { what, directory: directory.to_owned() })
 }
 
 /// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
@@ -155,7 +172,7 @@ fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-fn write_synced(directory: &Path, name: &str, text: &str) -> Result<(), String> {
+fn write_synced(directory: &Path, name: &str, text: &str) -> Result<(), InitError> {
     let path = directory.join(name);
     let write = || {
         let mut file = File::create(&path)?;
@@ -163,7 +180,7 @@ fn write_synced(directory: &Path, name: &str, text: &str) -> Result<(), String> 
         file.sync_all()?;
         File::open(directory)?.sync_all()
     };
-    write().map_err(|e: io::Error| format!("{}: {e}", path.display()))
+    write().map_err(|e: io::Error| InitError::File(path.clone(), e))
 }
 
 #[cfg(test)]
@@ -183,7 +200,7 @@ mod tests {
         let done = initialize(&folder.join("zoo.cfg"), args, &mut out);
         let shown = format!("{shown}");
         let printed = String::from_utf8(out).unwrap().replace(&shown, "DIR");
-        (done.map_err(|e| e.replace(&shown, "DIR")), printed)
+        (done.map_err(|e| e.to_string().replace(&shown, "DIR")), printed)
     }
 
     fn args(myid: Option<u64>, force: bool) -> InitArgs {
@@ -251,10 +268,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("zoo.cfg");
         let none = args(None, false);
-        let missing = initialize(&config, &none, &mut Vec::new()).unwrap_err();
+        let missing = initialize(&config, &none, &mut Vec::new()).unwrap_err().to_string();
         assert!(missing.starts_with("Unable to find config file at"));
         fs::write(&config, "clientPort=1\n").unwrap();
-        let missing = initialize(&config, &none, &mut Vec::new()).unwrap_err();
+        let missing = initialize(&config, &none, &mut Vec::new()).unwrap_err().to_string();
         assert!(missing.starts_with("Unable to determine dataDir from"));
     }
 

@@ -33,34 +33,58 @@ pub(crate) struct Logging {
     pub file_count: Option<u32>,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoggingError {
+    #[error("{}: {cause}; make it readable by the user that the server runs as", .path.display())]
+    Unreadable { path: PathBuf, cause: String },
+    #[error("{}: no such file; correct the path given to --logging", .0.display())]
+    Missing(PathBuf),
+    #[error("{}: {what}; {remedy}", .path.display())]
+    Syntax { path: PathBuf, what: String, remedy: &'static str },
+    #[error("{}:{line}: {cause}", .path.display())]
+    Entry { path: PathBuf, line: usize, cause: EntryError },
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EntryError {
+    #[error("{key}={}: {remedy}", .value.escape_debug())]
+    Value { key: String, value: String, remedy: &'static str },
+    #[error("unknown key {}; the valid keys are level, format, file, fileSizeMB and fileCount", .0.escape_debug())]
+    UnknownKey(String),
+}
+
 /// Reads and parses the logging file at `path`.
 ///
 /// # Errors
 ///
 /// Fails if the file cannot be read or is invalid. The message gives the file, the line if there is one, and
 /// the remedy.
-pub(crate) fn read(path: &Path) -> Result<Logging, String> {
-    let shown = path.display();
+pub(crate) fn read(path: &Path) -> Result<Logging, LoggingError> {
     let bytes = OnDisk
         .read(path, CONFIG_MAX_BYTES)
-        .map_err(|e| format!("{shown}: {e}; make it readable by the user that the server runs as"))?
-        .ok_or_else(|| format!("{shown}: no such file; correct the path given to --logging"))?;
+        .map_err(|cause| LoggingError::Unreadable { path: path.to_owned(), cause })?
+        .ok_or_else(|| LoggingError::Missing(path.to_owned()))?;
     let entries = parse_properties(&bytes).map_err(|bad| {
         let (what, remedy) = bad.explain();
-        format!("{shown}: {what}; {remedy}")
+        LoggingError::Syntax { path: path.to_owned(), what, remedy }
     })?;
     let mut logging = Logging::default();
     for entry in &entries {
-        logging.apply_entry(entry).map_err(|why| format!("{shown}:{}: {why}", entry.line))?;
+        logging.apply_entry(entry).map_err(|cause| LoggingError::Entry {
+            path: path.to_owned(),
+            line: entry.line,
+            cause,
+        })?;
     }
     Ok(logging)
 }
 
 impl Logging {
-    fn apply_entry(&mut self, entry: &PropertyEntry) -> Result<(), String> {
+    fn apply_entry(&mut self, entry: &PropertyEntry) -> Result<(), EntryError> {
         let key = entry.key.as_str();
         let value = unquote(&entry.value);
-        let wrong = |remedy: &str| format!("{key}={}: {remedy}", value.escape_debug());
+        let wrong =
+            |remedy: &'static str| EntryError::Value { key: key.to_owned(), value: value.to_owned(), remedy };
         match key {
             _ if value.is_empty() => {}
             "level" => self.level = Some(value.to_owned()),
@@ -77,12 +101,7 @@ impl Logging {
                 self.file_count =
                     Some(value.parse().map_err(|_| wrong("expected a whole number of 0 or more"))?)
             }
-            _ => {
-                return Err(format!(
-                    "unknown key {}; the valid keys are level, format, file, fileSizeMB and fileCount",
-                    key.escape_debug()
-                ));
-            }
+            _ => return Err(EntryError::UnknownKey(key.to_owned())),
         }
         Ok(())
     }
@@ -96,7 +115,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("logging");
         std::fs::write(&path, text).unwrap();
-        read(&path).map_err(|why| why.replace(&path.display().to_string(), "FILE"))
+        read(&path).map_err(|why| why.to_string().replace(&path.display().to_string(), "FILE"))
     }
 
     #[test]
@@ -127,6 +146,6 @@ mod tests {
             let said = of(text).unwrap_err();
             assert!(said.starts_with(why), "{said}");
         }
-        assert!(read(Path::new("/nowhere/logging")).unwrap_err().contains("no such file"));
+        assert!(read(Path::new("/nowhere/logging")).unwrap_err().to_string().contains("no such file"));
     }
 }

@@ -18,12 +18,20 @@ use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
-use crate::storage::{Dirs, names};
+use crate::storage::{Dirs, StorageError, names};
 use crate::types::java::java_iso8601;
 
 const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLogDir -- path to the txn log directory\n\t\
                      snapDir -- path to the snapshot directory\n\tcount -- the number of old snaps/logs you want to \
                      keep, value should be greater than or equal to 3";
+
+#[derive(Debug, thiserror::Error)]
+enum PurgeError {
+    #[error("{} has no snapshots, so nothing was purged; pass the dataDir after the dataLogDir", .0.display())]
+    NoSnapshots(PathBuf),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
 
 /// Runs `oxkeeper purge` and returns the exit status.
 pub(crate) fn run(words: &[String]) -> ExitStatus {
@@ -75,25 +83,22 @@ fn existing(path: &str) -> Result<PathBuf, Option<String>> {
     }
 }
 
-fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
-    let _owner = act_as_owner(dirs).map_err(|e| e.to_string())?;
+fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), PurgeError> {
+    let _owner = act_as_owner(dirs)?;
     let disk = RealDisk::new();
     // A server starts a second log only with a snapshot, so the snapshots must be elsewhere.
     if names::snapshots(&disk, &dirs.snap()).is_ok_and(|found| found.is_empty())
         && names::logs(&disk, &dirs.log()).is_ok_and(|found| found.len() > 1)
     {
-        return Err(format!(
-            "{} has no snapshots, so nothing was purged; pass the dataDir after the dataLogDir",
-            dirs.snap().display()
-        ));
+        return Err(PurgeError::NoSnapshots(dirs.snap()));
     }
-    let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
+    let old = outdated(&disk, dirs, keep)?;
     for path in old.logs.iter().chain(&old.snapshots) {
         // A full disk or a closed pipe must not stop the purge.
         let written = writeln!(out, "Removing file: {}\t{}", format_mtime(path), path.display());
         output::report_write_error("purge", written);
     }
-    remove_all(&disk, dirs, old).map(drop).map_err(|e| e.to_string())
+    remove_all(&disk, dirs, old).map(drop).map_err(PurgeError::Storage)
 }
 
 /// Formats a file's modification time in UTC, as in `Nov 20, 2026, 5:40:12 PM`.
@@ -155,7 +160,7 @@ mod tests {
         purge(&dirs, 3, &mut out).unwrap();
         assert!(out.is_empty() && version.join("log.1").exists());
         fs::write(version.join("log.50"), b"ZKLG").unwrap();
-        assert!(purge(&dirs, 3, &mut out).unwrap_err().contains("pass the dataDir"));
+        assert!(purge(&dirs, 3, &mut out).unwrap_err().to_string().contains("pass the dataDir"));
         fs::remove_file(version.join("log.50")).unwrap();
         for zxid in ["1b", "2b", "3b", "4b"] {
             fs::copy(&source, version.join(format!("snapshot.{zxid}"))).unwrap();

@@ -21,7 +21,7 @@ use tracing::{Level, error, info, warn};
 use super::check::warn_about_names;
 use super::configuration::{ConfigArgs, OnDisk};
 use super::exit::ExitStatus;
-use super::logging::{self, Logging};
+use super::logging::{self, Logging, LoggingError};
 use crate::config::report::{KeyReport, changed_keys};
 use crate::config::{Findings, LoadedConfig, Severity, load};
 use crate::kerberos::configure_library;
@@ -77,11 +77,11 @@ pub(crate) struct ContainerOverrides {
 const LOG_FILE_DEFAULTS: (u64, u32) = (64, 10);
 
 impl ServeArgs {
-    fn logging(&self) -> Result<Logging, String> {
+    fn logging(&self) -> Result<Logging, LoggingError> {
         self.logging.as_deref().map_or_else(|| Ok(Logging::default()), logging::read)
     }
 
-    fn log_options(&self, loaded: &LoadedConfig) -> Result<LogOptions, String> {
+    fn log_options(&self, loaded: &LoadedConfig) -> Result<LogOptions, LoggingError> {
         let file = self.logging()?;
         let megabytes = self.log_file_size.or(file.file_size).unwrap_or(LOG_FILE_DEFAULTS.0);
         let log_file = self.log_file.clone().or(file.file.clone()).map(|path| LogFileOptions {
@@ -122,7 +122,7 @@ impl ServeArgs {
     ) -> ReloadedConfig {
         let mut loaded = self.load(additions);
         warn_about_names(&mut loaded);
-        let level = self.logging().map(|file| self.level(&file, &loaded));
+        let level = self.logging().map(|file| self.level(&file, &loaded)).map_err(|e| e.to_string());
         match level.and_then(|level| log.set_level(&level).map_err(|e| e.to_string())) {
             Ok(()) => {}
             Err(why) => warn!("reload: {why}; the log level is unchanged"),
@@ -151,7 +151,9 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> Exit
     let chosen = loaded.settings.as_ref().map_or(Ok(()), |settings| configure_library(&settings.auth));
     let options = args.log_options(&loaded);
     let has_log_file = options.as_ref().is_ok_and(|options| options.file.is_some());
-    let installed = options.and_then(|options| install(&options).map_err(|why| why.to_string()));
+    let installed = options
+        .map_err(|why| why.to_string())
+        .and_then(|options| install(&options).map_err(|why| why.to_string()));
     let log = match installed {
         Ok(log) => log,
         Err(why) => {

@@ -47,6 +47,16 @@ struct TxnlogOptions {
     destination: Destination,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum OptionError {
+    #[error("Unrecognized option: {0}")]
+    Unrecognized(String),
+    #[error("Missing argument for option: z")]
+    MissingZxid,
+    #[error("{0:?} is not a valid zxid")]
+    InvalidZxid(String),
+}
+
 /// The exit status and message with which the command stops early.
 type EarlyExit = (ExitStatus, String);
 
@@ -100,7 +110,7 @@ fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &
 }
 
 impl TxnlogOptions {
-    fn parse(words: &[String]) -> Result<TxnlogOptions, String> {
+    fn parse(words: &[String]) -> Result<TxnlogOptions, OptionError> {
         let mut flags = TxnlogOptions::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -112,7 +122,7 @@ impl TxnlogOptions {
                 "--yes" => vec!['y'],
                 "--chop" => vec!['c'],
                 "--zxid" => vec!['z'],
-                long if long.starts_with("--") => return Err(format!("Unrecognized option: {long}")),
+                long if long.starts_with("--") => return Err(OptionError::Unrecognized(long.to_owned())),
                 short => match short.strip_prefix('-').filter(|letters| !letters.is_empty()) {
                     Some(letters) => letters.chars().collect(),
                     None => {
@@ -129,11 +139,11 @@ impl TxnlogOptions {
                     'y' => flags.yes = true,
                     'c' => flags.chop = true,
                     'z' => {
-                        let text = words.next().ok_or("Missing argument for option: z")?;
+                        let text = words.next().ok_or(OptionError::MissingZxid)?;
                         flags.zxid =
-                            Some(parse_zxid(text).ok_or_else(|| format!("{text:?} is not a valid zxid"))?);
+                            Some(parse_zxid(text).ok_or_else(|| OptionError::InvalidZxid(text.clone()))?);
                     }
-                    _ => return Err(format!("Unrecognized option: {word}")),
+                    _ => return Err(OptionError::Unrecognized(word.clone())),
                 }
             }
         }

@@ -41,6 +41,25 @@ pub(crate) struct Line {
     was: Option<Vec<EntryText>>,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ChangeError {
+    #[error("invalid znode path: {0}")]
+    Path(path::PathError),
+    #[error("the ACL is empty, which would give every client all permissions")]
+    EmptyAcl,
+    #[error("unknown scheme {text:?}: write {known} instead")]
+    MisspelledScheme { text: String, known: &'static str },
+    #[error("invalid scheme {text:?}: use a scheme such as {known}")]
+    InvalidScheme { text: String, known: String },
+    #[error(
+        "a digest is masked (it ends with :x): read the ACLs as a user with ADMIN permission to get the \
+         real digests"
+    )]
+    MaskedDigest,
+    #[error("invalid permissions {0}: use only the letters cdrwa")]
+    Permissions(String),
+}
+
 /// A validated change to the ACL of one znode.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct AclChange {
@@ -64,12 +83,12 @@ impl AclChange {
         serde_json::to_string(&line).unwrap_or_default()
     }
 
-    fn from_line(line: Line) -> Result<AclChange, String> {
-        path::validate(&line.path).map_err(|e| format!("invalid znode path: {e}"))?;
+    fn from_line(line: Line) -> Result<AclChange, ChangeError> {
+        path::validate(&line.path).map_err(ChangeError::Path)?;
         let acl = parse_entries(&line.acl)?;
         line.acl.iter().try_for_each(|entry| check_scheme(&entry.scheme))?;
         if acl.is_empty() {
-            return Err("the ACL is empty, which would give every client all permissions".to_owned());
+            return Err(ChangeError::EmptyAcl);
         }
         Ok(AclChange { path: line.path, acl, was: line.was.as_deref().map(parse_entries).transpose()? })
     }
@@ -80,13 +99,13 @@ impl AclChange {
 ///
 /// Servers compare schemes exactly. Without this check, the server would refuse such an entry only after part
 /// of the plan had been applied. Any other name is accepted, because it may belong to a custom provider.
-fn check_scheme(text: &str) -> Result<(), String> {
+fn check_scheme(text: &str) -> Result<(), ChangeError> {
     const KNOWN: [&str; 6] = ["world", "auth", "digest", "ip", "sasl", "x509"];
     let meant = text.trim().to_lowercase();
     match KNOWN.iter().find(|known| **known == meant && **known != text) {
-        Some(known) => Err(format!("unknown scheme {text:?}: write {known} instead")),
+        Some(&known) => Err(ChangeError::MisspelledScheme { text: text.to_owned(), known }),
         None if text.is_empty() || !text.chars().all(|c| c.is_ascii_graphic()) => {
-            Err(format!("invalid scheme {text:?}: use a scheme such as {}", KNOWN.join(", ")))
+            Err(ChangeError::InvalidScheme { text: text.to_owned(), known: KNOWN.join(", ") })
         }
         None => Ok(()),
     }
@@ -98,14 +117,10 @@ fn format_entries(list: &[Acl]) -> Vec<EntryText> {
     list.iter().map(text).collect()
 }
 
-fn parse_entries(list: &[EntryText]) -> Result<Vec<Acl>, String> {
+fn parse_entries(list: &[EntryText]) -> Result<Vec<Acl>, ChangeError> {
     let entry = |e: &EntryText| {
         if is_masked(&e.scheme, &e.id) {
-            return Err(
-                "a digest is masked (it ends with :x): read the ACLs as a user with ADMIN permission to \
-                 get the real digests"
-                    .to_owned(),
-            );
+            return Err(ChangeError::MaskedDigest);
         }
         Ok(Acl { perms: parse_permissions(&e.perms)?, id: Id::new(e.scheme.as_str(), e.id.as_str()) })
     };
@@ -119,12 +134,10 @@ pub(crate) fn is_masked(scheme: &str, id: &str) -> bool {
 }
 
 /// Converts a combination of the letters `cdrwa` to permission bits.
-pub(crate) fn parse_permissions(text: &str) -> Result<i32, String> {
+pub(crate) fn parse_permissions(text: &str) -> Result<i32, ChangeError> {
     let bit = |c: char| PERMISSIONS.iter().find(|p| p.letter == c).map(|p| p.bit);
-    let all = text.chars().map(|c| {
-        bit(c).ok_or_else(|| format!("invalid permissions {}: use only the letters cdrwa", sanitize(text)))
-    });
-    all.collect::<Result<Vec<i32>, String>>().map(|bits| bits.into_iter().fold(0, |a, b| a | b))
+    let all = text.chars().map(|c| bit(c).ok_or_else(|| ChangeError::Permissions(sanitize(text))));
+    all.collect::<Result<Vec<i32>, ChangeError>>().map(|bits| bits.into_iter().fold(0, |a, b| a | b))
 }
 
 /// Returns whether any entry grants the ADMIN permission.
@@ -174,7 +187,7 @@ pub(crate) fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
         }
         let line: Line = serde_json::from_str(&text)
             .map_err(|e| wrong(format!("{e} (each line must be one complete JSON object)")))?;
-        let change = AclChange::from_line(line).map_err(wrong)?;
+        let change = AclChange::from_line(line).map_err(|e| wrong(e.to_string()))?;
         if !seen.insert(change.path.clone()) {
             return Err(wrong(format!("{} appears more than once", sanitize(&change.path))));
         }
@@ -218,6 +231,7 @@ mod tests {
         let of = |scheme: &str| {
             let entry = EntryText { scheme: scheme.into(), id: "app".into(), perms: "r".into() };
             AclChange::from_line(Line { path: "/a".into(), acl: vec![entry], was: None })
+                .map_err(|e| e.to_string())
         };
         assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a custom provider may use any scheme name");
         for (typed, remedy) in

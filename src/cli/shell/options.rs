@@ -59,6 +59,21 @@ impl ParsedCommand {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FlagError {
+    #[error("org.apache.commons.cli.UnrecognizedOptionException: Unrecognized option: {0}")]
+    Unrecognized(String),
+    #[error("org.apache.commons.cli.MissingOptionException: Missing required option: {0}")]
+    MissingOption(String),
+    #[error("org.apache.commons.cli.MissingArgumentException: Missing argument for option: {0}")]
+    MissingArgument(&'static str),
+    #[error(
+        "org.apache.commons.cli.AlreadySelectedException: The option '{flag}' was specified but an option \
+         from this group has already been selected: '{earlier}'"
+    )]
+    AlreadySelected { flag: &'static str, earlier: &'static str },
+}
+
 struct Parser {
     flags: CommandFlags,
     parsed: ParsedCommand,
@@ -66,8 +81,8 @@ struct Parser {
     pending_flag: Option<&'static str>,
 }
 
-/// Parses the words of a command. The error is the message to print.
-pub(crate) fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedCommand, String> {
+/// Parses the words of a command.
+pub(crate) fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedCommand, FlagError> {
     let mut p = Parser {
         flags,
         parsed: ParsedCommand { accepted_flags: flags.list, ..ParsedCommand::default() },
@@ -87,10 +102,7 @@ pub(crate) fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedComma
     }
     p.check_no_pending_flag()?;
     if flags.required && p.parsed.values.is_empty() {
-        return Err(exception(
-            "MissingOptionException",
-            &format!("Missing required option: {}", group(flags)),
-        ));
+        return Err(FlagError::MissingOption(group(flags)));
     }
     Ok(p.parsed)
 }
@@ -112,10 +124,10 @@ impl Parser {
         self.find(name).is_some() || self.find(first).is_some()
     }
 
-    fn parse_flag(&mut self, word: &str) -> Result<(), String> {
+    fn parse_flag(&mut self, word: &str) -> Result<(), FlagError> {
         let name = word.trim_start_matches('-');
         if word.starts_with("--") {
-            return Err(unrecognized(word));
+            return Err(FlagError::Unrecognized(word.to_owned()));
         }
         if let Some(flag) = self.find(name) {
             return self.begin_flag(flag);
@@ -127,18 +139,18 @@ impl Parser {
                     self.set_value(value);
                     Ok(())
                 }
-                None => Err(unrecognized(word)),
+                None => Err(FlagError::Unrecognized(word.to_owned())),
             },
             None => self.parse_combined(word, name),
         }
     }
 
     /// Parses flags that are combined in one word: `-sw` means `-s -w`, and `-v5` means `-v 5`.
-    fn parse_combined(&mut self, word: &str, letters: &str) -> Result<(), String> {
+    fn parse_combined(&mut self, word: &str, letters: &str) -> Result<(), FlagError> {
         for (at, letter) in letters.char_indices() {
             let after = at + letter.len_utf8();
             let name = letters.get(at..after).unwrap_or("");
-            let flag = self.find(name).ok_or_else(|| unrecognized(word))?;
+            let flag = self.find(name).ok_or_else(|| FlagError::Unrecognized(word.to_owned()))?;
             self.begin_flag(flag)?;
             let rest = letters.get(after..).unwrap_or("");
             if self.pending_flag.is_some() && !rest.is_empty() {
@@ -150,16 +162,12 @@ impl Parser {
     }
 
     /// Records that `flag` was given. If it takes a value, it becomes the pending flag.
-    fn begin_flag(&mut self, flag: &'static CommandFlag) -> Result<(), String> {
+    fn begin_flag(&mut self, flag: &'static CommandFlag) -> Result<(), FlagError> {
         self.check_no_pending_flag()?;
         if self.flags.exclusive
-            && let Some((earlier, _)) = self.parsed.values.iter().find(|(n, _)| *n != flag.name)
+            && let Some(&(earlier, _)) = self.parsed.values.iter().find(|(n, _)| *n != flag.name)
         {
-            let text = format!(
-                "The option '{}' was specified but an option from this group has already been selected: '{earlier}'",
-                flag.name
-            );
-            return Err(exception("AlreadySelectedException", &text));
+            return Err(FlagError::AlreadySelected { flag: flag.name, earlier });
         }
         self.parsed.values.push((flag.name, None));
         self.pending_flag = flag.takes_value.then_some(flag.name);
@@ -175,22 +183,12 @@ impl Parser {
     }
 
     /// Fails if a flag is still waiting for its value.
-    fn check_no_pending_flag(&self) -> Result<(), String> {
+    fn check_no_pending_flag(&self) -> Result<(), FlagError> {
         match self.pending_flag {
             None => Ok(()),
-            Some(name) => {
-                Err(exception("MissingArgumentException", &format!("Missing argument for option: {name}")))
-            }
+            Some(name) => Err(FlagError::MissingArgument(name)),
         }
     }
-}
-
-fn exception(class: &str, text: &str) -> String {
-    format!("org.apache.commons.cli.{class}: {text}")
-}
-
-fn unrecognized(word: &str) -> String {
-    exception("UnrecognizedOptionException", &format!("Unrecognized option: {word}"))
 }
 
 fn group(flags: CommandFlags) -> String {
@@ -305,7 +303,11 @@ mod tests {
                  been selected: 'n'",
             ),
         ] {
-            assert_eq!(parse(flags, &words(line)), Err(format!("org.apache.commons.cli.{want}")), "{line}");
+            assert_eq!(
+                parse(flags, &words(line)).unwrap_err().to_string(),
+                format!("org.apache.commons.cli.{want}"),
+                "{line}"
+            );
         }
     }
 

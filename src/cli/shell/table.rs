@@ -278,7 +278,8 @@ pub(crate) fn parse(
     if matches!(command.name, "close" | "whoami") {
         return Ok((ParsedCommand { args: words.to_vec(), ..ParsedCommand::default() }, None));
     }
-    let mut parsed = super::options::parse(command.flags, words).map_err(ShellError::usage)?;
+    let mut parsed =
+        super::options::parse(command.flags, words).map_err(|e| ShellError::usage(e.to_string()))?;
     let mut note = None;
     if parsed.args.len() > 2 && command.accepts_watch_word {
         let name = command.name;
@@ -290,7 +291,8 @@ pub(crate) fn parse(
         if let Some(word) = words.get_mut(2) {
             "-w".clone_into(word);
         }
-        parsed = super::options::parse(command.flags, &words).map_err(ShellError::usage)?;
+        parsed =
+            super::options::parse(command.flags, &words).map_err(|e| ShellError::usage(e.to_string()))?;
     }
     if parsed.args.len() > 2 && command.name == "delete" {
         note = Some(

@@ -10,7 +10,7 @@ use super::problems;
 use crate::cli::connection::probe::{ProbeFailure, Prober};
 use crate::cli::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use crate::cli::exit::ExitStatus;
-use crate::client::{ConnectString, HostPort};
+use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
 use crate::types::problem::Impact;
@@ -24,6 +24,18 @@ struct MemberEndpoint {
     address: String,
     port: u16,
     tls: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum QueryError {
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("pass a single server to --server, or add --ensemble")]
+    SeveralServers,
+    #[error("However, {server} {}; it may have no leader; see its log", ProbeFailure::NotServing)]
+    NotServing { server: HostPort },
+    #[error("{0} {1}")]
+    Probe(HostPort, ProbeFailure),
 }
 
 /// How much of the output of `zkServer.sh status` is printed.
@@ -50,11 +62,11 @@ pub(crate) fn run(
             };
             query_configured_server(&target, config, &keys, args, properties, timeout)
         }
-        None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
-            let servers = connection.named_servers().map_err(|error| error.to_string())?;
+        None => args.resolve(config, properties).map_err(QueryError::Client).and_then(|connection| {
+            let servers = connection.named_servers()?;
             match servers.as_slice() {
                 [server] => query_mode(&connection, connection.transport(&servers), server, timeout),
-                _ => Err("pass a single server to --server, or add --ensemble".to_owned()),
+                _ => Err(QueryError::SeveralServers),
             }
         }),
     };
@@ -219,7 +231,7 @@ fn query_configured_server(
     args: &ConnectionArgs,
     properties: &[String],
     timeout: Duration,
-) -> Result<String, String> {
+) -> Result<String, QueryError> {
     let settings = read_settings(config).ok();
     let mut properties = [properties_of_environment(), properties.to_vec()].concat();
     // If the settings could not be loaded and the user gave no TLS properties, fall back to the raw `ssl.*`
@@ -251,27 +263,25 @@ fn properties_of_environment() -> Vec<String> {
     flags.iter().flat_map(|text| parse_flags(text)).filter_map(property).collect()
 }
 
-/// Returns the mode that the server reports in response to `srvr`, or a message that explains why there is
+/// Returns the mode that the server reports in response to `srvr`, or an error that explains why there is
 /// none. Also prints the problems that make the server unhealthy.
 fn query_mode(
     connection: &ConnectionConfig,
     transport: Transport,
     server: &HostPort,
     timeout: Duration,
-) -> Result<String, String> {
-    let connector = connection.connector(transport).map_err(|error| error.to_string())?;
+) -> Result<String, QueryError> {
+    let connector = connection.connector(transport)?;
     let prober = Prober::new(connector, timeout);
     let probe = prober.roles(std::slice::from_ref(server)).remove(0);
     let problems = problems::query(&prober, &[(server, &probe)], None).concat();
     for problem in problems.iter().filter(|problem| problem.impact != Impact::Advisory) {
         eprintln!("problem: {}", problem.text);
     }
-    match &probe.trouble {
+    match probe.trouble {
         // This follows ZooKeeper's "It is probably not running", which is wrong in this case.
-        Some(trouble @ ProbeFailure::NotServing) => {
-            Err(format!("However, {server} {trouble}; it may have no leader; see its log"))
-        }
-        Some(trouble) => Err(format!("{server} {trouble}")),
+        Some(ProbeFailure::NotServing) => Err(QueryError::NotServing { server: server.clone() }),
+        Some(trouble) => Err(QueryError::Probe(server.clone(), trouble)),
         None => Ok(probe.mode().to_owned()),
     }
 }

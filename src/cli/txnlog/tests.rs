@@ -111,8 +111,8 @@ fn flags_match_txn_log_toolkit() {
     assert_eq!((all.zxid, all.files), (Some(31), vec![PathBuf::from("log")]));
     let parse =
         |words: &[&str]| TxnlogOptions::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>());
-    assert_eq!(parse(&["-x", "log"]), Err("Unrecognized option: -x".to_owned()));
-    assert_eq!(parse(&["--zxid"]), Err("Missing argument for option: z".to_owned()));
+    assert_eq!(parse(&["-x", "log"]).unwrap_err().to_string(), "Unrecognized option: -x");
+    assert_eq!(parse(&["--zxid"]).unwrap_err().to_string(), "Missing argument for option: z");
     assert!(
         RawLogReader::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == ExitStatus::Failure)
     );
