@@ -9,6 +9,9 @@
 # ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has. DIST names another output
 # directory, and RELEASE another release number. The build is reproducible: timestamps come from the last commit,
 # the tools are pinned in toolchain.sh, and no path of this machine reaches the binary.
+#
+# The release number is <commit time>.<commit count>.g<commit>, so that package managers treat a later commit as
+# newer. A cross build names its bill of materials sbom.<arch>.cdx.json instead of sbom.cdx.json.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
