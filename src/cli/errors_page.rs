@@ -172,12 +172,22 @@ const KINDS: &[(&str, &str)] = &[
     ("anything else", "the message itself says what to do, after a colon or a semicolon"),
 ];
 
+fn fatal_messages_by_remedy() -> Vec<(Vec<&'static str>, &'static str)> {
+    let mut rows: Vec<(Vec<&str>, &str)> = Vec::new();
+    for &(message, remedy) in FATAL_MESSAGES.iter().flat_map(|(_, messages)| *messages) {
+        match rows.iter_mut().find(|(_, other)| *other == remedy) {
+            Some((messages, _)) => messages.push(message),
+            None => rows.push((vec![message], remedy)),
+        }
+    }
+    rows
+}
+
 /// Returns the complete page as Markdown.
 fn page() -> String {
     let mut out = String::from(
         "# Errors and their remedies\n\n<!-- Generated. To update: OXKEEPER_WRITE_DOCS=1 cargo test --lib \
-         errors_page -->\n\nLook up an exit code, an error code or a message here to find out what it means \
-         and what to do. Many messages begin with a prefix that names the source of the problem: client, \
+         errors_page -->\n\nMany messages begin with a prefix that names the source of the problem: client, \
          peer, disk, config, refused or bug. `oxkeeper doctor` can diagnose most authentication failures \
          automatically.\n",
     );
@@ -195,8 +205,8 @@ fn page() -> String {
          [repair itself](damaged-members.md), so wait for that before you restore its data. For errors in \
          zoo.cfg, the JAAS file, keytabs and key stores, `oxkeeper check` gives the cause and the remedy.\n\n\
          | the message contains | remedy |\n|---|---|\n";
-    for (message, remedy) in FATAL_MESSAGES.iter().flat_map(|(_, messages)| *messages) {
-        row(&mut out, &[&format!("`{message}`"), remedy]);
+    for (messages, remedy) in fatal_messages_by_remedy() {
+        row(&mut out, &[&format!("`{}`", messages.join("`, `")), remedy]);
     }
     out += "\n## Error codes returned to clients\n\n| code | name | meaning | remedy |\n|---|---|---|---|\n";
     for code in error::ALL {

@@ -135,8 +135,8 @@ const INTRODUCTION: &str = "# Configuration keys
 
 <!-- Generated from the tables in src/config/keys. Do not edit. -->
 
-This page lists every configuration key of Apache ZooKeeper 3.9.5 and how Oxkeeper treats it, along with the keys
-that Oxkeeper adds. To look up keys on the command line, run `oxkeeper keys`. A change to a key that is marked
+These are the keys of Apache ZooKeeper 3.9.5 and those that Oxkeeper adds, which `oxkeeper keys` also
+prints. A change to a key that is marked
 \"Reloadable\" takes effect on `systemctl reload oxkeeper` or SIGHUP. All other keys need a restart.
 
 Set a key in zoo.cfg under the name shown below. Unless it is marked \"zoo.cfg only\", you can also set it as the
@@ -153,8 +153,7 @@ reads `JAVA_OPTS` from `/etc/default/zookeeper` as well.
 
 ZooKeeper starts despite many invalid values, such as `skipACL=true`, `preAllocSize=64M` or an empty
 `admin.serverPort=`. In those cases Oxkeeper starts with the value that ZooKeeper would use, and names that value in a
-warning. The last table on this page lists the exceptions. For example, `yes` enables a security feature in Oxkeeper
-but leaves it disabled in ZooKeeper.
+warning. The last table on this page lists the exceptions.
 
 Most values that ZooKeeper rejects also prevent Oxkeeper from starting, and so do settings that would lose data or
 open up access. The error gives the line and a remedy. An unknown key causes only a warning. If TLS is
@@ -186,6 +185,10 @@ fn differences_table() -> String {
     for (keys, rest) in rows {
         let rest: Vec<&str> = rest.split('\t').collect();
         let [values, used, why] = rest[..] else { continue };
+        // These differences show only in the comparison test, not in the server's behavior.
+        if why.starts_with("Both servers use the same") || why.starts_with("The key has no effect") {
+            continue;
+        }
         let values = match values {
             "" => "empty".to_owned(),
             "*" => "various; see the reason".to_owned(),
@@ -207,7 +210,11 @@ pub(crate) fn markdown() -> String {
             "\n## {}\n\n| key | value | default | description |\n|---|---|---|---|\n",
             area.title()
         );
-        for key in keys.into_iter().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))) {
+        let (shared, own): (Vec<&Key>, Vec<&Key>) = keys
+            .into_iter()
+            .filter(|key| !matches!(key.status, KeySupport::NoMeaning(_)))
+            .partition(|key| is_like_client_key(key));
+        for key in own {
             let unit = if key.unit.is_empty() { String::new() } else { format!(", {}", key.unit) };
             let status = match key.status {
                 KeySupport::Works => String::new(),
@@ -228,10 +235,27 @@ pub(crate) fn markdown() -> String {
                 row.replace(" | ", "\u{1}").replace('|', "\\|").replace('\u{1}', " | ")
             );
         }
+        if !shared.is_empty() {
+            let shared: Vec<String> = shared.into_iter().map(markdown_name).collect();
+            let _ = writeln!(
+                out,
+                "\nThe following keys have the same values, defaults and meaning as the corresponding\n\
+                 [keys for clients](#tls-for-clients): {}.",
+                shared.join(", ")
+            );
+        }
     }
-    out.push_str(&no_effect_table());
+    out.push_str(&no_effect_list());
     out.push_str(&differences_table());
     out
+}
+
+/// Returns whether this is an `ssl.quorum.` key whose row would repeat that of the `ssl.` key.
+#[cfg(test)]
+fn is_like_client_key(key: &Key) -> bool {
+    let Some(suffix) = key.name.strip_prefix("ssl.quorum.") else { return false };
+    let row = |key: &Key| (key.kind, key.unit, key.default, key.status, description(key));
+    all().any(|client| client.name.strip_prefix("ssl.") == Some(suffix) && row(client) == row(key))
 }
 
 /// Formats the name of a key for the first column of a Markdown table.
@@ -241,9 +265,9 @@ fn markdown_name(key: &Key) -> String {
     format!("`{name}`{}", property.map(|p| format!(" ({})", p.replace('<', "\\<"))).unwrap_or_default())
 }
 
-/// Renders the table of ZooKeeper keys that have no effect in Oxkeeper, grouped by reason.
+/// Renders the list of ZooKeeper keys that have no effect in Oxkeeper, grouped by reason.
 #[cfg(test)]
-fn no_effect_table() -> String {
+fn no_effect_list() -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
     for key in all() {
         let KeySupport::NoMeaning(why) = key.status else { continue };
@@ -255,10 +279,10 @@ fn no_effect_table() -> String {
     let mut out = "\n## ZooKeeper's keys without effect in Oxkeeper\n\n\
                    You can leave these keys in your configuration, unless they name a Java class that is not \
                    built in or have a value that ZooKeeper rejects.\n\n\
-                   | keys | reason |\n|---|---|\n"
+                   `oxkeeper check` and `oxkeeper keys NAME` say why a key has no effect.\n\n"
         .to_owned();
-    for (why, keys) in rows {
-        let _ = writeln!(out, "| {} | {why} |", keys.join(", "));
+    for (_, keys) in rows {
+        let _ = writeln!(out, "- {}", keys.join(", "));
     }
     out
 }
@@ -312,8 +336,10 @@ mod tests {
         assert!(text.lines().all(|line| line.len() <= 180), "a line is too long");
         let (keys, others) = markdown.split_once("## ZooKeeper's keys without").expect("all tables");
         let (_, differences) = others.split_once("## Values that Oxkeeper interprets").expect("all tables");
-        let with_meaning = all().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))).count();
-        assert_eq!(keys.lines().filter(|line| line.starts_with("| `")).count(), with_meaning);
+        let with_row = all()
+            .filter(|key| !matches!(key.status, KeySupport::NoMeaning(_)) && !is_like_client_key(key))
+            .count();
+        assert_eq!(keys.lines().filter(|line| line.starts_with("| `")).count(), with_row);
         assert!(differences.contains("| `admin.enableServer` | `False` | False | Oxkeeper ignores case"));
     }
 
@@ -323,7 +349,7 @@ mod tests {
         for (name, marks) in [
             ("tickTime", [false, false]),
             ("maxClientCnxns", [false, true]),
-            ("ssl.quorum.crlPath", [true, false]),
+            ("ssl.crlPath", [true, false]),
             ("memory.maxDataMb", [true, true]),
         ] {
             let row = page.lines().find(|row| row.starts_with(&format!("| `{name}`"))).expect(name);
@@ -343,7 +369,7 @@ mod tests {
         for row in [
             "| `tickTime` (zoo.cfg only) | integer, at least 1, ms | 3000 | Length of a tick,",
             "| `<any other key>` (-Dzookeeper.\\<key>) | text |  | Unknown keys are kept",
-            "| `syncEnabled` (-Dzookeeper.observer.syncEnabled) | an observer always writes",
+            "- `syncEnabled` (-Dzookeeper.observer.syncEnabled)\n",
             "| `$JVMFLAGS` | environment variable |  | JVM flags for the server",
             "| `autopurge.snapRetainCount` (zoo.cfg only) | integer, at least 3, snapshots | 3 |",
         ] {

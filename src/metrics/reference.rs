@@ -50,18 +50,14 @@ pub(crate) fn markdown() -> String {
 
 <!-- Generated from the tables in src/metrics. Do not edit. -->
 
-This page lists the metrics that a server exports, and explains how to collect them.
-
 To export metrics to Prometheus, set
 `metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider`. The server then serves them at
 `http://host:7000/metrics`. Use `metricsProvider.httpHost` and `metricsProvider.httpPort` to change the address.
 
 To serve them over TLS, set `metricsProvider.httpsPort`. That port requires a client certificate unless
-`metricsProvider.ssl.need.client.auth=false`. If `httpsPort` is set, the plaintext port is opened only if `httpPort` is set to
-a different port.
+`metricsProvider.ssl.need.client.auth=false`.
 
-The four-letter word `mntr` prints ZooKeeper's metrics from the same data. If `metricsProvider.className` selects
-`NullMetricsProvider`, `mntr` prints no metrics.
+The four-letter word `mntr` prints ZooKeeper's metrics from the same data.
 
 The quantiles in a Prometheus scrape cover roughly the last {minutes} minutes. Counts, sums and the quantiles in `mntr` cover the
 time since the server started.
@@ -78,9 +74,7 @@ The names, types, labels and quantiles match ZooKeeper 3.9.5. For a summary, the
 Many names refer to ZooKeeper's request processors, which Oxkeeper does not have. The descriptions say what Oxkeeper measures
 instead, and use these terms:
 
-- The *core loop* is the thread that orders writes and applies committed transactions.
-- The core loop *admits* a write when it turns the request into a transaction or refuses it.
-- A *learner* is a follower or an observer.
+- The [core loop](glossary.md#oxkeepers-terms) *admits* a write when it turns the request into a transaction or refuses it.
 - An *apply round* is one pass of the core loop over the committed transactions that are waiting to be applied. Only members of
   an ensemble record these rounds.
 - The *creation* of a transaction is the timestamp that the leader gave it. On a learner, a time that is measured from the
@@ -91,17 +85,17 @@ instead, and use these terms:
         let (kind, labels) = kind(row.kind);
         (row.name.to_owned(), kind, labels, row.meaning.to_owned())
     };
-    let why =
-        |name: &str| ALWAYS_ZERO.iter().find(|(still, _)| *still == name).map(|(_, why)| (*why).to_owned());
-    let (mut still, mut rows): (Vec<_>, Vec<_>) =
-        RECORDED.iter().chain(GAUGES).map(of).partition(|row| why(&row.0).is_some());
+    let mut zero: Vec<&str> = ALWAYS_ZERO.iter().map(|(name, _)| *name).collect();
+    zero.sort_unstable();
+    let mut rows: Vec<_> =
+        RECORDED.iter().chain(GAUGES).filter(|row| !zero.contains(&row.name)).map(of).collect();
     table(&mut out, &mut rows);
-    still.iter_mut().for_each(|row| row.3 = why(&row.0).unwrap_or_default());
-    out.push_str(
-        "The following metrics are exported for compatibility. They are always 0, and their quantiles \
-         are NaN. The last column gives the reason.\n\n",
+    let _ = writeln!(
+        out,
+        "These metrics describe parts of ZooKeeper that Oxkeeper does not have. They are exported for\n\
+         compatibility, are always 0, and have NaN as their quantiles: `{}`.\n",
+        zero.join("`, `")
     );
-    table(&mut out, &mut still);
     let _ = writeln!(
         out,
         "## Oxkeeper's own metrics
@@ -145,11 +139,11 @@ mod tests {
     }
 
     #[test]
-    fn every_metric_has_a_line() {
+    fn every_metric_is_listed() {
         let page = markdown();
         let names = RECORDED.iter().chain(GAUGES).map(|row| row.name).chain(OWN.iter().map(|row| row.name));
         for name in names {
-            assert!(page.contains(&format!("| `{name}` | ")), "{name}");
+            assert!(page.contains(&format!("`{name}`")), "{name}");
         }
         assert!(page.contains("`oxkeeper_audit_lost` | counter"));
     }

@@ -19,8 +19,7 @@ table! {
         SKIP_ACL: bool =
             "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes`, ACLs are not checked and every client can do everything.";
         POLICIES: Family =
-            "policy.<name>.<what>" "zookeeper.policy.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Restricts who may use a subtree, in addition to its ACLs. For example, \
-                 policy.hbase.path=/hbase with policy.hbase.all=sasl:hbase. See access.md.";
+            "policy.<name>.<what>" "zookeeper.policy.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Restricts who may use a subtree, in addition to its ACLs. See access.md.";
         ACCESS: Family =
             "access.<what>" "zookeeper.access.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Defines groups, denies clients, and restricts clients that have not \
                  authenticated. See access.md.";
@@ -90,9 +89,8 @@ table! {
                  service name to accept any key of that service.";
         SESSIONS_WITHOUT_LOGIN_MAX_PER_SOURCE: i64 =
             "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
-                 one IP address. Further requests for new sessions are refused, unless a connection that has \
-                 used half of its timeout can be closed instead. Resumed sessions do not count. The same \
-                 number of unauthenticated sessions may outlive their connections.";
+                 one IP address. A connection that has used half of its timeout is closed to make room. \
+                 See fair-share.md.";
         SESSIONS_WITHOUT_LOGIN_MAX: i64 =
             "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  all addresses combined.";
@@ -111,15 +109,12 @@ table! {
                  line. It must be the same on all members. See security.md before you change it.";
         KERBEROS_ALLOWED_REALMS: Vec<String> =
             "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, oxkeeper_only, "Realms whose principals may authenticate. The list must include the server's own realm. If \
-                 unset, principals from every trusted realm may authenticate. In that case, a \
-                 mapping rule that ignores the realm gives ids without a realm only to users of the default \
-                 realm, the server's realm, and realms that another rule names.";
+                 unset, principals from every trusted realm may authenticate. See security.md.";
         REQUIRE_KERBEROS_CONFIG: bool =
             "requireKerberosConfig" "zookeeper.requireKerberosConfig" BOOL, "false" "" WORKS, "Fail if no default Kerberos realm is configured.";
         "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" no_effect("Oxkeeper renews tickets itself and runs no external command"), "Command that ZooKeeper runs to renew a ticket cache.";
         JAAS_CONFIG: PathBuf =
-            "" "java.security.auth.login.config" PATH, "" "" WORKS, "Path of the JAAS file. ZooKeeper reads this only as a -D flag, but Oxkeeper also accepts \
-                 it in zoo.cfg.";
+            "" "java.security.auth.login.config" PATH, "" "" WORKS, "Path of the JAAS file.";
         KRB5_CONF: PathBuf =
             "" "java.security.krb5.conf" PATH, "= the system's krb5.conf" "" WORKS, "Path of the Kerberos configuration file.";
         KRB5_REALM: String =

@@ -46,7 +46,6 @@ table! {
                  configured listen address resolves to no IPv4 address of this machine, the server listens \
                  on IPv6 instead. Connections to other members try IPv4 first regardless of this setting.";
         JUTE_MAXBUFFER: i64 =
-            "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Maximum size of a client request. ZooKeeper reads this only as a -D flag, but Oxkeeper \
-                 also accepts it in zoo.cfg.";
+            "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Maximum size of a client request.";
     }
 }

@@ -40,9 +40,7 @@ table! {
         ADMIN_RESTORE_ENABLED: bool =
             "admin.restore.enabled" "zookeeper.admin.restore.enabled" BOOL, "true" "" WORKS, "Enable the restore command.";
         ADMIN_AUTH_KERBEROS: bool =
-            "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, oxkeeper_only, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). If \
-                 any admin.auth key is set, or if admin.serverAddress is not a loopback address, \
-                 unauthenticated clients can read only health and metrics.";
+            "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, oxkeeper_only, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). See admin.md.";
         ADMIN_AUTH_KERBEROS_KEYTAB: PathBuf =
             "admin.auth.kerberos.keytab" "zookeeper.admin.auth.kerberos.keytab" PATH, "" "" WORKS, oxkeeper_only, "Keytab with the key of the HTTP service. If unset, the server's own keytab is used.";
         ADMIN_AUTH_KERBEROS_PRINCIPAL: String =
@@ -63,10 +61,7 @@ table! {
         ADMIN_AUTH_RESTORE: Family =
             "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Grants an \
                  identity the rights of admin.auth.operate and also lets it take and restore snapshots. \
-                 Super users always have these rights. If none of the admin.auth.read, admin.auth.operate \
-                 and admin.auth.restore keys is set, the ACL of / applies: a user who has all permissions \
-                 there can also take and restore snapshots. That ACL is ignored if every client can change \
-                 it.";
+                 See admin.md.";
     }
     Area::Metrics => {
         METRICS_PROVIDER_CLASS_NAME: String =
@@ -77,7 +72,7 @@ table! {
             "metricsProvider.httpHost" "" HOST, "0.0.0.0" "" WORKS, "Address that the metrics listener binds to.";
         METRICS_PROVIDER_HTTP_PORT: i64 =
             "metricsProvider.httpPort" "" PORT, "7000" "port" WORKS, "Plain HTTP port of the metrics listener. If metricsProvider.httpsPort is set, the plain \
-                 HTTP port is opened only if you also set metricsProvider.httpPort.";
+                 HTTP port is opened only if you set this key to a different port.";
         METRICS_PROVIDER_EXPORT_JVM_INFO: bool =
             "metricsProvider.exportJvmInfo" "" BOOL, "true" "" WORKS, "Also export process metrics.";
         METRICS_PROVIDER_JVM_ALIASES: bool =
@@ -135,9 +130,7 @@ table! {
             "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, oxkeeper_only, "Size at which the audit file is rotated. At most 4096.";
         AUDIT_FILE_MAX_COUNT: i64 =
             "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, oxkeeper_only, "Number of audit files to keep, including the current one. At most 10000. Older files are \
-                 deleted. If one client floods the log, the records of other clients are copied to \
-                 additional files before the oldest file is deleted. The maximum number of additional \
-                 files is half of this value, plus one.";
+                 deleted. See audit.md.";
         AUDIT_MIN_RETENTION_HOURS: i64 =
             "audit.minRetentionHours" "zookeeper.audit.minRetentionHours" int(0, 100_000), "1" "hours" WORKS, oxkeeper_only, "Time that the audit files should cover. If rotation deletes younger records, the server \
                  reports the problem `audit_dropped_early`. 0 disables this. At most 100000.";
@@ -151,8 +144,7 @@ table! {
                  wait.";
         AUDIT_REQUIRED: bool =
             "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, oxkeeper_only, "Do not execute a write or an administrative action, or send a reply, until its audit \
-                 record is on disk. The server serves no requests while the audit file cannot be written, \
-                 and must be restarted after a failed sync. Requires audit.enable and audit.file.";
+                 record is on disk. Requires audit.enable and audit.file. See audit.md.";
         SECRETS_STRICT_PERMISSIONS: bool =
             "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, oxkeeper_only, "\
                  Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a key \

@@ -56,13 +56,10 @@ table! {
         PEER_SILENCE_MS: i64 =
             "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, oxkeeper_only, "A new election starts if \
                  a quorum of voters that can reach each other has heard nothing from an Oxkeeper leader for \
-                 this long. The effective minimum is 400. This also limits how long \
-                 an elected leader's disk may stall. With 0, only syncLimit and initLimit apply. Members \
-                 that run ZooKeeper are always subject to those two limits only.";
+                 this long. 0 disables this. See failover.md.";
         EMPTY_MEMBER_WAIT: i64 =
             "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, oxkeeper_only, "How long a member without data waits for unresponsive voters before it votes to form a \
-                 new, empty ensemble. -1 means initLimit ticks. The member does not wait if all voters \
-                 respond, or if selfRepair is false.";
+                 new, empty ensemble. -1 means initLimit ticks.";
         SHUTDOWN_DRAIN_MS: i64 =
             "shutdownDrainMs" "zookeeper.shutdownDrainMs" int(0, crate::limits::DRAIN_MAX_MS as i64), "5000" "ms" WORKS, oxkeeper_only, "At shutdown, a member closes its client connections gradually over at most \
                  this period. 0 closes them all at once.";
@@ -81,8 +78,7 @@ table! {
             "leaderServes" "zookeeper.leaderServes" YES_NO, "yes" "" WORKS, "With `no`, the leader does not accept client connections.";
         LINEARIZABLE_SYNC: bool =
             "linearizableSync" "zookeeper.linearizableSync" BOOL, "true" "" WORKS, oxkeeper_only, "The leader answers a sync only after a quorum has confirmed that it is \
-                 still the leader, so a read after a sync is linearizable. This costs one round of pings \
-                 and no disk write. With false, a deposed leader can answer a sync, as in ZooKeeper.";
+                 still the leader, so a read after a sync is linearizable. With false, a deposed leader can answer a sync, as in ZooKeeper.";
         LEADER_CONNECT_DELAY_DURING_RETRY_MS: i64 =
             "leaderConnectDelayDuringRetryMs" "zookeeper.leaderConnectDelayDuringRetryMs" from(0), "100" "ms" WORKS, "Delay between attempts to connect to the leader.";
         CNX_TIMEOUT: i64 =

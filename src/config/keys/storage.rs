@@ -36,10 +36,7 @@ table! {
                  directory is valid only if a file named initialize exists.";
         SELF_REPAIR: bool =
             "selfRepair" "zookeeper.selfRepair" BOOL, "true" "" WORKS, oxkeeper_only, "If an ensemble member's files are damaged or lost, the member fetches all data again from \
-                 the leader and does not vote until it has finished. This repair requires that the other \
-                 members form a quorum without it. If they do not, or if this key is false, there is no \
-                 repair. As in ZooKeeper, a member with damaged files then refuses to start, and a member \
-                 whose disk was emptied starts with an empty database.";
+                 the leader and does not vote until it has finished. See damaged-members.md.";
         DIGEST_ENABLED: bool =
             "digest.enabled" "zookeeper.digest.enabled" BOOL, "true" "" WORKS, "Maintain a digest of the data tree, record it in transactions and snapshots, and verify it \
                  during replay.";

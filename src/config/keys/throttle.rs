@@ -63,12 +63,10 @@ table! {
         CONNECTION_THROTTLE_RENEW_SESSION_WEIGHT: i64 =
             "connection_throttle_renew_session_weight" "zookeeper.connection_throttle_renew_session_weight" from(1), "2" "tokens" WORKS, "Token cost of renewing a session. It is never less than the cost of a local session.";
         LIMITS: Family =
-            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Limits the resources that a client or a subtree may use. For example, \
-                 limit.batch.who=sasl:batch with limit.batch.writes=100 allows that principal 100 writes \
-                 per second. See fair-share.md.";
+            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Limits the resources that a client or a subtree may use. See fair-share.md.";
         COMPATIBLE_ERROR_CODES: bool =
             "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, oxkeeper_only, "Replace error codes that Java clients before 3.7 or kazoo before 2.11 do \
-                 not recognize. See fair-share.md.";
+                 not recognize. See clients.md.";
         "commitProcessor.numWorkerThreads" "zookeeper.commitProcessor.numWorkerThreads" ANY_INT, "= the number of cores" "threads" NO_COMMIT_WORKERS, "Number of worker threads in ZooKeeper's commit processor.";
         "commitProcessor.maxReadBatchSize" "zookeeper.commitProcessor.maxReadBatchSize" ANY_INT, "-1" "reads" no_effect("reads never wait for the commits of other sessions"), "Maximum number of reads per batch in ZooKeeper's commit processor.";
         "commitProcessor.maxCommitBatchSize" "zookeeper.commitProcessor.maxCommitBatchSize" from(1), "1" "commits" no_effect("commits are applied in the same batches in which they became durable"), "Maximum number of commits per batch in ZooKeeper's commit processor.";

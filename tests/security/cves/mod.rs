@@ -23,10 +23,8 @@ const MIN_ROWS: usize = 28;
 fn page() -> String {
     let mut text = String::from(
         "# Known vulnerabilities and their tests\n\n\
-         This page lists published vulnerabilities of ZooKeeper and similar systems. Each row describes how \
-         Oxkeeper behaves in\nthe affected area, and cites the tests that prove it. The suite in \
-         `tests/security/cves` fails if a cited test does not\nexist.\n\n\
-         That suite also generates this page. To change a row, edit `tests/security/cves/rows.rs`.\n\n\
+         <!-- Generated from tests/security/cves/rows.rs. Do not edit. -->\n\n\
+         These vulnerabilities were published for ZooKeeper and similar systems.\n\n\
          | # | Published as | What Oxkeeper does | Tests |\n|---|---|---|---|\n",
     );
     for (at, row) in ROWS.iter().enumerate() {

@@ -35,7 +35,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2017-5637",
-        "Four-letter words other than srvr (and isro in read-only mode) are refused unless they are on the whitelist; expensive words are limited in concurrency, rate and output size.",
+        "Four-letter words other than srvr and hlth (and isro in read-only mode) are refused unless they are on the whitelist; expensive words are limited in concurrency, rate and output size.",
         &[
             "src/admin/golden/mod.rs:words_outside_the_whitelist_are_refused_with_a_message",
             "src/admin/golden/mod.rs:expensive_words_are_refused_when_asked_too_often_and_cheap_ones_never",
