@@ -76,6 +76,8 @@ impl Sandbox {
             "--new-session",
         ]);
         command.args(["--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/home"]);
+        // The checkout may be below /home.
+        command.arg("--ro-bind").arg(ox::binary()).arg(ox::binary());
         for name in ["state", "logs", "run"] {
             let path = self.path(name);
             command.arg("--bind").arg(&path).arg(&path);
