@@ -89,10 +89,11 @@ upgrade:    ## build the previous release from git history; test its data direct
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
 	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
 
-sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
+sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others), its scenarios and crash images of a member
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture
 	OXKEEPER_SIM_IMAGES=30 $(CARGO) test --release --locked --test sim images -- --nocapture
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(CARGO) test --release --locked --test sim sites:: -- --nocapture
+	OXKEEPER_SIM_SCRIPTED=10 OXKEEPER_SIM_LAGGING=20 $(CARGO) test --release --locked --test sim -- --skip no_seed --skip images:: --skip acl::
 
 bench:      ## compare speed and memory with Java ZooKeeper and etcd; a full run writes docs/benchmarks.md
 	@packaging/setup.sh bench

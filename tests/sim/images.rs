@@ -30,7 +30,7 @@ enum Activity {
 const ALL: [Activity; 3] = [Activity::Serving, Activity::CatchingUp, Activity::InstallingSnapshot];
 
 /// The number of consecutive disk operations at which a crash is tested. This is more than a member performs
-/// between two snapshots.
+/// between two snapshots. It must not be a multiple of three, or the members could not take turns.
 const OPERATIONS: u64 = 80;
 
 /// The time at which the fault under test begins. A member that has to catch up restarts at this time.
@@ -120,15 +120,18 @@ fn run_variants(most: u64, cases: &[(Activity, FaultKind)]) -> u64 {
     runs.into_inner()
 }
 
-/// `OXKEEPER_SIM_IMAGES` sets the number of crash images that are tested for each disk operation.
+/// `OXKEEPER_SIM_IMAGES` sets the number of crash images that are tested for each disk operation. Without
+/// it, the members take turns, so that each operation is tested on only one of them.
 #[test]
 fn a_member_of_three_serves_again_from_crash_images_of_every_operation() {
-    let most = env_number("OXKEEPER_SIM_IMAGES").unwrap_or(2).max(1) as u64;
+    let asked = env_number("OXKEEPER_SIM_IMAGES");
+    let most = asked.unwrap_or(2).max(1) as u64;
     for doing in ALL {
         let of = |who| (1..=OPERATIONS).map(move |op| (doing, FaultKind::Image { who, op, number: 0 }));
-        let images = run_variants(most, &(0..3).flat_map(of).collect::<Vec<_>>());
+        let cases: Vec<_> = (0..3).flat_map(of).step_by(if asked.is_some() { 1 } else { 3 }).collect();
+        let images = run_variants(most, &cases);
         println!("{doing:?}: {images} images");
-        assert!(images >= 3 * OPERATIONS);
+        assert!(images >= OPERATIONS);
     }
 }
 

@@ -4,6 +4,7 @@
 //! A learner must receive every transaction exactly once and in order, whether it comes from the log or from
 //! memory, and must eventually catch up.
 
+use crate::outcome::env_number;
 use crate::plan::Plan;
 use crate::runs::{report, run};
 use oxkeeper::zab::leader::LagLimits;
@@ -12,7 +13,7 @@ use oxkeeper::zab::leader::LagLimits;
 /// until no new write has arrived during a round.
 #[test]
 fn learners_catch_up_from_the_log() {
-    for seed in 0..20 {
+    for seed in 0..env_number("OXKEEPER_SIM_LAGGING").unwrap_or(6) as u64 {
         let mut plan =
             Plan { pace: LagLimits { queue: 200, gap: 0, ..LagLimits::default() }, ..Plan::of(seed) };
         (plan.shape.window, plan.shape.snap_count) = (5, 20);

@@ -94,8 +94,14 @@ pub fn old_damage(plan: &mut Plan) {
 /// Runs a range of seeds with each of the given scenarios. `OXKEEPER_SIM_FROM` sets the first seed, and
 /// `OXKEEPER_SIM_SCRIPTED` the number of seeds.
 pub fn run_each(shapes: &[fn(&mut Plan)]) {
+    // The sixth seed is the first with dialling and with small steps.
+    run_seeds(6, shapes);
+}
+
+/// Like [`run_each`], with another default for the number of seeds.
+pub fn run_seeds(default: u64, shapes: &[fn(&mut Plan)]) {
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
-    let seeds = env_number("OXKEEPER_SIM_SCRIPTED").unwrap_or(10) as u64;
+    let seeds = env_number("OXKEEPER_SIM_SCRIPTED").map_or(default, |n| n as u64);
     for seed in from..from + seeds {
         for shape in shapes {
             let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };

@@ -5,7 +5,7 @@
 
 use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
-use crate::last_copy::{run_each, scripted};
+use crate::last_copy::{run_seeds, scripted};
 use crate::plan::{Expect, Plan};
 use oxkeeper::driver::SplitMix64;
 
@@ -91,5 +91,5 @@ pub fn any(plan: &mut Plan) {
 
 #[test]
 fn a_mistake_on_one_member_loses_no_write_and_stops_no_other_member() {
-    run_each(&[any]);
+    run_seeds(ALL.len() as u64, &[any]);
 }

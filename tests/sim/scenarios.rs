@@ -322,7 +322,7 @@ pub const ALL: &[Scenario] = &[
         6,
     ),
     row("an epoch file is replaced without a sync", "epoch-unsynced", &["I3", "I4", "I14"], 0),
-    row("the accepted epoch is lost with a restart", "accepted-forgotten", &["I3"], 3),
+    row("the accepted epoch is lost with a restart", "accepted-forgotten", &["I3"], 5),
     row(
         "ZOOKEEPER-1277: a leader counts on when its epoch's counter is used up",
         "counter-overflows",
@@ -509,7 +509,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::common_stall),
     row("members with slow disks give way to each other for ever", "slow-winner-gives-way", &["I15"], 0)
         .shaped(silence::slow_disks_elect),
-    row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
+    row("the vote is for the greatest number", "vote-by-number", HISTORY, 45),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
     row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 316)
         .shaped(leader_restarts_unnoticed),
@@ -610,7 +610,7 @@ pub const ALL: &[Scenario] = &[
     row("all parts of a multi are applied in one step", "multi-applied-at-once", &["I15"], 0)
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
-    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 3).shaped(small_steps),
+    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 0).shaped(small_steps),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),

@@ -70,7 +70,7 @@ fn neither_a_lone_survivor_nor_a_failed_promotion_makes_a_second_history() {
 fn promotions_keep_one_history() {
     let mut total = Summary::default();
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
-    let seeds = env_number("OXKEEPER_SIM_SITES").unwrap_or(20) as u64;
+    let seeds = env_number("OXKEEPER_SIM_SITES").unwrap_or(8) as u64;
     for seed in from..from + seeds {
         let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };
         two_sites(&mut plan);

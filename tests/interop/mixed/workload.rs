@@ -291,7 +291,7 @@ pub fn multi(parts: &[(OpCode, Request<'_>)]) -> Vec<u8> {
 fn learners_of_the_other_kind_answer_a_random_workload_in_order() {
     let _turn = super::run_exclusively();
     let seed = std::env::var("OXKEEPER_MIXED_SEED").map_or(0, |seed| seed.parse().expect("a number"));
-    let (mut chosen, rounds) = if super::full() { (cells(), 200) } else { (vec![DEFAULT], 60) };
+    let (mut chosen, rounds) = if super::full() { (cells(), 200) } else { (vec![DEFAULT], 30) };
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {
         chosen.retain(|cell| format!("{cell:?}").contains(&part));
     }

@@ -97,6 +97,9 @@ fn exhaust_disk(field: &mut Testbed<'_>, active: &mut Actor, disk: &SmallDisk) {
 #[test]
 fn an_elector_keeps_its_lock_while_descriptors_memory_and_disks_run_out() {
     let part = "Hadoop's elector while resources run out";
+    if !crate::clients::full() {
+        return crate::support::skip::not_run(part, "`make hadoop` runs it");
+    }
     need!(part, crate::support::ensemble::site::available());
     let tools = need!(part, Tools::prepare());
     let home = Dir::new("small-disk");
