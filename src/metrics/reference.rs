@@ -85,17 +85,17 @@ instead, and use these terms:
         let (kind, labels) = kind(row.kind);
         (row.name.to_owned(), kind, labels, row.meaning.to_owned())
     };
-    let mut zero: Vec<&str> = ALWAYS_ZERO.iter().map(|(name, _)| *name).collect();
-    zero.sort_unstable();
-    let mut rows: Vec<_> =
-        RECORDED.iter().chain(GAUGES).filter(|row| !zero.contains(&row.name)).map(of).collect();
+    let why =
+        |name: &str| ALWAYS_ZERO.iter().find(|(still, _)| *still == name).map(|(_, why)| (*why).to_owned());
+    let (mut still, mut rows): (Vec<_>, Vec<_>) =
+        RECORDED.iter().chain(GAUGES).map(of).partition(|row| why(&row.0).is_some());
     table(&mut out, &mut rows);
-    let _ = writeln!(
-        out,
-        "These metrics describe parts of ZooKeeper that Oxkeeper does not have. They are exported for\n\
-         compatibility, are always 0, and have NaN as their quantiles: `{}`.\n",
-        zero.join("`, `")
+    still.iter_mut().for_each(|row| row.3 = why(&row.0).unwrap_or_default());
+    out.push_str(
+        "The following metrics are exported for compatibility. They are always 0, and their quantiles \
+         are NaN. The last column gives the reason.\n\n",
     );
+    table(&mut out, &mut still);
     let _ = writeln!(
         out,
         "## Oxkeeper's own metrics
@@ -139,11 +139,11 @@ mod tests {
     }
 
     #[test]
-    fn every_metric_is_listed() {
+    fn every_metric_has_a_line() {
         let page = markdown();
         let names = RECORDED.iter().chain(GAUGES).map(|row| row.name).chain(OWN.iter().map(|row| row.name));
         for name in names {
-            assert!(page.contains(&format!("`{name}`")), "{name}");
+            assert!(page.contains(&format!("| `{name}` | ")), "{name}");
         }
         assert!(page.contains("`oxkeeper_audit_lost` | counter"));
     }
