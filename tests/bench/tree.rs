@@ -218,15 +218,19 @@ fn latency_during_backups(
 /// Backs up the server repeatedly, with a pause in between, until `ended` is set. Returns the start and end
 /// time of each backup.
 fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<Vec<(Instant, Instant)>> {
-    let to = programs.base.join("backup");
+    let all = programs.base.join("backup");
+    fs::create_dir_all(&all)?;
     let mut spans = Vec::new();
     loop {
         for _ in 0..80 {
             if ended.load(Ordering::Relaxed) {
+                // Deleting a large file earlier would delay the syncs that serve as the baseline.
+                fs::remove_dir_all(&all)?;
                 return Ok(spans);
             }
             thread::sleep(Duration::from_millis(100));
         }
+        let to = all.join(spans.len().to_string());
         let begun = Instant::now();
         let done = normal_priority_command(&programs.oxkeeper)
             .args([OsStr::new("backup"), OsStr::new("--data-dir"), data.as_os_str()])
@@ -237,7 +241,6 @@ fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<V
             return Err(io::Error::other(format!("oxkeeper backup failed with {done}")));
         }
         spans.push((begun, Instant::now()));
-        fs::remove_dir_all(&to)?;
     }
 }
 
