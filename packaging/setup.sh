@@ -88,6 +88,8 @@ lacking_for_tests() {
     has ip || [ -x /usr/sbin/ip ]                || pick iproute2 iproute
     has nft || [ -x /usr/sbin/nft ]              || pick nftables nftables
     python3 -c 'import ensurepip, venv' 2> /dev/null || pick python3-venv python3
+    # pip compiles kazoo's Kerberos module.
+    has python3-config                           || pick python3-dev python3-devel
     # For the tests of the unit's security score, its sandbox and the man pages.
     has systemd-analyze                          || pick systemd systemd
     has bwrap                                    || pick bubblewrap bubblewrap
