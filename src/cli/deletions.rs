@@ -29,7 +29,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 /// The longest pause within one series of deletes, in milliseconds. It covers an election and a reconnect.
-const DELETION_PAUSE_MS: i64 = 60_000;
+pub(super) const DELETION_PAUSE_MS: i64 = 60_000;
 
 /// The longest time between two attempts at the same recursive delete, in milliseconds. An operator may have
 /// to obtain other credentials in between.
@@ -318,7 +318,8 @@ pub(crate) fn doubtful<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d
 }
 
 /// Returns the earlier deletions that may be the start of `chosen`, even if they are too small to be
-/// [`doubtful`]: those by the same session, and unfinished ones by a session that only deletes.
+/// [`doubtful`]: those by the same session, and unfinished ones by a session that only deletes. Finished ones
+/// count too if together they far exceed `chosen`, as after a script that deletes each child in a new session.
 pub(crate) fn fragments<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'d Deletion> {
     let (Some(first), Some(last)) = (chosen.first(), chosen.last()) else { return Vec::new() };
     let mut found: Vec<&Deletion> = others(all, chosen)
@@ -326,11 +327,14 @@ pub(crate) fn fragments<'d>(all: &'d [Deletion], chosen: &[&Deletion]) -> Vec<&'
         .rev()
         .skip_while(|other| other.last.zxid > last.last.zxid)
         .take_while(|earlier| earlier.extent != Extent::Root && earlier.is_shortly_before(first))
-        .filter(|earlier| {
-            chosen.iter().any(|part| part.first.client_id == earlier.first.client_id)
-                || (earlier.extent == Extent::Partial && !earlier.is_by_writer)
-        })
         .collect();
+    let omitted: usize =
+        found.iter().filter(|earlier| !earlier.is_by_writer).map(|earlier| earlier.znodes).sum();
+    let is_most_omitted = omitted > 2 * chosen.iter().map(|part| part.znodes).sum::<usize>();
+    found.retain(|earlier| {
+        chosen.iter().any(|part| part.first.client_id == earlier.first.client_id)
+            || (!earlier.is_by_writer && (earlier.extent == Extent::Partial || is_most_omitted))
+    });
     found.reverse();
     found
 }
@@ -415,6 +419,12 @@ mod tests {
             (1, 9004, "/a/later"),
         ]);
         assert_eq!(starts(&fragments(&all, &latest(&all))), [3, 5]);
+    }
+
+    #[test]
+    fn children_that_were_deleted_in_separate_sessions_are_fragments() {
+        let all = scanned(&[(1, 0, "/a/1"), (2, 1, "/a/2/x /a/2"), (3, 2, "/a")]);
+        assert_eq!(starts(&fragments(&all, &latest(&all))), [1, 2]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
-use crate::cli::deletions::{Deletion, Effects};
+use crate::cli::deletions::{DELETION_PAUSE_MS, Deletion, Effects};
 use crate::cli::error::CommandError;
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::cli::progress::Progress;
@@ -18,7 +18,7 @@ use crate::tree::{AclList, NodeView, Tree};
 use crate::txn::Record;
 use crate::txn::snapshot::SnapshotNode;
 use crate::types::path::{is_at_or_below, split};
-use crate::types::{Acl, Zxid};
+use crate::types::{Acl, Owner, Zxid};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -69,10 +69,15 @@ pub(super) struct DeletedNodes {
     pub ephemerals: u64,
     /// The number of deletes of znodes that the snapshot and the log do not contain.
     pub unknown: u64,
+    /// The znodes that were deleted again with other contents than the saved ones, and the zxid of that delete.
+    pub repeated: BTreeMap<String, Zxid>,
+    /// The number of persistent children that each affected parent still had. It is empty if the files show
+    /// that the deletion had stopped.
+    pub survivors: Vec<(String, usize)>,
 }
 
 impl DeletedNodes {
-    fn save(&mut self, tree: &Tree, path: &str) {
+    fn save(&mut self, tree: &Tree, path: &str, zxid: Zxid) {
         let Some(node) = tree.get(path) else {
             self.unknown += 1;
             return;
@@ -85,11 +90,28 @@ impl DeletedNodes {
             Some(known) if known.role == Role::Ancestor => {
                 *known = SavedNode { children: known.children, ..saved }
             }
-            // An application recreated the znode between two attempts. The original has the lost data.
+            // If an application recreated the znode between two attempts, the original has the lost data. The log
+            // looks the same if the first delete was intended, so the operator has to decide.
+            Some(known) if known.data != saved.data || known.acl != saved.acl => {
+                self.repeated.insert(path.to_owned(), zxid);
+            }
             Some(_) => {}
             None => {
                 self.nodes.insert(path.to_owned(), saved);
                 self.save_ancestors(tree, path);
+            }
+        }
+    }
+
+    fn count_survivors(&mut self, tree: &Tree, top: &str) {
+        for (path, saved) in &self.nodes {
+            if saved.role == Role::Ancestor
+                && is_at_or_below(path, top)
+                && let Some(node) = tree.get(path)
+            {
+                let persistent =
+                    node.children_from(0).filter(|child| matches!(child.owner(), Owner::Persistent));
+                self.survivors.push((path.clone(), persistent.count()));
             }
         }
     }
@@ -133,7 +155,7 @@ impl ZnodeSelector for Collector<'_> {
     fn before_apply(&mut self, tree: &Tree, record: &Record) {
         if self.chosen.iter().any(|deletion| deletion.contains(&record.header)) {
             for path in Effects::of(&record.txn, self.top).deleted {
-                self.deleted.save(tree, path);
+                self.deleted.save(tree, path, record.header.zxid);
             }
         }
     }
@@ -174,6 +196,10 @@ pub(super) fn collect<D: Disk>(
     }
     let range = ReplayRange { snapshot: snapshot_file(snapshot), logs, until: Some(last) };
     let mut collector = Collector { top, chosen, deleted: DeletedNodes::default() };
-    rebuild(&archive.disk, &range, &mut collector, progress)?;
+    let (tree, _) = rebuild(&archive.disk, &range, &mut collector, progress)?;
+    let end_ms = archive.manifest.logs.last().map_or(0, |log| log.latest_time);
+    if chosen.iter().any(|deletion| end_ms.saturating_sub(deletion.last.time) <= DELETION_PAUSE_MS) {
+        collector.deleted.count_survivors(&tree, top);
+    }
     Ok(collector.deleted)
 }

@@ -17,7 +17,8 @@ use super::output::{self, counted};
 use super::progress::Progress;
 use super::recreate::{RecreateOptions, Recreator, exists};
 use super::restore::sequence::CounterAdvancer;
-use crate::client::{Blocking, ConnectString};
+use crate::client::{Blocking, ClientError, ConnectString};
+use crate::error::Code;
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, UNDELETE_LISTED};
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
@@ -118,8 +119,9 @@ fn undelete(args: &UndeleteArgs) -> Result<bool, CommandError> {
     if args.deletion.is_empty() {
         report.warnings.extend(omitted_fragments(&all, &report.chosen));
     }
+    report.warnings.extend(repeated_deletes(&deleted));
     let session = connection.open(&servers)?;
-    let result = restore(args, &session, deleted, &mut report, &mut progress);
+    let result = restore(args, &session, deleted, archive.manifest.last(), &mut report, &mut progress);
     session.close();
     drop(progress);
     result?;
@@ -205,11 +207,52 @@ fn missing_history(chosen: &[&Deletion], deleted: &DeletedNodes) -> Vec<String> 
     warnings
 }
 
+fn repeated_deletes(deleted: &DeletedNodes) -> Option<String> {
+    let examples: Vec<String> = deleted
+        .repeated
+        .iter()
+        .take(UNDELETE_LISTED)
+        .map(|(znode, zxid)| format!("{} was deleted again at {zxid}", sanitize(znode)))
+        .collect();
+    (!examples.is_empty()).then(|| {
+        format!(
+            "the earliest data and ACL are used for {} deleted more than once; for the later ones, add \
+             --overwrite and name only the later deletion with --deletion, or run oxkeeper restore with \
+             --subtree PATH --before ZXID --overwrite:\n  {}",
+            counted(deleted.repeated.len(), "znode"),
+            examples.join("\n  ")
+        )
+    })
+}
+
+/// Detects files that end in the middle of the deletion, such as those of a member that stopped during it.
+fn unseen_deletes(
+    session: &Blocking,
+    deleted: &DeletedNodes,
+    log_end: Zxid,
+) -> Result<Option<String>, CommandError> {
+    for (parent, children) in &deleted.survivors {
+        let stat = match session.wait(session.client().exists(parent, false)) {
+            Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
+            other => other?,
+        };
+        if stat.is_some_and(|stat| stat.pzxid > log_end.0 && (stat.num_children as usize) < *children) {
+            return Ok(Some(format!(
+                "the deletion may have continued after the end of these files, because {} has lost more \
+                 children; make sure that it has stopped, and {TRY_ELSEWHERE}",
+                sanitize(parent)
+            )));
+        }
+    }
+    Ok(None)
+}
+
 /// Recreates the znodes and advances their counters, or only compares them with the ensemble for a plan.
 fn restore(
     args: &UndeleteArgs,
     session: &Blocking,
     deleted: DeletedNodes,
+    log_end: Zxid,
     report: &mut Report<'_>,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
@@ -219,6 +262,7 @@ fn restore(
     let mut counters = Vec::new();
     let unit = format!("of {} znodes", deleted.nodes.len());
     session.wait(session.client().sync("/"))?;
+    report.warnings.extend(unseen_deletes(session, &deleted, log_end)?);
     for (done, (znode, saved)) in (1..).zip(deleted.nodes) {
         progress.count(done, &unit);
         if znode != "/" && path::is_at_or_below(&znode, &args.path) {

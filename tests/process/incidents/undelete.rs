@@ -245,3 +245,32 @@ fn a_small_first_attempt_makes_the_result_incomplete() {
     site.undelete(&format!("--apply --deletion {fragment}"), 0);
     assert_eq!(site.children("/app"), Some(9));
 }
+
+#[test]
+fn a_znode_that_was_deleted_twice_with_different_data_is_reported() {
+    let site = Site::with_items(9);
+    site.delete_items(0..3);
+    site.undelete("--apply", 0);
+    site.set(&item(1));
+    site.delete_all(50);
+    let output = site.undelete("--apply", 1);
+    assert!(output.contains("1 znode deleted more than once"), "{output}");
+    let (_, rest) = output.split_once("deleted again at ").expect(&output);
+    let later = rest.split_whitespace().next().unwrap();
+    site.undelete(&format!("--apply --overwrite --deletion {later}"), 0);
+    assert_eq!(site.data(&item(1)), b"new");
+}
+
+#[test]
+fn files_that_end_inside_the_deletion_make_the_result_incomplete() {
+    let site = Site::with_items(9);
+    site.delete_items(0..3);
+    site.run("backup --data-dir DATA --all --to SCRATCH", 0);
+    let line = "undelete /app --from SCRATCH --server SERVER";
+    site.create("/app/late", CreateMode::Persistent);
+    site.run(line, 0);
+    site.delete_items(3..9);
+    assert!(site.run(&format!("{line} --apply"), 1).contains("may have continued"));
+    site.undelete("--apply", 0);
+    assert_eq!(site.children("/app"), Some(10));
+}
