@@ -13,7 +13,7 @@ use crate::cli::error::{CommandError, sanitize};
 use crate::cli::output::counted;
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, for_each_znode, rebuild};
 use crate::cli::progress::Progress;
-use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode, create_options};
+use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode, create_options, exists};
 use crate::client::Blocking;
 use crate::disk::Disk;
 use crate::tree::Tree;
@@ -163,13 +163,13 @@ fn check_parent_exists(session: &Blocking, to: &str) -> Result<(), CommandError>
     let Some((parent, _)) = path::split(to).filter(|(p, _)| !p.is_empty() && *p != "/") else {
         return Ok(());
     };
-    match session.wait(session.client().exists(parent, false))? {
-        Some(_) => Ok(()),
-        None => Err(CommandError::Refused(format!(
-            "the parent znode {} does not exist; create it first",
-            sanitize(parent)
-        ))),
+    if exists(session, parent)? {
+        return Ok(());
     }
+    Err(CommandError::Refused(format!(
+        "the parent znode {} does not exist; create it first",
+        sanitize(parent)
+    )))
 }
 
 /// Returns `path` with the subtree root `from` replaced by `to`.

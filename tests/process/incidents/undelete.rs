@@ -274,3 +274,12 @@ fn files_that_end_inside_the_deletion_make_the_result_incomplete() {
     site.undelete("--apply", 0);
     assert_eq!(site.children("/app"), Some(10));
 }
+
+#[test]
+fn restore_does_not_need_to_read_the_parent() {
+    let site = Site::with_items(3);
+    site.create("/inbox", CreateMode::Persistent);
+    site.run("shell -server SERVER setAcl /inbox world:anyone:c", 0);
+    site.run("restore --from DATA --subtree /app --to /inbox/app --server SERVER", 0);
+    assert_eq!(site.children("/inbox/app"), Some(3));
+}
