@@ -183,7 +183,8 @@ impl Deletion<'_> {
         progress: &mut Progress,
     ) -> Result<(), CommandError> {
         let root = &subtree.znodes[0];
-        self.undo.append(&Record::Begin { path: root.path.to_string(), mzxid: root.mzxid })?;
+        let first = znodes.first().map(|(_, znode)| znode.path.to_string());
+        self.undo.append(&Record::Begin { path: root.path.to_string(), mzxid: root.mzxid, first })?;
         self.undo.sync()?;
         let before = self.deleted;
         let longest = subtree.znodes.chunks(1).map(request_bytes).max().unwrap_or(1);

@@ -18,8 +18,9 @@ use super::error::{CommandError, sanitize};
 use super::exit::ExitStatus;
 use super::output::{self, counted};
 use super::pacer::Pacer;
-use super::recreate::RecreateOptions;
-use crate::client::{Blocking, ConnectString};
+use super::recreate::{RecreateOptions, exists};
+use crate::client::{Blocking, ClientError, ConnectString};
+use crate::error::Code;
 use crate::limits::{BULK_WRITE_RATE, PRUNE_EXAMPLES, RESTORE_SEQUENCE_STEPS};
 use crate::os::clock;
 use crate::types::java::rfc3339;
@@ -156,7 +157,15 @@ fn prune(
     let mut reads = Pacer::new(args.rate.saturating_mul(PRUNE_READS_PER_DELETE));
     let (plan, kept) = Plan::make(session, &args.path, &criteria, &mut reads)?;
     PlanSummary::new(&plan, &kept, cutoff_ms).print(args)?;
-    let is_complete = !kept.contains_key(&KeepReason::Denied);
+    let remnants = partly_deleted(session, &plan, &earlier)?;
+    for root in &remnants {
+        eprintln!(
+            "warning: an interrupted run left {0} partly deleted, and this run keeps the rest; run oxkeeper \
+             prune {0} --restore with the undo file",
+            root.escape_debug()
+        );
+    }
+    let is_complete = remnants.is_empty() && !kept.contains_key(&KeepReason::Denied);
     let Some(mut undo) = undo else { return Ok(is_complete) };
     undo.append(&Record::Run { parent_ctime: parent.ctime, cutoff_ms, horizon: plan.horizon, chroot })?;
     let mut deletion = Deletion {
@@ -175,6 +184,29 @@ fn prune(
     result?;
     printed?;
     Ok(is_complete)
+}
+
+/// Returns the subtrees that an earlier run left partly deleted, and that `plan` does not finish.
+fn partly_deleted(
+    session: &Blocking,
+    plan: &Plan,
+    earlier: &EarlierRuns,
+) -> Result<Vec<String>, CommandError> {
+    let mut roots = Vec::new();
+    for (root, first) in &earlier.first_deleted {
+        let stat = match session.wait(session.client().exists(root, false)) {
+            Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
+            other => other?,
+        };
+        let is_original = stat.is_some_and(|stat| stat.czxid <= earlier.begun[root]);
+        if is_original
+            && !plan.subtrees().any(|znodes| path::is_at_or_below(root, &znodes[0].path))
+            && !exists(session, first)?
+        {
+            roots.push(root.clone());
+        }
+    }
+    Ok(roots)
 }
 
 #[derive(Serialize)]

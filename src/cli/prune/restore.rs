@@ -97,7 +97,15 @@ impl Restoration<'_> {
                 entries.push(IndexEntry { path: znode.path, position, is_ancestor: false });
             }
         })?;
-        if self.recreate(&undo, &entries[entries.len().saturating_sub(count)..])?.is_complete() {
+        let deleted = entries.split_off(entries.len().saturating_sub(count));
+        // The server removes a container whose last child was deleted. The records are in depth-first order, so
+        // only the ancestors of the first deleted one can be affected.
+        entries.retain(|entry| deleted.first().is_some_and(|first| is_at_or_below(&first.path, &entry.path)));
+        for entry in &mut entries {
+            entry.is_ancestor = true;
+        }
+        entries.extend(deleted);
+        if self.recreate(&undo, &entries)?.is_complete() {
             return Ok(());
         }
         Err(CommandError::Refused("some znodes were refused or exist again".to_owned()))

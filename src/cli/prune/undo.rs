@@ -3,7 +3,7 @@
 //! Runs append to the file. A last line without a line feed was never synced, so nothing that it describes was
 //! deleted, and it is discarded.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
 use std::ops::Range;
@@ -82,8 +82,8 @@ pub(super) enum Record {
     Znode(SavedZnode),
     /// The znodes at these offsets of the file were not deleted after all.
     Cancel(Range<u64>),
-    /// The subtree with this root is about to be deleted in several transactions.
-    Begin { path: String, mzxid: i64 },
+    /// The subtree with this root is about to be deleted in several transactions, starting with `first`.
+    Begin { path: String, mzxid: i64, first: Option<String> },
 }
 
 impl Record {
@@ -101,6 +101,8 @@ pub(super) struct EarlierRuns {
     pub horizon: i64,
     /// The `mzxid` of each root whose subtree may be partly deleted.
     pub begun: HashMap<String, i64>,
+    /// The descendant with which the deletion of each of those roots began.
+    pub first_deleted: BTreeMap<String, String>,
 }
 
 fn refuse(path: &Path, why: &str) -> CommandError {
@@ -192,8 +194,11 @@ impl UndoReader {
                     earlier.horizon = earlier.horizon.max(horizon);
                 }
             }
-            Some(Record::Begin { path, mzxid }) => {
-                earlier.begun.insert(path, mzxid);
+            Some(Record::Begin { path, mzxid, first }) => {
+                // A run that continues a deletion rolls back only its own part.
+                if earlier.begun.insert(path.clone(), mzxid) != Some(mzxid) {
+                    earlier.first_deleted.extend(first.map(|first| (path, first)));
+                }
             }
             _ => {}
         })?;

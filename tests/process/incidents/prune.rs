@@ -214,3 +214,32 @@ fn an_undo_file_is_refused_under_another_chroot() {
         assert!(status.code() == Some(1) && output.contains("no other chroot"), "{output}");
     }
 }
+
+#[test]
+fn a_partly_deleted_subtree_that_is_in_use_again_is_a_failure_until_it_is_restored() {
+    let site = Site::start(&["/p", "/p/large"]);
+    site.create((0..600).map(long_path));
+    site.pause_after(&long_path(599)).kill();
+    let zk = site.zk.client();
+    site.zk.wait(zk.create("/p/large/lock", None, &acl(perms::ALL), CreateMode::Ephemeral)).unwrap();
+    assert!(site.run(APPLY, 1).contains("left /p/large partly deleted"));
+    site.run("prune /p/large --restore undo --apply", 0);
+    site.run(APPLY, 0);
+    assert_eq!(site.paths().len(), 603);
+}
+
+#[test]
+fn a_rollback_brings_back_a_parent_that_has_disappeared() {
+    let site = Site::start(&["/p", "/p/large"]);
+    site.create((0..300).map(long_path));
+    let mut prune = site.pause_after(&long_path(299));
+    for number in 0..299 {
+        // The command has already deleted some of them.
+        let _ = site.zk.wait(site.zk.client().delete(&long_path(number), -1));
+    }
+    // The server does this to an empty container.
+    site.run("shell delete /p/large", 0);
+    prune.signal(Signal::CONT);
+    assert_eq!(prune.wait(LIMIT).unwrap().code(), Some(1), "{}", prune.log());
+    assert!(site.paths().contains(&long_path(299)), "{}", prune.log());
+}
