@@ -138,6 +138,7 @@ impl SetupArgs {
                 policies: GeneratedPolicies::Enforce,
                 session_secret: true,
             },
+            (None, None) if self.add.is_some() => return Err(SetupError::NothingToAddTo(self.out.clone())),
             (None, None) => return Err(SetupError::NoEnsemble(self.out.clone())),
         };
         if let Some(option) = self.contradiction(&plan) {

@@ -28,6 +28,8 @@ pub(crate) enum SetupError {
     NotEmpty(PathBuf),
     #[error("{} has no setup.json; name the directory of an earlier run, or give --realm and the hosts", .0.display())]
     NoEnsemble(PathBuf),
+    #[error("{} has no setup.json; --add needs the directory of an earlier run", .0.display())]
+    NothingToAddTo(PathBuf),
     #[error(
         "{0} differs from the first run in this directory, and cannot be changed; omit it, or choose a new directory"
     )]
@@ -102,6 +104,7 @@ impl SetupError {
             | Self::TooManyMembers(_)
             | Self::AdminWithMrs
             | Self::DaysWithRequests
+            | Self::NoEnsemble(_)
             | Self::NoAuthority
             | Self::UnexpectedAuthority => ExitStatus::Usage,
             _ => ExitStatus::Failure,

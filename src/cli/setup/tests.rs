@@ -153,6 +153,14 @@ fn later_runs_keep_the_keys_and_the_first_options() {
 }
 
 #[test]
+fn a_directory_without_an_ensemble_gives_the_released_exit_statuses() {
+    let out = tempfile::tempdir().unwrap();
+    for (words, status) in [("", 2), ("--csr", 2), ("--add zk4.example.com", 1)] {
+        assert_eq!(setup(out.path(), words).unwrap_err().exit_code().number(), status, "{words}");
+    }
+}
+
+#[test]
 fn names_in_an_edited_directory_are_checked_again() {
     let out = tempfile::tempdir().unwrap();
     let out = out.path();
