@@ -105,7 +105,7 @@ fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" 
 
 fips:       ## build for FIPS (needs Go and CMake), start the server and test what it rejects
 	@for tool in go cmake; do command -v $$tool > /dev/null || { echo "make fips needs $$tool"; exit 1; }; done
-	CARGO_TARGET_DIR=$(OUT)/fips timeout 3600 $(CARGO) test --locked --features fips --lib --test process fips -- --nocapture
+	CARGO_TARGET_DIR=$(OUT)/fips timeout 3600 $(PLAIN) --features fips --lib --test process fips -- --nocapture
 
 fmt:        ## format the sources
 	$(CARGO) fmt
