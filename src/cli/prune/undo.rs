@@ -196,7 +196,8 @@ impl UndoReader {
             }
             Some(Record::Begin { path, mzxid, first }) => {
                 // A run that continues a deletion rolls back only its own part.
-                if earlier.begun.insert(path.clone(), mzxid) != Some(mzxid) {
+                let is_continued = earlier.begun.insert(path.clone(), mzxid) == Some(mzxid);
+                if !is_continued {
                     earlier.first_deleted.extend(first.map(|first| (path, first)));
                 }
             }
