@@ -45,6 +45,11 @@ finish_migration() {
         step "$1" migration purge && on "$1" '! getent passwd zookeeper && rm -r /{etc,var/lib,var/log}/zookeeper.old'
 }
 
+undo_finished_migration() {
+    on "$1" 'systemctl mask zookeeper && dpkg -i /opt/zookeeper*.deb' &&
+        step "$1" migration copy-back && step "$1" migration go-back
+}
+
 scenario_migration() {
     local observer='server.4=admin.example.com:2888:3888:observer;2181'
     requires "Debian's ZooKeeper runs an ensemble" create_zookeeper_ensemble || return
@@ -66,4 +71,6 @@ scenario_migration() {
     holds 'all hosts boot' each boot
     holds 'they serve the data' each runs oxkeeper
     holds 'they remember the change' each on 'zkCli.sh config | grep ^server.4'
+    holds 'a host goes back after the finished migration' undo_finished_migration zk2
+    holds 'ZooKeeper serves the data again' runs zk2 java
 }
