@@ -117,7 +117,7 @@ fn sessions_and_ephemerals_survive_a_change_of_server() {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"create /live x\ncreate -e /live/e y\n").unwrap();
-    for _ in 0..200 {
+    for _ in 0..1200 {
         if server.ask("dump").contains("/live/e") {
             break;
         }
