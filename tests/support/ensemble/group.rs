@@ -302,6 +302,10 @@ impl Group {
             }
         }
         self.wait_in_sync()?;
+        let rules = StorageRules { trust_empty_snapshot: self.has_3_4_member, ..StorageRules::default() };
+        if self.members.iter().any(|member| member.kind != Kind::Oxkeeper) {
+            self.wait_for_logs(&rules);
+        }
         // Signal all members before waiting for any of them. Members that outlived the leader would start a
         // new epoch.
         for member in &mut self.members {
@@ -310,7 +314,6 @@ impl Group {
         for member in &mut self.members {
             member.kill();
         }
-        let rules = StorageRules { trust_empty_snapshot: self.has_3_4_member, ..StorageRules::default() };
         let mut states = Vec::new();
         for member in &self.members {
             states.push((member.id, State::read_with(member.data_dir(), &rules)?));
@@ -319,5 +322,19 @@ impl Group {
         let (_, state) = states.pop().ok_or("an ensemble without members")?;
         faults.extend(check(history, Some(&state.load_znodes())));
         Ok((faults, state))
+    }
+
+    /// Gives the members' files time to reach the same zxid. A ZooKeeper follower reports a transaction once
+    /// it has applied it, which can be long before it has logged it.
+    fn wait_for_logs(&self, rules: &StorageRules) {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        let logged = |member: &Member| Some(State::read_with(member.data_dir(), rules).ok()?.zxid);
+        while Instant::now() < deadline {
+            let zxids: Vec<Option<i64>> = self.members.iter().map(logged).collect();
+            if zxids.iter().all(|zxid| *zxid == zxids[0]) {
+                return;
+            }
+            sleep(Duration::from_millis(200));
+        }
     }
 }
