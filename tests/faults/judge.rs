@@ -36,13 +36,6 @@ pub const EXCEPTIONS: &[Exception] = &[
         reason: "Oxkeeper logs the move of a resumed session. If that record reaches an idle disk first, \
                  the next writes wait for one more sync, which takes 2.2 s here.",
     },
-    Exception {
-        cases: &["redial+winner-port-blocked.3"],
-        figures: &[Figure::Outage],
-        reason: "If the only survivor with the latest writes has a blocked quorum port, neither server can \
-                 establish a leader. ZooKeeper starts its election later, so the crashed leader's kernel \
-                 sometimes still delivers those writes to another member, which can then lead.",
-    },
 ];
 
 /// An accepted difference from ZooKeeper. It cannot excuse a missed goal.
