@@ -162,6 +162,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("epoch-at-uptodate", "NEWLEADER is acknowledged without writing currentEpoch (ZOOKEEPER-1282)"),
     ("memory-kept", "the tree is not brought up to the end of the log between roles (ZOOKEEPER-2845)"),
     ("old-site-wins", "a restarted site elects a leader before it has heard from the other site"),
+    ("backlog-confirms", "a voter trusts the heartbeats that were queued while it was stalled"),
     ("survivor-confirms", "a lone survivor of a lost site lets its restarted members vote"),
     ("failed-promotion-lingers", "a promotion relies on stale reports from members that no longer answer"),
     ("switch-loses-writes", "a planned switch does not wait until the standby site has every write"),

@@ -25,7 +25,7 @@ use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_d
 use crate::mistakes::{self, Mistake};
 use crate::plan::Plan;
 use crate::silence;
-use crate::sites::{failed_promotion, lone_survivor, two_sites};
+use crate::sites::{failed_promotion, frozen_survivor, lone_survivor, two_sites};
 
 /// The number of seeds that are tried before a mutant counts as missed.
 pub const SEEDS: u64 = 400;
@@ -614,6 +614,8 @@ pub const ALL: &[Scenario] = &[
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
+    row("a frozen survivor lets its lost site vote again", "backlog-confirms", &["I3"], 0)
+        .shaped(frozen_survivor),
     row("a promotion that failed takes effect later", "failed-promotion-lingers", &["I3"], 0)
         .shaped(failed_promotion),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)

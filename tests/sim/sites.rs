@@ -46,6 +46,14 @@ pub fn lone_survivor(plan: &mut Plan) {
     scripted(plan, vec![Fault { at: 10 * SECOND, lasts: 20 * SECOND, what: FaultKind::LoseSiteButOne }]);
 }
 
+/// Like [`lone_survivor`], but the survivor is frozen from before the loss until after the restart. It then
+/// reads heartbeats that were sent before the promotion.
+pub fn frozen_survivor(plan: &mut Plan) {
+    let freeze = Fault { at: 6 * SECOND, lasts: 34 * SECOND, what: FaultKind::Pause { who: 0 } };
+    let loss = Fault { at: 14 * SECOND, lasts: 30 * SECOND, what: FaultKind::LoseSiteButOne };
+    scripted(plan, vec![freeze, loss]);
+}
+
 /// Two standby members stop responding just before an operator asks the third one for a promotion. The old
 /// site then comes back, and later so does the member that was asked.
 pub fn failed_promotion(plan: &mut Plan) {
@@ -63,7 +71,7 @@ pub fn failed_promotion(plan: &mut Plan) {
 
 #[test]
 fn neither_a_lone_survivor_nor_a_failed_promotion_makes_a_second_history() {
-    crate::last_copy::run_each(&[lone_survivor, failed_promotion]);
+    crate::last_copy::run_each(&[lone_survivor, frozen_survivor, failed_promotion]);
 }
 
 #[test]

@@ -22,10 +22,13 @@
 //!   site. From then on the active site looks lost to an operator, who may promote the standby site. Suppose
 //!   that the last running voter of the old site kept its confirmation after such a promotion. It would pass
 //!   the confirmation to the other old voters when they restart, and both sites would serve.
+//! * For the same reason, a voter takes no confirmation from heartbeats that were queued while its process
+//!   was stalled.
 //! * The first leader of a generation has every transaction up to the floor. In a planned switch, the old
 //!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
 //!   lost.
 
+mod backlog;
 mod lag;
 mod promotion;
 
@@ -37,6 +40,7 @@ use crate::config::quorum::Ensemble;
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, SWITCH_HEARTBEAT_MS};
 use crate::peer::{Heartbeat, HistoryPosition, ReplicationLag};
 use crate::types::{Generation, Instant, ServerId, Zxid, invariant, mutant};
+use backlog::Backlog;
 use lag::LagTracker;
 use promotion::TakeOver;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +60,7 @@ pub(crate) struct Sites {
     floor: Option<Zxid>,
     /// The last heartbeat of each reachable member, including this one, and when it arrived.
     members: BTreeMap<ServerId, (Heartbeat, Instant)>,
+    backlog: Backlog,
     lag: LagTracker,
     /// When this member started, or entered the current generation.
     entered: Instant,
@@ -96,6 +101,7 @@ impl Sites {
             generation,
             floor: mutant::on("old-site-wins").then_some(Zxid::ZERO),
             members: BTreeMap::new(),
+            backlog: Backlog::default(),
             lag: LagTracker::new(now),
             entered: now,
             next_heartbeat: now,
@@ -161,10 +167,16 @@ impl Sites {
         }
         // If this process was paused, the loss of contact has to be noticed before fresh heartbeats hide it.
         self.expire(now);
-        self.members.insert(from, (heartbeat, now));
         if heartbeat.generation > self.generation {
             self.enter(heartbeat.generation, now);
         }
+        // A member of the standby site keeps old heartbeats. Without them, it would consider the active site
+        // lost.
+        let may_be_old = self.backlog.count(from, now) && !mutant::on("backlog-confirms");
+        if may_be_old && self.active().is_voter(self.me) {
+            return;
+        }
+        self.members.insert(from, (heartbeat, now));
         if heartbeat.generation < self.generation {
             return;
         }
@@ -200,6 +212,7 @@ impl Sites {
     /// more.
     pub(crate) fn expire(&mut self, now: Instant) {
         let me = self.me;
+        self.backlog.running(self.quorums.iter().flat_map(Quorum::voters).copied(), now);
         self.members.retain(|id, (_, heard)| *id == me || now.since(*heard) < HEARTBEAT_TIMEOUT);
         self.switch_until.take_if(|until| now >= *until);
         self.take_over.take_if(|take_over| take_over.has_expired(now));
@@ -219,10 +232,11 @@ impl Sites {
         // A member that serves clients has an established leader, which confirms the generation. However, a
         // voter keeps serving for `syncLimit` after the rest of its site has failed. For a voter, this
         // confirmation therefore applies only when it starts to serve, or while a majority of its site serves
-        // too.
+        // too. After a stall, the packet that lets it start to serve may itself be old.
         let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
+        let starts = !served && self.backlog.is_drained();
         let site_serves = self.majority(self.active(), |member| member.serves);
-        if own.serves && (!served || site_serves || !self.active().is_voter(self.me)) {
+        if own.serves && (starts || site_serves || !self.active().is_voter(self.me)) {
             self.confirm(Zxid::new(self.generation.first_epoch(), 0));
         }
         if let Some(position) =

@@ -102,7 +102,7 @@ impl World {
         let mut wait = 500 * MS;
         match (stage, outage) {
             (Stage::CutOff, _) => {
-                old.filter(|who| Some(*who) != survivor).for_each(|who| self.kill(who, true));
+                old.filter(|who| Some(*who) != survivor).for_each(|who| self.power_off(who));
                 // The operator has to make sure that the old site no longer serves clients, so wait until the
                 // survivor has timed out.
                 if survivor.is_some() {
@@ -137,6 +137,20 @@ impl World {
         if self.promotion.is_some() {
             self.heap.after(wait, Event::Operator);
         }
+    }
+
+    /// Cuts the power of a host in the lost site, and discards the contents of its socket buffers.
+    ///
+    /// After other crashes, the simulator still delivers that data, which ZAB must tolerate. A promotion, in
+    /// contrast, relies on the operator's word that these hosts are down.
+    fn power_off(&mut self, who: MemberIndex) {
+        self.kill(who, true);
+        for pipe in self.net.pipes.values_mut().filter(|pipe| pipe.at(pipe.end(who)).0 == who) {
+            // The end of the stream stands for the reset that the restarted host sends.
+            let end = pipe.end(who);
+            pipe.held[end].retain(Option::is_none);
+        }
+        self.heap.cancel(|event| matches!(event, Event::Segment { to, .. } if *to == who));
     }
 
     fn set_stage(&mut self, stage: Stage) {
