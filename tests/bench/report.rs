@@ -366,22 +366,6 @@ const NOTES: &str = "
 * **The A/A spread** estimates the noise. It is (max - min) / median over the runs of Java alone.
 * **Inconclusive** rows do not count as met. They compare a latency with and without some extra load, and either the load appeared to lower the
   latency by more than a tenth, or only some of the runs met the target.
-* **Depth 1** means one request in flight on each of 32 connections, all served by one client thread.
-* **Pipelined** rows keep 800 requests in flight over 4 connections, in blocks of 100. The
-  getChildren row keeps 200 in flight in blocks of 25, and the multi row keeps 160 in blocks of 20.
-* **Rows with a fixed rate** send requests on schedule over 16 connections, whether or not earlier ones have been answered. Gets run for 30 seconds
-  and sets for 60. In the standalone rows this time is divided into six periods, and the servers being
-  compared take turns receiving the load. A latency runs from the send call
-  until the kernel has received the reply, so it excludes the generator's own wake-up. Requests that were in flight while the hypervisor paused
-  the machine are left out; a thread at the highest real-time priority detects those pauses.
-* **The flood** comes from one address. It keeps 10,000 connections open without authenticating, and makes 500 failed authentications per second.
-  Meanwhile 16 Kerberos sessions send reads, and another 100 stay idle. The row fails if any of these
-  sessions is lost. The figure is the p99 during the flood, divided by the
-  median of the per-second p99 values just before it.
-* **The rate-limited writer** offers ten times the load that its [limit](fair-share.md) allows, while other
-  clients read. The size in the row's name is the size of each write.
-* **Fan-out** rows use 1,000 sessions, each with a persistent watch on the same znode. The cost of the
-  triggering set is included.
 * **Three servers** form an ensemble on this one machine, over loopback and with all data on one disk. CPU is the sum of the three processes.
   Sessions are spread over all members, except that the single writer and the fixed-rate row use a follower.
 * **Three secured servers** use the files that `oxkeeper setup` writes: Kerberos and TLS for clients and between members, the audit log,
@@ -397,6 +381,8 @@ const NOTES: &str = "
 * **RSS per znode** is the resident memory with the large tree, minus that of an empty server, divided by the number of leaf znodes.
 * **Start to READY** is the time from starting the process until it notifies systemd.
 * **A scrape** is one compressed Prometheus request on a new connection.
+
+In the source tree, `tests/bench/README.md` describes how the load of the other rows is generated.
 ";
 
 fn percent(share: Option<f64>) -> String {
