@@ -95,7 +95,7 @@ pub(crate) fn answer(
             data.put("digests", source.digests().into_iter().map(row).collect::<Vec<_>>());
         }
         Command::InitialConfiguration => data.put("initial_configuration", source.initial_configuration()),
-        Command::IsReadOnly => data.put("read_only", source.server().mode == ServerRole::ReadOnly),
+        Command::IsReadOnly => data.put("read_only", source.is_read_only()),
         Command::LastSnapshot => {
             let (zxid, time) = source.last_snapshot().map_or((-1, -1), |(zxid, time)| (zxid.0, time));
             data.put("zxid", format!("{zxid:x}"));

@@ -204,7 +204,7 @@ fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
 fn read_only(source: &dyn StatusSource) -> &'static str {
     if !source.serving() {
         "null"
-    } else if source.server().mode == ServerRole::ReadOnly {
+    } else if source.is_read_only() {
         "ro"
     } else {
         "rw"

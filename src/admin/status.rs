@@ -257,8 +257,10 @@ pub(crate) type ItemVisitor<'a> = &'a mut dyn FnMut(ListItem<'_>) -> ControlFlow
 pub(crate) trait StatusSource {
     /// Returns whether the server is currently serving requests.
     fn serving(&self) -> bool;
-    /// Returns the role and the statistics, for `srvr`, `stat` and `isro`.
+    /// Returns the role and the statistics, for `srvr` and `stat`.
     fn server(&self) -> ServerStatus;
+    /// Returns whether the server admits new clients only in read-only mode, for `isro`.
+    fn is_read_only(&self) -> bool;
     /// Returns the kinds of problems that the server has, for `hlth`.
     fn problems(&self) -> Vec<ProblemKind>;
     /// Returns the checksum of the access rules, if there are any, for `hlth`.

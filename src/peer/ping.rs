@@ -1,7 +1,8 @@
 //! Oxkeeper's extension of the PING packets of the quorum protocol.
 //!
 //! ```text
-//! ping   zxid: round              data: "OXP1"   interval in ms (4)   vouched round or -1 (8)   flags (1), if any
+//! ping   zxid: round              data: "OXP1"   interval in ms (4)   vouched round or -1 (8)
+//!                                 and from a leader: flags (1)   number of learners (4) and their ids (8 each)
 //! pong   zxid: flags | round      data: sessions, as in ZooKeeper
 //! ```
 //!
@@ -15,8 +16,9 @@
 
 use super::{Packet, PacketKind};
 use crate::jute::{Reader, Writer};
-use crate::types::Zxid;
+use crate::limits::LEADER_LINKS;
 use crate::types::capacity::DataCapacity;
+use crate::types::{ServerId, Zxid};
 use std::time::Duration;
 
 /// Marks the data of an extended ping. Later versions keep the marker and append their fields.
@@ -26,6 +28,8 @@ const MARKER: &[u8] = b"OXP1";
 const FLAGS_OFFSET: usize = 16;
 /// The flag by which a leader reports that it has not heard from a quorum within `peerSilenceMs`.
 const QUORUM_LOST: u8 = 1;
+/// The flag that announces the list of learners.
+const LISTS_LEARNERS: u8 = 2;
 
 /// The bits of a pong's zxid that hold the round. The other bits are flags, and unknown flags are ignored.
 const ROUND_MASK: i64 = (1 << 52) - 1;
@@ -83,16 +87,6 @@ impl Ping {
         Packet::with(PacketKind::Ping, Zxid(self.round.bits()), data.into())
     }
 
-    /// Like [`Ping::to_packet`], for a leader that hears no quorum.
-    pub(crate) fn to_packet_without_quorum(self) -> Packet {
-        self.to_packet().extended(|data| data.push(QUORUM_LOST))
-    }
-
-    pub(crate) fn reports_quorum_lost(packet: &Packet) -> bool {
-        let flags = packet.data.as_deref().and_then(|data| data.get(FLAGS_OFFSET));
-        flags.is_some_and(|flags| flags & QUORUM_LOST != 0)
-    }
-
     /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper or from an earlier release of
     /// Oxkeeper.
     pub(crate) fn from_packet(packet: &Packet) -> Option<Ping> {
@@ -100,6 +94,43 @@ impl Ping {
         let interval = Duration::from_millis(u64::try_from(reader.i32().ok()?).ok()?);
         let vouched = u64::try_from(reader.i64().ok()?).ok().map(PingRound);
         Some(Ping { round: PingRound::of(packet.zxid), interval, vouched })
+    }
+}
+
+/// What a leader reports about itself at the end of a ping.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct LeaderReport {
+    /// Whether the leader has heard from no quorum for `peerSilenceMs`.
+    pub is_quorum_lost: bool,
+    /// The learners that have not identified themselves as Oxkeeper servers. Releases up to 0.2.0 send no list.
+    pub zookeeper_learners: Option<Vec<ServerId>>,
+}
+
+impl LeaderReport {
+    pub(crate) fn append_to(&self, ping: Ping) -> Packet {
+        ping.to_packet().extended(|data| {
+            let has_list = self.zookeeper_learners.is_some();
+            data.push(QUORUM_LOST * u8::from(self.is_quorum_lost) + LISTS_LEARNERS * u8::from(has_list));
+            if let Some(learners) = &self.zookeeper_learners {
+                let mut writer = Writer::new(data);
+                writer.i32(i32::try_from(learners.len()).unwrap_or(i32::MAX));
+                learners.iter().for_each(|learner| writer.i64(learner.0));
+            }
+        })
+    }
+
+    /// Decodes the end of an extended ping. A list that is malformed counts as missing.
+    pub(crate) fn from_packet(packet: &Packet) -> LeaderReport {
+        let data = packet.data.as_deref().and_then(|data| data.get(FLAGS_OFFSET..));
+        let mut reader = Reader::new(data.unwrap_or_default());
+        let flags = reader.u8().unwrap_or(0);
+        let count = reader.i32().ok().and_then(|count| usize::try_from(count).ok());
+        let count = count.filter(|count| flags & LISTS_LEARNERS != 0 && *count <= LEADER_LINKS);
+        LeaderReport {
+            is_quorum_lost: flags & QUORUM_LOST != 0,
+            zookeeper_learners: count
+                .and_then(|count| (0..count).map(|_| reader.i64().ok().map(ServerId)).collect()),
+        }
     }
 }
 
@@ -163,6 +194,25 @@ mod tests {
             let with = |data: &[u8]| Packet::with(PacketKind::Ping, Zxid(8), data.to_vec().into());
             assert_eq!(Ping::from_packet(&with(&[&data[..], b"more"].concat())), Some(ping));
             assert!((0..data.len()).all(|len| Ping::from_packet(&with(&data[..len])).is_none()));
+        }
+    }
+
+    #[test]
+    fn a_report_round_trips_and_a_truncated_list_counts_as_missing() {
+        let ping = Ping { round: PingRound(8), interval: Duration::from_millis(100), vouched: None };
+        assert_eq!(LeaderReport::from_packet(&ping.to_packet()), LeaderReport::default());
+        for zookeeper_learners in [None, Some(Vec::new()), Some(vec![ServerId(1), ServerId(-7)])] {
+            let report = LeaderReport { is_quorum_lost: zookeeper_learners.is_none(), zookeeper_learners };
+            let packet = report.append_to(ping);
+            assert_eq!(
+                (Ping::from_packet(&packet), LeaderReport::from_packet(&packet)),
+                (Some(ping), report)
+            );
+            let data = packet.data.unwrap();
+            for len in 0..data.len() {
+                let truncated = Packet::with(PacketKind::Ping, Zxid(8), data.slice(..len));
+                assert_eq!(LeaderReport::from_packet(&truncated).zookeeper_learners, None);
+            }
         }
     }
 

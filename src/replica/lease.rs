@@ -55,11 +55,28 @@ impl Contact {
     }
 
     /// Returns the contact with a leader that does not send confirmations, such as a ZooKeeper leader. A
-    /// packet from such a leader shows only that it is running. It pings only twice per tick, so output is
-    /// allowed for at least one tick after its last packet.
-    pub(crate) fn heard_at(heard: Instant, tick: Duration) -> Contact {
-        Contact { confirmed: heard, usual_age: tick.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
+    /// packet from such a leader shows only that it is running, and it pings only twice per tick.
+    pub(crate) fn heard_at(heard: Instant, usual_age: Duration) -> Contact {
+        Contact { confirmed: heard, usual_age: usual_age.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
     }
+
+    /// Returns whether the contact is older than it would be in a healthy ensemble.
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
+        now > self.confirmed + self.usual_age
+    }
+}
+
+/// Whether a member can do the work of its role. The role alone does not show that, because a member keeps its role
+/// through an outage for as long as an election would not help.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Connectivity {
+    /// The role determines what the member serves.
+    #[default]
+    Normal,
+    /// The member leads, follows or observes, but its lease has not been renewed for `peerSilenceMs`.
+    CutOff,
+    /// The member has been cut off for so long that it admits clients in read-only mode.
+    CutOffReadOnly,
 }
 
 /// The current lease. The core renews it, and the connection threads check it before they send.

@@ -87,7 +87,7 @@ pub use conn::{Conn, Wake};
 pub(crate) use digest_state::Divergence;
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
 pub use io::{DiskDone, DiskOp, TreeSource};
-pub(crate) use lease::Contact;
+pub(crate) use lease::{Connectivity, Contact};
 pub(crate) use memory_guard::MemoryGuard;
 pub use node::Node;
 pub(crate) use node::{BadProposal, CannotPropose};

@@ -21,7 +21,7 @@
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
-use super::lease::Lease;
+use super::lease::{Connectivity, Lease};
 use super::observe::{Event, Observe};
 use super::store::Store;
 use super::values::SharedValues;
@@ -68,6 +68,8 @@ pub struct Shared {
     /// Whether connections are being held open between two roles. While they are, every request goes to the
     /// core, including reads.
     is_holding: AtomicBool,
+    /// Only the core changes this. No other lock is taken while this one is held.
+    pub(super) connectivity: Mutex<Connectivity>,
 }
 
 impl std::fmt::Debug for Shared {
@@ -103,6 +105,7 @@ impl Shared {
             audited,
             is_member,
             is_holding: AtomicBool::new(false),
+            connectivity: Mutex::default(),
         }
     }
 
@@ -119,6 +122,10 @@ impl Shared {
     #[inline]
     pub fn is_holding(&self) -> bool {
         self.is_holding.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn connectivity(&self) -> Connectivity {
+        *self.connectivity.lock()
     }
 
     pub(super) fn set_holding(&self, is_holding: bool) {

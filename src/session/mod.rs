@@ -1,8 +1,8 @@
 //! Client sessions: their ids and passwords, and the tracking of their timeouts.
 //!
 //! [`SessionTracker`] decides when a session expires. On a leader, [`LearnerReports`] delays the expiry if
-//! the client may be connected to a learner that has stopped reporting. [`SessionSilence`] lets a re-elected
-//! leader continue the timeouts from its previous term.
+//! the client may be connected to a learner that has stopped reporting, and [`Outages`] does so while the
+//! leader is cut off. [`SessionSilence`] lets a re-elected leader continue the timeouts from its previous term.
 //!
 //! # Invariants
 //!
@@ -11,6 +11,7 @@
 //! * Every check of a closing session fails with SESSIONEXPIRED, and client activity does not revive it.
 
 mod id;
+mod outages;
 mod reports;
 mod secrets;
 mod silence;
@@ -19,6 +20,7 @@ mod tracker;
 pub(crate) use id::SessionIdGenerator;
 #[cfg(test)]
 pub(crate) use id::password;
+pub(crate) use outages::Outages;
 pub(crate) use reports::{LearnerReport, LearnerReports};
 pub use secrets::SessionPasswords;
 pub(crate) use secrets::SessionSecrets;

@@ -53,7 +53,7 @@ impl SessionSilence {
     /// timeout.
     pub(crate) fn silent_for(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
-        let silent = self.heard_until.since(self.sessions.timeout_start(session));
+        let silent = self.heard_until.since(self.sessions.timeout_start(session, self.heard_until));
         // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that
         // has been silent for less than that may still be connected.
         let given_up = silent >= Duration::from_millis(session.timeout_ms.into()) * 2 / 3;

@@ -17,7 +17,7 @@
 //!   bucket of the session's actual deadline. The stale entries of closed or moved sessions are dropped when
 //!   their bucket becomes due.
 
-use super::{LearnerReport, LearnerReports, SessionSilence};
+use super::{LearnerReport, LearnerReports, Outages, SessionSilence};
 use crate::types::{Instant, ServerId, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
@@ -125,8 +125,6 @@ type Timeouts = std::collections::HashMap<i64, i32>;
 #[derive(Debug, Default)]
 struct InheritedSessions {
     timeouts: Timeouts,
-    /// When the sessions were inherited.
-    since: Instant,
     /// How long the sessions had already been silent, if this member also led the previous epoch.
     silence: Option<Box<SessionSilence>>,
 }
@@ -146,6 +144,11 @@ pub struct SessionTracker {
     buckets: BTreeMap<u64, Vec<SessionId>>,
     inherited: InheritedSessions,
     reports: LearnerReports,
+    outages: Outages,
+    /// When this leader took over the sessions.
+    term_start: Instant,
+    /// See [`SessionTracker::set_stranded_until`].
+    stranded_until: Instant,
     /// The end of this server's last pause. No timeout starts earlier than this.
     resumed: Instant,
     /// When `expire` was last called.
@@ -163,6 +166,9 @@ impl SessionTracker {
             buckets: BTreeMap::new(),
             inherited: InheritedSessions::default(),
             reports: LearnerReports::default(),
+            outages: Outages::default(),
+            term_start: now,
+            stranded_until: Instant::default(),
             resumed: Instant::default(),
             last_check: now,
         }
@@ -178,7 +184,8 @@ impl SessionTracker {
         if !timeouts.is_empty() {
             self.buckets.insert(now.millis(), timeouts.keys().copied().map(SessionId).collect());
         }
-        self.inherited = InheritedSessions { timeouts, since: now, silence: silence.map(Box::new) };
+        self.term_start = now;
+        self.inherited = InheritedSessions { timeouts, silence: silence.map(Box::new) };
     }
 
     /// Returns the `silence` that was passed to [`SessionTracker::inherit`], once all inherited sessions have
@@ -189,11 +196,11 @@ impl SessionTracker {
     }
 
     fn inherited_status(&self, id: SessionId) -> Option<SessionStatus> {
-        let InheritedSessions { timeouts, since, silence } = &self.inherited;
+        let InheritedSessions { timeouts, silence } = &self.inherited;
         let timeout_ms = u32::try_from(*timeouts.get(&id.0)?).unwrap_or(0);
         let silent = silence.as_ref().map_or(0, |silence| silence.silent_for(id).as_millis() as u64);
         // Backdating the last activity makes the silence from the previous term count towards the timeout.
-        let heard = Instant::from_millis(since.millis().saturating_sub(silent)).max(self.resumed);
+        let heard = Instant::from_millis(self.term_start.millis().saturating_sub(silent)).max(self.resumed);
         Some(SessionStatus { timeout_ms, heard, is_closing: false, is_local: false })
     }
 
@@ -285,14 +292,31 @@ impl SessionTracker {
         self.reports.record(learner, report);
     }
 
-    /// Returns the time at which the session's timeout starts. This is later than its last known activity if
-    /// the client may be connected to a learner that has stopped reporting.
-    pub(super) fn timeout_start(&self, session: SessionStatus) -> Instant {
-        // The client of a local session can only be connected to this server, so the learners do not matter.
-        if session.is_local || mutant::on("silent-learner-unawaited") {
+    pub(crate) fn outages(&mut self) -> &mut Outages {
+        &mut self.outages
+    }
+
+    /// Sets the time until which clients may be served by learners of an earlier leader. The timeout of a session
+    /// that this leader has not heard from starts no earlier than that.
+    pub(crate) fn set_stranded_until(&mut self, until: Instant) {
+        self.stranded_until = until;
+    }
+
+    /// Returns the time at which the session's timeout starts, as seen at `now`. This is later than its last known
+    /// activity if later activity might not have reached the leader.
+    pub(super) fn timeout_start(&self, session: SessionStatus, now: Instant) -> Instant {
+        // The client of a local session can only be connected to this server, so the other members do not matter.
+        if session.is_local {
             return session.heard;
         }
-        self.reports.timeout_start(session.heard, Duration::from_millis(session.timeout_ms.into()))
+        let timeout = Duration::from_millis(session.timeout_ms.into());
+        let mut start = self.outages.timeout_start(session.heard, timeout, now);
+        if !mutant::on("silent-learner-unawaited") {
+            start = start.max(self.reports.timeout_start(session.heard, timeout));
+        }
+        // After a pause of this server, the status does not show whether the client was active before it.
+        let may_be_stranded = session.heard <= self.term_start.max(self.resumed);
+        if may_be_stranded { start.max(self.stranded_until) } else { start }
     }
 
     /// Marks a session as closing. From now on, every check of the session fails.
@@ -408,10 +432,11 @@ impl SessionTracker {
         // Touching a session does not move it, so its deadline may now be later than this bucket.
         let mut bucket = self.expiry_bucket(status);
         if bucket <= now.millis() {
-            // The timeout has elapsed since the last known activity, but it may be extended because a
-            // learner's report is missing. That report can arrive at any time and end the extension, so the
-            // session is checked again at every tick.
-            let extended = self.expiry_bucket(SessionStatus { heard: self.timeout_start(status), ..status });
+            // The timeout has elapsed since the last known activity, but it may be extended. A learner's
+            // report can arrive at any time and end the extension, so the session is checked again at every
+            // tick.
+            let extended =
+                self.expiry_bucket(SessionStatus { heard: self.timeout_start(status, now), ..status });
             bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
         }
         if bucket > now.millis() {

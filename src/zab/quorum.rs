@@ -205,6 +205,11 @@ impl Quorums {
         self.next.as_ref().unwrap_or(&self.active)
     }
 
+    /// Whether `id` is a voter only in the proposed configuration.
+    pub(crate) fn is_joining(&self, id: ServerId) -> bool {
+        self.is_voter(id) && !self.active().is_voter(id)
+    }
+
     fn all(&self) -> impl Iterator<Item = &Arc<Quorum>> {
         std::iter::once(&self.active).chain(&self.next)
     }

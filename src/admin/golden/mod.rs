@@ -49,6 +49,10 @@ impl StatusSource for Fixture {
     fn serving(&self) -> bool {
         self.serving
     }
+    fn is_read_only(&self) -> bool {
+        self.server().mode == ServerRole::ReadOnly
+    }
+
     fn server(&self) -> ServerStatus {
         self.status.clone()
     }

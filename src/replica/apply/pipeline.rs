@@ -4,7 +4,7 @@
 //! requests that need no transaction but that a connection's thread could not answer, usually because an
 //! earlier request of the same connection was in flight.
 //!
-//! Entries leave strictly in the order in which they were added, and an uncommitted transaction blocks
+//! Entries leave strictly in the order of the queue, and an uncommitted transaction blocks
 //! everything after it. A read therefore sees the earlier writes of its session and none of the later ones,
 //! and replies are sent in request order. A learner keeps its clients' requests in a queue per session
 //! instead (see the `held` module).
@@ -55,6 +55,17 @@ impl Pipeline {
             self.transactions += 1;
         }
         self.entries.push_back(entry);
+    }
+
+    /// Adds a request before all entries that may be waiting for a quorum. Requests that are added in this way keep
+    /// their order.
+    pub(crate) fn push_before_proposals(&mut self, entry: PipelineEntry) {
+        let is_ready =
+            |entry: &PipelineEntry| matches!(entry, PipelineEntry::Read(_) | PipelineEntry::Refused(..));
+        assert!(is_ready(&entry), "a transaction or a sync would overtake an earlier one");
+        let index = self.entries.iter().take_while(|entry| is_ready(entry)).count();
+        self.logged += usize::from(index < self.logged);
+        self.entries.insert(index, entry);
     }
 
     /// Puts the transaction that was just popped back at the front.

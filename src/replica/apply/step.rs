@@ -25,6 +25,11 @@ impl Applier {
         self.change_and_step(cx, |applier| applier.pipeline.push(entry));
     }
 
+    /// Like [`Applier::answer_in_order`], for a connection that never has a write or a `sync` in flight.
+    pub(crate) fn answer_before_proposals(&mut self, cx: &mut Context<'_>, entry: PipelineEntry) {
+        self.change_and_step(cx, |applier| applier.pipeline.push_before_proposals(entry));
+    }
+
     /// Marks all transactions up to `upto` as committed, and starts applying them.
     pub(crate) fn commit(&mut self, cx: &mut Context<'_>, upto: Zxid) {
         self.change_and_step(cx, |applier| applier.committed = applier.committed.max(upto));

@@ -283,6 +283,8 @@ pub struct Conn {
     lazy: Mutex<Option<Box<LazyState>>>,
     /// Whether the client's protocol version includes the read-only flag in the connect response.
     read_only_byte: AtomicBool,
+    /// Whether the client was admitted in read-only mode.
+    is_read_only: AtomicBool,
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
     /// What the access policies permit these identities, if that has been needed: see [`policy`].
@@ -326,6 +328,7 @@ impl Conn {
             acl_work: AtomicU32::new(0),
             lazy: Mutex::default(),
             read_only_byte: AtomicBool::new(true),
+            is_read_only: AtomicBool::new(false),
             session: OnceLock::new(),
             identities: RwLock::new(Arc::from([address_identity(peer.ip())])),
             grants: RwLock::default(),
@@ -386,6 +389,15 @@ impl Conn {
     /// flag.
     pub(super) fn read_only_byte(&self) -> Option<bool> {
         self.read_only_byte.load(Ordering::Relaxed).then_some(false)
+    }
+
+    pub(super) fn set_read_only(&self) {
+        self.is_read_only.store(true, Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn is_read_only(&self) -> bool {
+        self.is_read_only.load(Ordering::Relaxed)
     }
 
     /// Restarts the timeout of the connection's session.

@@ -11,14 +11,16 @@ use super::random::Random;
 use super::reasons::RoleChangeReason;
 use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
+use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Conflict, Fingerprint, HistorySummary, LineageTracker};
-use crate::peer::Stance;
+use crate::peer::{Notification, Stance};
 use crate::replica::{DiskOp, Node};
 use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
+use std::sync::Arc;
 
 /// The state that all phases share. The member passes it to the current phase with every call.
 ///
@@ -43,6 +45,7 @@ pub(super) struct MemberContext {
     /// Describes the log, including the appends that are not durable yet.
     pub lineage: LineageTracker,
     pub voters: VoterHistories,
+    pub stranded: StrandedLearners,
     pub transfer: TransferRequest,
     pub random: Random,
     pub outbox: MemberOutbox,
@@ -166,6 +169,12 @@ impl MemberContext {
         self.lineage.set_ensemble_id(id);
         self.save_lineage();
         true
+    }
+
+    /// Sends a notification together with the summary of this member's history.
+    pub(crate) fn notify(&mut self, to: ServerId, note: Notification) {
+        let note = Notification { history: Some(Arc::new(self.summary())), ..note };
+        self.outbox.push(MemberOutput::Notify { to, note });
     }
 
     /// Sends this member's role, and with it the summary of its history, to the other voters.

@@ -27,6 +27,7 @@
 //! | `learning` | the same three ZAB phases as a follower or an observer |
 //! | `context` | the state that outlives a phase |
 //! | `last_copy` | additional rules for lost or damaged disks, which ZAB does not consider |
+//! | `stranded` | the ZooKeeper learners that may have stayed with an earlier leader |
 //! | `links` | the sending side of the connections between a leader and its learners |
 //!
 //! # Invariants
@@ -56,6 +57,7 @@ mod reasons;
 mod role_end;
 mod second_site;
 mod status;
+mod stranded;
 mod transfer;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Lets clients go when this member cannot serve them, early enough for their sessions to survive.
+//! Handles sessions and connections while this member is [cut off](Connectivity).
 //!
 //! No leader expires the session of a live client earlier than its timeout after this member's confirmed time (see
 //! [`lease`](crate::replica::lease)). A client would notice the silence of this member too late to be sure of
@@ -6,6 +6,8 @@
 
 use super::Node;
 use crate::replica::conn::{Conn, ConnPhase};
+use crate::replica::lease::Connectivity;
+use crate::replica::session::connect::CUT_OFF;
 use crate::types::{Instant, mutant};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +15,6 @@ use std::time::Duration;
 /// A member without a leader closes a client's connection while the session timeout divided by this value is
 /// still left before the session can expire. ZooKeeper's clients allow themselves the same time to reconnect.
 const RECONNECT_SHARE_OF_TIMEOUT: u32 = 3;
-
-const CUT_OFF: &str = "this server has lost contact with the ensemble; the client must try another server";
 
 impl Node {
     /// Returns the last time at which this member is known to have been in contact with a leader and a quorum.
@@ -46,9 +46,29 @@ impl Node {
         self.drop_held(&overdue, CUT_OFF);
     }
 
-    /// Closes a new connection without a response, which makes the client try the next member at once.
-    pub(crate) fn refuse_while_cut_off(&mut self, conn: &Arc<Conn>) {
-        self.shared.conns.lock().insert(conn.id, conn.clone());
-        self.wakeups.drop_conn(&self.shared, conn, CUT_OFF);
+    /// Changes the connectivity. It must be [`Connectivity::Normal`] again before the role ends.
+    pub(crate) fn set_connectivity(&mut self, connectivity: Connectivity, now: Instant) {
+        use Connectivity::{CutOff, CutOffReadOnly, Normal};
+        let previous = std::mem::replace(&mut *self.shared.connectivity.lock(), connectivity);
+        match (previous, connectivity) {
+            (Normal, CutOff | CutOffReadOnly) => {
+                self.shared.sessions.lock().outages().begin(self.confirmed())
+            }
+            (CutOff | CutOffReadOnly, Normal) => self.shared.sessions.lock().outages().end(now),
+            _ => {}
+        }
+        if previous == CutOffReadOnly && connectivity != CutOffReadOnly {
+            self.close_read_only_connections();
+        }
+    }
+
+    /// A client learns that it may write again only from a new connect response.
+    fn close_read_only_connections(&mut self) {
+        let is_affected = |conn: &&Arc<Conn>| conn.is_read_only() && conn.phase() != ConnPhase::Closed;
+        let mut conns: Vec<Arc<Conn>> = self.sessions.conns().filter(is_affected).cloned().collect();
+        conns.sort_unstable_by_key(|conn| conn.id);
+        for conn in conns {
+            self.wakeups.drop_conn(&self.shared, &conn, "this server is leaving read-only mode");
+        }
     }
 }

@@ -17,7 +17,7 @@ use crate::replica::session::connect;
 use crate::session::LearnerReport;
 use crate::txn::{self, Txn, TxnError};
 use crate::types::stages::StageTimes;
-use crate::types::{Id, LinkId, Now, ServerId, Zxid};
+use crate::types::{Id, Instant, LinkId, Now, ServerId, Zxid};
 use crate::zab::Proposal;
 use crate::zab::leader::SyncOrigin;
 
@@ -129,6 +129,11 @@ impl Node {
         if self.role.leader().is_some() {
             self.shared.sessions.lock().record_report(learner, report);
         }
+    }
+
+    /// See [`SessionTracker::set_stranded_until`](crate::session::SessionTracker::set_stranded_until).
+    pub(crate) fn set_stranded_until(&mut self, until: Instant) {
+        self.shared.sessions.lock().set_stranded_until(until);
     }
 
     /// Restarts the timeouts of the sessions that the learner `server` reports as active.

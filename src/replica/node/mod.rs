@@ -307,7 +307,10 @@ impl Parts<'_> {
     }
 
     #[inline]
-    fn route_request(&mut self, request: Request) {
+    fn route_request(&mut self, mut request: Request) {
+        if request.conn.is_read_only() && needs_ensemble(&request) {
+            request.refusal.get_or_insert(Code::NotReadOnly);
+        }
         let Parts { cx, admitter, applier, hold, .. } = self;
         // During an election the request is saved. It is submitted later, after the requests that were in
         // flight when the role ended.
@@ -322,6 +325,10 @@ impl Parts<'_> {
             // may have sent newer requests to another server since then, and this request must not be applied
             // after those.
             _ if request.conn.phase() == ConnPhase::Closed => cx.finish_request(&request.conn),
+            // The proposals of a leader that is cut off may wait until its role ends.
+            RoleState::Leading(_) if request.conn.is_read_only() => {
+                applier.answer_before_proposals(cx, read_only_entry(request));
+            }
             RoleState::Leading(_) => admitter.request(cx, applier, request),
             RoleState::Learning(learner) => {
                 let session = request.conn.session_id();
@@ -371,15 +378,18 @@ fn prepare_standalone(
     (store, tracker)
 }
 
-/// Returns the pipeline entry for a request in read-only mode. Like ZooKeeper's `ReadOnlyRequestProcessor`,
-/// it refuses every request that would need the ensemble.
+/// Returns whether read-only mode refuses a request, as ZooKeeper's `ReadOnlyRequestProcessor` does.
+fn needs_ensemble(request: &Request) -> bool {
+    // Closing a local session involves only this server.
+    let is_local_close = request.op == Some(OpCode::CloseSession) && request.has_local_session();
+    request.op.is_some_and(OpCode::is_ordered) && !is_local_close
+}
+
+/// Returns the pipeline entry for a request of a client in read-only mode.
 fn read_only_entry(request: Request) -> PipelineEntry {
     match (request.op, request.refusal) {
         (None, _) => PipelineEntry::Refused(request, Code::Unimplemented),
         (Some(_), Some(code)) => PipelineEntry::Refused(request, code),
-        // Closing a local session involves only this server.
-        (Some(OpCode::CloseSession), None) if request.has_local_session() => PipelineEntry::Read(request),
-        (Some(op), None) if op.is_ordered() => PipelineEntry::Refused(request, Code::NotReadOnly),
         (Some(_), None) => PipelineEntry::Read(request),
     }
 }

@@ -11,6 +11,7 @@ use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
 use crate::replica::digest_state::DigestState;
 use crate::replica::input::RecoveredDatabase;
+use crate::replica::lease::Connectivity;
 use crate::replica::role::{LeaderState, LearnerState, RoleState};
 use crate::replica::session::Expirer;
 use crate::replica::store::Store;
@@ -134,6 +135,11 @@ impl Node {
 
     /// Stops proposing transactions and expiring sessions, and returns the state of the role that has ended.
     pub(super) fn end_role(&mut self, now: Now) -> RoleState {
+        assert_eq!(
+            self.shared.connectivity(),
+            Connectivity::Normal,
+            "a node without a role would be cut off"
+        );
         // Proposals that the I/O layer has not collected yet must not be logged or sent after the role has
         // ended.
         self.proposer.forget_appends();

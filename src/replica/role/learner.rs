@@ -363,6 +363,11 @@ impl LearnerState {
         }
     }
 
+    /// Includes a session that has no connection in the next report to the leader.
+    pub(crate) fn report_activity(&mut self, id: SessionId, timeout_ms: u32) {
+        self.disconnected.insert(id, wire_timeout(timeout_ms));
+    }
+
     /// Returns the global sessions that have been active since the last call, sorted by id.
     pub(crate) fn take_touches<'a>(
         &mut self,

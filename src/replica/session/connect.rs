@@ -19,6 +19,7 @@ use crate::proto::{ConnectRequest, ConnectResponse, OpCode, error_reply};
 use crate::replica::apply::Applier;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::context::Context;
+use crate::replica::lease::Connectivity;
 use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
 use crate::replica::request::{Origin, TxnSource};
@@ -30,6 +31,8 @@ use std::sync::Arc;
 
 pub(crate) const TOO_STALE: &str =
     "this server lags too far behind its leader; the client must try another server";
+pub(crate) const CUT_OFF: &str =
+    "this server has lost contact with the ensemble; the client must try another server";
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
@@ -48,12 +51,44 @@ pub(crate) fn connect(
     let config = &cx.shared.config;
     // `clamp` would panic if the configured minimum is greater than the maximum.
     let timeout = request.timeout.max(config.min_session_timeout).min(config.max_session_timeout);
+    let opens_read_only = request.session_id == 0 && request.read_only == Some(true) && config.local_sessions;
+    match cx.shared.connectivity() {
+        Connectivity::Normal if cx.role.is_read_only() => conn.set_read_only(),
+        Connectivity::Normal => {}
+        Connectivity::CutOffReadOnly if opens_read_only => conn.set_read_only(),
+        // A local session needs no other member, and cannot move to one.
+        Connectivity::CutOff | Connectivity::CutOffReadOnly if resumes_local_session(cx.shared, request) => {}
+        Connectivity::CutOff | Connectivity::CutOffReadOnly => {
+            record_refused_resume(cx, request, timeout.max(0).unsigned_abs());
+            return cx.drop_conn(&conn, CUT_OFF);
+        }
+    }
     // Old clients do not send the read-only flag, and the response to them must not contain it either.
     conn.set_read_only_byte(request.read_only.is_some());
     if request.session_id == 0 {
         open(cx, admitter, applier, conn, timeout);
     } else {
         resume(cx, admitter, applier, conn, request, timeout.max(0).unsigned_abs());
+    }
+}
+
+fn resumes_local_session(shared: &Shared, request: &ConnectRequest) -> bool {
+    shared.sessions.lock().get(SessionId(request.session_id)).is_some_and(|session| session.is_local)
+}
+
+/// Counts an attempt to resume a global session as activity of that session. The client is evidently alive, and
+/// the other members may be refusing it too.
+fn record_refused_resume(cx: &mut Context<'_>, request: &ConnectRequest, timeout_ms: u32) {
+    let Some(id) = verified_session_id(cx.shared, request) else { return };
+    if !cx.shared.store().sessions.contains_key(&id.0) || mutant::on("refused-client-is-silent") {
+        return;
+    }
+    if let Some(learner) = cx.role.learner_mut() {
+        return learner.report_activity(id, timeout_ms);
+    }
+    let mut tracker = cx.shared.sessions.lock();
+    if let Some(session) = tracker.get(id) {
+        tracker.renew(id, session.timeout_ms, cx.now.mono);
     }
 }
 
@@ -312,7 +347,7 @@ pub(crate) fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Sess
 fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     let id = session.id;
     conn.set_session(session);
-    send_response(cx.shared, &conn, id, cx.role.is_read_only());
+    send_response(cx.shared, &conn, id, conn.is_read_only());
     cx.wakeups.add(&conn);
     cx.sessions.set_holder(id, conn, since);
 }

@@ -200,6 +200,10 @@ impl StatusSource for LiveSource<'_> {
         self.plain.serving()
     }
 
+    fn is_read_only(&self) -> bool {
+        self.plain.is_read_only()
+    }
+
     fn server(&self) -> ServerStatus {
         self.plain.server()
     }

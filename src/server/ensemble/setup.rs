@@ -228,7 +228,8 @@ pub(crate) fn member(
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
-    let member = Member::new(config, begin, clock::now(), starting.observer());
+    let member = Member::new(config, begin, clock::now(), starting.observer())
+        .with_quorum_tls(settings.quorum.ssl_quorum);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 

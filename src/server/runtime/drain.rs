@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::limits::{DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
 use crate::net::KillReason;
 use crate::os::clock;
-use crate::replica::{Conn, ConnPhase};
+use crate::replica::{Conn, ConnPhase, Connectivity};
 use crate::server::clients::admission::AdmissionControl;
 use crate::server::state::ServerState;
 
@@ -22,7 +22,8 @@ const DRAIN_BUSY_MS: u64 = 250;
 /// over.
 pub(super) fn is_worthwhile(state: &ServerState) -> bool {
     let Some(status) = state.ensemble_status() else { return false };
-    let has_quorum = state.serving().is_some() && status.role().leader.is_some();
+    let connectivity = state.serving().map(|serving| serving.shared.connectivity());
+    let has_quorum = connectivity == Some(Connectivity::Normal) && status.role().leader.is_some();
     has_quorum
         && status.ensemble().voters() > 1
         && state.listeners().connection_count() >= DRAIN_MIN_CONNECTIONS

@@ -21,7 +21,7 @@ use crate::metrics::{Gauges, Metrics};
 use crate::net::{Flow, Registry};
 use crate::os::{clock, process};
 use crate::proto::OpCode;
-use crate::replica::{Conn, ConnPhase, Shared};
+use crate::replica::{Conn, ConnPhase, Connectivity, Shared};
 use crate::server::clients::listeners::session_timeout;
 use crate::types::problem::ProblemKind;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
@@ -144,6 +144,11 @@ fn operation_name(op: i32) -> &'static str {
 impl StatusSource for WordSource<'_> {
     fn serving(&self) -> bool {
         self.shared().is_some()
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.mode() == ServerRole::ReadOnly
+            || self.shared().is_some_and(|shared| shared.connectivity() == Connectivity::CutOffReadOnly)
     }
 
     fn server(&self) -> ServerStatus {

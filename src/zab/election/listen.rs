@@ -11,12 +11,12 @@
 
 use super::ballot::Candidate;
 use super::claim::ABSTAINS;
-use super::{Election, ElectionOutput, ElectionState};
+use super::{Election, ElectionClaim, ElectionOutput, ElectionState};
 use crate::config::quorum::Ensemble;
 use crate::limits::ELECTION_NON_VOTERS_REMEMBERED;
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, mutant};
-use crate::zab::Vote;
+use crate::zab::{DurableState, Vote};
 
 impl Election {
     /// Handles a notification from a voter.
@@ -111,8 +111,18 @@ impl Election {
         newer.then_some(theirs)
     }
 
+    /// Returns a vote for a round before the first one. A ZooKeeper server never counts such a vote, but replies to
+    /// it in every state, which shows whether that server can be reached.
+    pub(crate) fn outdated_vote(&self, durable: &DurableState) -> Notification {
+        self.notification(PeerState::Looking, self.initial_candidate(ElectionClaim::Own, durable).vote(0))
+    }
+
     fn notify(&mut self, to: ServerId, state: PeerState, vote: Vote) {
-        let note = Notification {
+        self.out.push_back(ElectionOutput::Send { to, note: self.notification(state, vote) });
+    }
+
+    fn notification(&self, state: PeerState, vote: Vote) -> Notification {
+        Notification {
             state,
             leader: vote.leader,
             zxid: vote.zxid,
@@ -120,7 +130,6 @@ impl Election {
             peer_epoch: vote.peer_epoch,
             config: Some(self.quorums.active().text().to_string()),
             history: None,
-        };
-        self.out.push_back(ElectionOutput::Send { to, note });
+        }
     }
 }

@@ -5,9 +5,10 @@
 
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::{Leader, LeaderStage};
+use crate::peer::{LeaderReport, PingRound};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::silence::peer_limit;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 impl Leader {
@@ -21,24 +22,31 @@ impl Leader {
         self.is_quorum_lost = is_lost && !mutant::on("lost-quorum-unreported");
     }
 
-    /// The latest time such that the leader has heard from every member of some quorum at that time or later.
-    /// Returns `None` if no quorum is connected. `answered` returns a follower's latest sign of life on the election
-    /// connection, or `None` if the follower sends none.
-    pub(crate) fn quorum_heard(
+    /// The latest sign of life of each connected follower. `answered` returns a follower's latest sign of life on
+    /// the election connection, or `None` if the follower sends none.
+    pub(crate) fn followers_heard(
         &self,
         answered: impl Fn(ServerId) -> Option<Instant>,
         now: Instant,
-    ) -> Option<Instant> {
+    ) -> BTreeMap<ServerId, Instant> {
         let heard = |peer: &LearnerPeer| match answered(peer.server) {
-            _ if peer.answers.is_native() => peer.last_heard,
+            _ if peer.answers.round() != PingRound::NEWLEADER => peer.last_heard,
             // A follower that is synchronizing is not pinged, and sends nothing while it waits for its disk.
             Some(at) => at.max(peer.last_heard),
-            // A ZooKeeper server may pause for garbage collection. It counts as present for as long as `syncLimit`
-            // and `initLimit` let it stay connected.
+            // Until it answers its first ping, a ZooKeeper server counts as present for as long as it is connected.
             None => now,
         };
-        let mut voters: Vec<(Instant, ServerId)> =
-            self.connected_followers().map(|peer| (heard(peer), peer.server)).collect();
+        self.connected_followers().map(|peer| (peer.server, heard(peer))).collect()
+    }
+
+    /// The latest time such that the leader has heard from every member of some quorum at that time or later.
+    /// Returns `None` if no quorum is connected.
+    pub(crate) fn quorum_heard(
+        &self,
+        followers: &BTreeMap<ServerId, Instant>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let mut voters: Vec<_> = followers.iter().map(|(server, heard)| (*heard, *server)).collect();
         voters.push((now, self.config.me));
         if mutant::on("one-silent-follower-deposes") {
             return voters.iter().map(|(heard, _)| *heard).min();
@@ -46,8 +54,19 @@ impl Leader {
         self.quorums.highest_reached(voters)
     }
 
-    pub(crate) fn connected_voters(&self) -> BTreeSet<ServerId> {
-        self.connected_followers().map(|peer| peer.server).collect()
+    /// What the next ping to `receiver` reports about this leader.
+    pub(super) fn report_for(&self, receiver: &LearnerPeer) -> LeaderReport {
+        // A learner that fell silent while a quorum was still answering loses its sessions in ZooKeeper too.
+        let is_present = |peer: &LearnerPeer| {
+            Some(peer.last_heard + self.config.tick) >= self.confirmed()
+                || mutant::on("absent-learner-awaited")
+        };
+        let learners = self.peers.active().filter(|(_, peer)| !peer.answers.is_native() && is_present(peer));
+        LeaderReport {
+            is_quorum_lost: self.is_quorum_lost,
+            // Only the next leader needs the list.
+            zookeeper_learners: (!receiver.observer).then(|| learners.map(|(_, peer)| peer.server).collect()),
+        }
     }
 
     fn connected_followers(&self) -> impl Iterator<Item = &LearnerPeer> {

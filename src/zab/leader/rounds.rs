@@ -88,8 +88,7 @@ impl Leader {
     /// Records the ACKs of NEWLEADER as the first confirmed round. Each ACK was sent after that learner's
     /// sync stream began, so the round is considered to have begun when the earliest of those streams did.
     pub(super) fn confirm_establishment(&mut self, now: Instant) {
-        let followers = self.peers.iter().filter(|(_, peer)| peer.stage >= At::Synced && !peer.observer);
-        let sent = followers.map(|(_, peer)| peer.sync_started).min().unwrap_or(now);
+        let sent = self.synchronized_voters().map(|peer| peer.sync_started).min().unwrap_or(now);
         self.rounds.confirmed = Some(ConfirmedRound { round: PingRound::NEWLEADER, sent });
     }
 
@@ -120,9 +119,10 @@ impl Leader {
     }
 
     fn ping(&mut self, link: LinkId) {
-        let vouched = self.peers.get(link).and_then(|peer| peer.answers.vouched());
+        let Some(peer) = self.peers.get(link) else { return };
+        let vouched = peer.answers.vouched();
         let ping = Ping { round: self.rounds.last, interval: self.config.ping_interval, vouched };
-        self.send(link, if self.is_quorum_lost { ping.to_packet_without_quorum() } else { ping.to_packet() });
+        self.send(link, self.report_for(peer).append_to(ping));
     }
 
     /// Records a learner's answer to a ping.

@@ -19,7 +19,7 @@
 //! * UPTODATE is sent only after a quorum has acknowledged NEWLEADER. During a reconfiguration, that is a
 //!   quorum of both configurations.
 
-use super::peers::{Feed, PeerStage as At};
+use super::peers::{Feed, LearnerPeer, PeerStage as At};
 use super::reasons::{HangupReason, LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
@@ -216,8 +216,7 @@ impl Leader {
         if self.stage != LeaderStage::Synchronising {
             return;
         }
-        let synced = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
-        let mut have: BTreeSet<_> = synced.map(|(_, p)| p.server).collect();
+        let mut have: BTreeSet<_> = self.synchronized_voters().map(|peer| peer.server).collect();
         // The leader counts only once its own `currentEpoch` is on disk. It has to be part of the quorum,
         // because it is about to log transactions of the new epoch.
         if *self.durable.current_epoch.get() == self.epoch {
@@ -244,6 +243,19 @@ impl Leader {
         } else {
             self.step_down(StepDownReason::Reconfigured);
         }
+    }
+
+    /// The learners whose ACK of NEWLEADER counts towards establishing this leader.
+    ///
+    /// As in ZooKeeper, this includes an observer that the proposed configuration makes a voter. It learns of its
+    /// vote only when that configuration is committed, which may be impossible without it. Its ACK is as good as a
+    /// follower's, because it too has the history and the epoch on disk.
+    pub(super) fn synchronized_voters(&self) -> impl Iterator<Item = &LearnerPeer> {
+        let counts = |peer: &LearnerPeer| {
+            !peer.observer
+                || (self.quorums.is_joining(peer.server) && !mutant::on("promoted-observer-uncounted"))
+        };
+        self.peers.iter().map(|(_, peer)| peer).filter(move |peer| peer.stage >= At::Synced && counts(peer))
     }
 
     /// Activates the proposed configuration, if there is one, because establishing the leader has committed

@@ -4,9 +4,9 @@
 
 use super::{Learner, LearnerOutput};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
-use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, PingRound, Pong, Touch};
+use crate::peer::{KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::capacity::DataCapacity;
-use crate::types::{Instant, Zxid};
+use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,8 +28,8 @@ pub(super) struct Pings {
     next_report: Instant,
     /// Whether the answers report that this member lags.
     is_lagging: bool,
-    /// Whether the last ping reported that the leader hears no quorum.
-    is_quorum_lost: bool,
+    /// What the last ping reported about the leader.
+    leader: LeaderReport,
 }
 
 impl Pings {
@@ -91,13 +91,18 @@ impl Learner {
         Some(peer_limit(self.config.silence?, self.pings.last?.interval))
     }
 
+    /// See [`LeaderReport::zookeeper_learners`].
+    pub(crate) fn zookeeper_learners(&self) -> Option<&[ServerId]> {
+        self.pings.leader.zookeeper_learners.as_deref()
+    }
+
     /// When data last arrived from a leader that had not reported the loss of its quorum.
     pub(crate) fn last_sign_of_life(&self) -> Instant {
         self.last_sign_of_life
     }
 
     pub(super) fn record_sign_of_life(&mut self, now: Instant) {
-        if !self.pings.is_quorum_lost {
+        if !self.pings.leader.is_quorum_lost {
             self.last_sign_of_life = now;
         }
     }
@@ -120,7 +125,7 @@ impl Learner {
         };
         let now = self.last_heard;
         self.pings.receive(ping, now);
-        self.pings.is_quorum_lost = Ping::reports_quorum_lost(packet);
+        self.pings.leader = LeaderReport::from_packet(packet);
         let zxid = Pong { round: ping.round, is_native: true }.to_zxid();
         // Collecting the active sessions visits every connection, which is too expensive to do for each of
         // these frequent pings.

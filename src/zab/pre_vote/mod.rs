@@ -60,6 +60,8 @@ struct Respondent {
     opinion: Option<(Opinion, Instant)>,
     /// When the voter last sent a vote, if it is a server that answers no probes.
     voted_at: Option<Instant>,
+    /// When such a server last reported that it follows this member's ZooKeeper leader.
+    followed_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -236,6 +238,29 @@ impl PreVote {
         }
     }
 
+    /// Returns whether [`PreVote::record_vote`] was called for `voter` during this inquiry.
+    pub(crate) fn has_voted(&self, voter: ServerId) -> bool {
+        self.respondents().any(|(id, respondent)| id == voter && respondent.voted_at.is_some())
+    }
+
+    /// Records that a ZooKeeper server follows this member's silent ZooKeeper leader. It does not report whether it
+    /// hears that leader, but this member is not isolated, so the leader has probably failed.
+    pub(crate) fn record_fellow_follower(&mut self, from: ServerId, now: Instant) {
+        if let Some(inquiry) = &mut self.inquiry {
+            inquiry.voters.entry(from).or_default().followed_at = Some(now);
+        }
+    }
+
+    fn respondents(&self) -> impl Iterator<Item = (ServerId, &Respondent)> {
+        self.inquiry.iter().flat_map(|inquiry| &inquiry.voters).map(|(id, respondent)| (*id, respondent))
+    }
+
+    /// Returns the servers that answer no probes, and have sent a vote less than `age` ago.
+    fn recent_voters(&self, age: Duration, now: Instant) -> impl Iterator<Item = ServerId> {
+        let is_recent = move |at| now.since(at) < age;
+        self.respondents().filter(move |(_, voter)| voter.voted_at.is_some_and(is_recent)).map(|(id, _)| id)
+    }
+
     /// Returns when `voter` last reported that it leads or follows `leader`.
     pub(crate) fn last_support(&self, voter: ServerId, leader: ServerId) -> Option<Instant> {
         let (opinion, at) = self.inquiry.as_ref()?.voters.get(&voter)?.opinion?;
@@ -247,12 +272,19 @@ impl PreVote {
         self.timer.strikes() >= self.tolerated_strikes()
     }
 
-    /// Whether the voters that this member reaches leave room for a quorum that still serves clients.
-    pub(crate) fn may_others_serve(&self, view: &Viewpoint) -> bool {
+    /// Whether the voters that this member reaches leave room for a quorum that still serves clients. The `absent`
+    /// voters count only if they report that they serve.
+    pub(crate) fn may_others_serve(&self, absent: &BTreeSet<ServerId>, view: &Viewpoint) -> bool {
         let mut voters = view.quorums.voters();
         voters.remove(&self.me);
-        for (voter, _) in self.opinions(view).filter(|(_, opinion)| !serves(opinion)) {
-            voters.remove(&voter);
+        voters.retain(|voter| match self.opinion_of(*voter, view.now) {
+            Some(opinion) => serves(&opinion),
+            None => !absent.contains(voter),
+        });
+        for (voter, respondent) in self.respondents() {
+            if respondent.followed_at.is_some_and(|at| view.now.since(at) < self.limit) {
+                voters.remove(&voter);
+            }
         }
         view.quorums.contains_quorum(&voters)
     }
@@ -302,12 +334,15 @@ impl PreVote {
     /// Returns the other voters that would take part in an election.
     fn willing_voters(&self, view: &Viewpoint) -> BTreeSet<ServerId> {
         let has_role = matches!(view.stance, Stance::InRole { .. });
-        let native = self.opinions(view).filter(|(_, opinion)| is_willing(opinion.stance));
+        // An observer does not know that a pending reconfiguration gives it a vote, but it takes part in the election.
+        let is_promoted = |voter, opinion: &Opinion| {
+            view.quorums.is_joining(voter) && !serves(opinion) && !mutant::on("promoted-observer-unwilling")
+        };
+        let native = self
+            .opinions(view)
+            .filter(|(voter, opinion)| is_willing(opinion.stance) || is_promoted(*voter, opinion));
         let native = native.map(|(voter, _)| voter).filter(|voter| !has_role || self.has_waited_for(*voter));
-        let respondents = self.inquiry.iter().flat_map(|inquiry| &inquiry.voters);
-        let others =
-            respondents.filter(|(_, voter)| voter.voted_at.is_some_and(|at| view.now.since(at) < self.limit));
-        native.chain(others.map(|(voter, _)| *voter)).collect()
+        native.chain(self.recent_voters(self.limit, view.now)).collect()
     }
 
     fn can_elect(&self, view: &Viewpoint) -> bool {

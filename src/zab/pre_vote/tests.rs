@@ -114,3 +114,19 @@ fn a_discarded_reconfiguration_does_not_keep_a_member_from_a_later_leader() {
     rig.view.quorums = Quorums::new(active, Some(Arc::new(Quorum::new(&proposed))));
     assert!(rig.pre_vote.may_join_alone(OTHER, BTreeSet::new(), &rig.view));
 }
+
+#[test]
+fn a_winner_steps_down_if_its_supporter_has_another_leader() {
+    assert_detects(&["deserted-winner-waits"], || {
+        let verdict = |leader, epoch, trust| {
+            let mut rig = Rig::new(Stance::InRole { leader: ME, epoch: None, trust: Trust::Waiting });
+            let stance = Stance::InRole { leader, epoch, trust };
+            (0..4).for_each(|_| rig.step(Some(Opinion { stance, can_elect: false })));
+            rig.pre_vote.leader_verdict(&BTreeMap::new(), &rig.view)
+        };
+        assert_eq!(verdict(ME, None, Trust::InContact), None);
+        assert_eq!(verdict(LEADER, Some(1), Trust::InContact), Some(Verdict::Superseded(OTHER)));
+        assert_eq!(verdict(LEADER, Some(1), Trust::GivenUp), Some(Verdict::VotersWaiting));
+        assert_eq!(verdict(LEADER, None, Trust::InContact), Some(Verdict::VotersWaiting));
+    });
+}

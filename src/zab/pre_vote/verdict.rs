@@ -3,7 +3,7 @@
 use super::{MAX_DOUBLINGS, PreVote, STRIKES, Viewpoint, serves};
 use crate::peer::{Stance, Trust};
 use crate::types::{Instant, ServerId, mutant};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many times the limit a learner keeps dialing a leader that serves others. TCP sends three SYNs in this
 /// time, and would pause for ever longer after that.
@@ -12,7 +12,7 @@ const UNREACHABLE_LIMITS: u32 = 4;
 /// Why a member gives up a role in which it has heard nothing for `peerSilenceMs`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Verdict {
-    #[error("{0} is already serving under a later leader")]
+    #[error("{0} is already serving under another leader")]
     Superseded(ServerId),
     #[error("a quorum of voters agrees to elect a new leader")]
     QuorumAgrees,
@@ -69,30 +69,57 @@ impl PreVote {
             .or(serving.map(|(voter, _)| Verdict::OthersServe(voter)))
     }
 
-    /// Decides whether a leader that hears no quorum steps down. `connected` are the followers that have a link.
-    pub(crate) fn leader_verdict(&self, connected: &BTreeSet<ServerId>, view: &Viewpoint) -> Option<Verdict> {
+    /// Decides whether a leader that hears no quorum steps down. `followers` has the latest sign of life of each
+    /// follower that has a link.
+    pub(crate) fn leader_verdict(
+        &self,
+        followers: &BTreeMap<ServerId, Instant>,
+        view: &Viewpoint,
+    ) -> Option<Verdict> {
         if !self.is_silent() || mutant::on("silent-quorum-awaited") || mutant::on("leads-without-quorum") {
             return None;
         }
-        let mut loyal = BTreeSet::from([self.me]);
-        let mut waiting = BTreeSet::new();
-        for (voter, opinion) in self.opinions(view) {
-            match opinion.stance {
-                // A member without a leader joins only one that a quorum reports, and a follower that has given up
-                // before it was synchronized cannot reach the quorum port.
-                Stance::Electing { .. } | Stance::InRole { epoch: None, trust: Trust::GivenUp, .. } => {
-                    waiting.extend(Some(voter).filter(|voter| self.has_waited_for(*voter)));
-                }
-                Stance::InRole { leader, .. } if leader == self.me => _ = loyal.insert(voter),
-                Stance::InRole { .. } | Stance::Unavailable => {}
-            }
-        }
+        let (loyal, waiting) = self.loyal_and_waiting_voters(followers, view);
+        let connected = followers.keys().copied().collect();
         let is_quorum = |voters: &BTreeSet<ServerId>| view.quorums.contains_quorum(voters);
         let needs_waiting_voters = !is_quorum(&loyal) && is_quorum(&(&loyal | &waiting));
-        let has_lost_links = view.is_serving() && !is_quorum(&(&loyal | connected));
+        let has_lost_links = view.is_serving() && !is_quorum(&(&loyal | &connected));
         self.ensemble_verdict(self.me, view)
             .or(needs_waiting_voters.then_some(Verdict::VotersWaiting))
             .or((has_lost_links || mutant::on("unheard-leader-steps-down")).then_some(Verdict::FollowersGone))
+    }
+
+    /// Divides the voters that this leader reaches into those that support it, and those that only an election
+    /// can bring back.
+    fn loyal_and_waiting_voters(
+        &self,
+        followers: &BTreeMap<ServerId, Instant>,
+        view: &Viewpoint,
+    ) -> (BTreeSet<ServerId>, BTreeSet<ServerId>) {
+        // A server that answers no probes shows its support on its link, and its wish for an election by a vote.
+        let is_on_link =
+            |voter, heard| view.now.since(heard) < self.limit && self.opinion_of(voter, view.now).is_none();
+        let on_link = followers.iter().filter(|(voter, heard)| is_on_link(**voter, **heard));
+        let mut loyal: BTreeSet<_> = on_link.map(|(voter, _)| *voter).chain([self.me]).collect();
+        // A winner must not mistake the last votes of its own election for the start of another one.
+        let age = if view.is_serving() { self.limit } else { self.limit / STRIKES };
+        let votes = self.recent_voters(age, view.now).filter(|_| !mutant::on("waiting-zookeeper-ignored"));
+        let mut waiting: BTreeSet<_> = votes.collect();
+        for (voter, opinion) in self.opinions(view) {
+            let is_waiting = match opinion.stance {
+                Stance::Unavailable => continue,
+                // A member without a leader joins only one that a quorum reports, and a follower that has given up
+                // before it was synchronized cannot reach the quorum port.
+                Stance::Electing { .. } | Stance::InRole { epoch: None, trust: Trust::GivenUp, .. } => true,
+                Stance::InRole { leader, .. } => leader != self.me && !mutant::on("deserted-winner-waits"),
+            };
+            if !is_waiting {
+                loyal.insert(voter);
+            } else if self.has_waited_for(voter) {
+                waiting.insert(voter);
+            }
+        }
+        (loyal, waiting)
     }
 
     /// Returns the evidence that other members have replaced `leader`, or are about to.
@@ -100,6 +127,15 @@ impl PreVote {
         self.opinions(view).find_map(|(voter, opinion)| match opinion.stance {
             Stance::InRole { leader: theirs, epoch: Some(epoch), .. }
                 if epoch > view.current_epoch && (view.is_serving() || theirs != leader) =>
+            {
+                Some(Verdict::Superseded(voter))
+            }
+            // The supporters of an election have returned to the previous leader.
+            Stance::InRole { leader: theirs, epoch: Some(epoch), trust: Trust::InContact }
+                if epoch == view.current_epoch
+                    && !view.is_serving()
+                    && theirs != leader
+                    && !mutant::on("deserted-winner-waits") =>
             {
                 Some(Verdict::Superseded(voter))
             }

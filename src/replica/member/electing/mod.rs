@@ -23,6 +23,7 @@ mod early_learners;
 
 pub(super) use early_learners::EarlyLearners;
 
+use super::config::MemberConfig;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
 use super::last_copy::{Eligibility, HistoryState};
@@ -323,9 +324,8 @@ impl Electing {
             cx.outbox.disk(DiskOp::SetAcceptedEpoch(generation.first_epoch()));
             return;
         }
-        let wait = READ_ONLY_AFTER.max(cx.config.tick);
         self.stage = ElectingStage::Looking {
-            read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + wait),
+            read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + read_only_delay(&cx.config)),
         };
         // The history state and the survey determine the initial vote, so both are updated before the round
         // starts.
@@ -514,11 +514,16 @@ fn update_survey(cx: &mut MemberContext, now: Now) {
     }
 }
 
+/// Returns for how long a member must be without a working leader before it enters read-only mode.
+pub(super) fn read_only_delay(config: &MemberConfig) -> Duration {
+    READ_ONLY_AFTER.max(config.tick)
+}
+
 /// Returns whether the member may enter read-only mode.
 ///
 /// Read-only mode may show stale data. However, it must not show writes that were discarded by a site
 /// promotion, a tree that may not be the ensemble's, or an empty tree while another member may have the data.
-fn may_serve_reads(cx: &MemberContext) -> bool {
+pub(super) fn may_serve_reads(cx: &MemberContext) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()
         && cx.history.claim() != ElectionClaim::Empty

@@ -36,7 +36,7 @@ use crate::zab::leader::{
     HandOverRefusal, Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin,
 };
 use crate::zab::{CommitWindow, Proposal, Vote};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use touches::TouchBacklog;
 
@@ -160,14 +160,19 @@ impl Leading {
         self.leader.is_serving().then(|| self.leader.epoch())
     }
 
-    /// See [`Leader::quorum_heard`].
-    pub(crate) fn quorum_heard(&self, cx: &MemberContext, now: Now) -> Option<Instant> {
+    /// See [`Leader::followers_heard`].
+    pub(crate) fn followers_heard(&self, cx: &MemberContext, now: Now) -> BTreeMap<ServerId, Instant> {
         let answered = |voter| {
             cx.voters
                 .is_native(voter)
                 .then(|| cx.pre_vote.last_support(voter, cx.config.me).unwrap_or_default())
         };
-        self.leader.quorum_heard(answered, now.mono)
+        self.leader.followers_heard(answered, now.mono)
+    }
+
+    /// See [`Leader::quorum_heard`].
+    pub(crate) fn quorum_heard(&self, followers: &BTreeMap<ServerId, Instant>, now: Now) -> Option<Instant> {
+        self.leader.quorum_heard(followers, now.mono)
     }
 
     pub(crate) fn abandon_log_searches(&mut self, now: Now) {
@@ -176,10 +181,6 @@ impl Leading {
 
     pub(crate) fn is_log_awaited(&self) -> bool {
         self.leader.is_log_awaited()
-    }
-
-    pub(crate) fn connected_followers(&self) -> BTreeSet<ServerId> {
-        self.leader.connected_voters()
     }
 
     /// See [`Leader::set_quorum_lost`].
@@ -369,6 +370,9 @@ impl Leading {
             // tick, not in every ping reply, so its reports are complete only up to half a tick before that.
             let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
             cx.node.record_report(learner, LearnerReport { complete_until, answered: now.mono });
+            if cx.stranded.rejoined(learner, now.mono) {
+                cx.node.set_stranded_until(cx.stranded.serving_until());
+            }
         }
     }
 
@@ -535,6 +539,7 @@ impl Leading {
 
         let epoch = self.leader.epoch();
         cx.node.lead(epoch, now);
+        cx.node.set_stranded_until(cx.stranded.serving_until());
         // Snapshots that were waiting for the end of the history can be sent now.
         self.sync_source().send_due_snapshots(cx, now);
         // After a site promotion, clients may have seen zxids from the old site that never reached this one.

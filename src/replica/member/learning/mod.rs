@@ -19,6 +19,7 @@
 //! * A proposal is logged only after the node has decoded it successfully.
 //! * DIFF, TRUNC and SNAP are passed to the ZAB learner only after [`leader_check`] has accepted the leader.
 
+mod contact;
 mod leader_check;
 mod masters;
 mod uplink;
@@ -38,8 +39,8 @@ use crate::peer::{Notification, Packet, PacketKind, PeerState};
 use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
-use crate::zab::pre_vote::Fallback;
 use crate::zab::{CommitWindow, Proposal, Vote};
+use contact::EnsembleEvidence;
 use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
 use std::time::Duration;
@@ -76,6 +77,7 @@ pub(super) struct Learning {
     epoch_served_elsewhere: Option<u32>,
     /// When the last packet from the master arrived.
     last_packet: Instant,
+    evidence: EnsembleEvidence,
     /// The last transactions of the log when the role started. If the leader makes this member discard any of
     /// them, this copy is used to save them to a file.
     initial_window: CommitWindow,
@@ -126,6 +128,7 @@ impl Learning {
             earlier_contact: cx.node.contact(),
             epoch_served_elsewhere: masters.epoch_served_elsewhere(choice.master),
             last_packet: now.mono,
+            evidence: EnsembleEvidence::default(),
             initial_window: window,
             designated: None,
             to_leader: Vec::new(),
@@ -208,10 +211,7 @@ impl Learning {
         status.epoch = status.epoch.max(self.learner.epoch());
         status.phase = self.learner.phase_name();
     }
-}
 
-/// The evidence for the pre-vote.
-impl Learning {
     pub(crate) fn leader(&self) -> ServerId {
         self.vote.leader
     }
@@ -222,40 +222,6 @@ impl Learning {
 
     pub(crate) fn synchronized_epoch(&self) -> Option<u32> {
         (self.stage != LearningStage::Synchronizing).then(|| self.learner.epoch())
-    }
-
-    /// Returns `None` if the master does not promise frequent signs of life.
-    pub(crate) fn silence_limit(&self, cx: &MemberContext) -> Option<Duration> {
-        match self.stage {
-            LearningStage::Synchronizing => {
-                cx.config.silence_limit().filter(|_| cx.voters.is_native(self.master()))
-            }
-            LearningStage::CatchingUp | LearningStage::Serving => self.learner.silence_limit(),
-        }
-    }
-
-    /// Returns the time of the master's latest sign of life.
-    pub(crate) fn master_heard(&self, cx: &MemberContext, now: Now) -> Instant {
-        let on_link = self.learner.last_sign_of_life();
-        if self.installing().is_some() || self.uplink.is_waiting_to_begin() {
-            now.mono
-        } else if self.stage == LearningStage::Synchronizing && self.uplink.has_reached_master() {
-            // The link is legitimately quiet while either end waits for a disk or the KDC, or the leader for a
-            // quorum. The master's answers on the election connection show that it is still at work.
-            cx.pre_vote.last_support(self.master(), self.leader()).map_or(on_link, |at| at.max(on_link))
-        } else {
-            on_link
-        }
-    }
-
-    pub(crate) fn fallback(&self) -> Fallback {
-        if self.uplink.is_relayed() {
-            Fallback::OtherRelay(self.master())
-        } else if self.uplink.has_reached_master() {
-            Fallback::KeepLink
-        } else {
-            Fallback::Redial
-        }
     }
 }
 
@@ -454,18 +420,6 @@ impl Learning {
         match cx.node.divergence().filter(|_| !cx.history.abstains()) {
             Some(divergence) => Err(RoleEnd::Diverged(Box::new(divergence.clone()))),
             None => Ok(progressed),
-        }
-    }
-
-    /// Returns the last known contact with the leader, which limits how long this member may keep sending to
-    /// its clients.
-    fn contact(&self, cx: &MemberContext) -> Contact {
-        // An Oxkeeper leader confirms that it still has a quorum. A ZooKeeper leader does not, so the arrival
-        // of its last packet is the best evidence available.
-        if self.learner.has_native_leader() {
-            self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at)
-        } else {
-            Contact::heard_at(self.last_packet, cx.config.tick)
         }
     }
 

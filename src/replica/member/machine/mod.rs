@@ -2,9 +2,10 @@
 //!
 //! This file contains the entry points. The submodules handle the events that concern more than one phase:
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
-//! that has stopped responding, `suspicion` to peers that have, `votes` handles notifications, and `sites`
-//! handles a second site.
+//! that has stopped responding, `suspicion` to peers that have, `cut_off` to a lease that is not renewed,
+//! `votes` handles notifications, and `sites` handles a second site.
 
+mod cut_off;
 mod disk;
 mod sites;
 mod stall;
@@ -26,16 +27,18 @@ use super::reasons::LinkEnd;
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
+use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
-use crate::peer::{Notification, Packet};
-use crate::replica::{Conn, Contact, DiskOp, Input, Node, Observe, Request, Shared, StorageState};
+use crate::peer::Packet;
+use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
 use crate::zab::pre_vote::PreVote;
 use crate::zab::sites::{SiteStatus, Sites};
-use crate::zab::{CommitWindow, Election, Membership, SilenceTimer};
+use crate::zab::{CommitWindow, Election, Membership};
+use cut_off::LeaseWatch;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -43,19 +46,6 @@ enum MemberPhase {
     Electing(Box<Electing>),
     Leading(Box<Leading>),
     Learning(Box<Learning>),
-}
-
-/// Measures for how long the member's last confirmed contact has not advanced.
-#[derive(Debug)]
-struct LeaseWatch {
-    confirmed: Instant,
-    timer: SilenceTimer,
-}
-
-impl LeaseWatch {
-    fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
-        LeaseWatch { confirmed, timer: SilenceTimer::new(now) }
-    }
 }
 
 /// The condition of the storage, as the disk last reported it.
@@ -105,6 +95,7 @@ impl Member {
             history: HistoryState::from_recovery(integrity, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
             voters: VoterHistories::new(config.tick * config.init_limit),
+            stranded: StrandedLearners::new(&config, false),
             lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
@@ -145,12 +136,15 @@ impl Member {
         member
     }
 
+    /// Declares whether the links between the members use TLS, which affects the timing of ZooKeeper learners.
+    pub(crate) fn with_quorum_tls(mut self, has_quorum_tls: bool) -> Member {
+        self.cx.stranded = StrandedLearners::new(&self.cx.config, has_quorum_tls);
+        self
+    }
+
     /// Handles one input.
     pub fn handle(&mut self, input: MemberInput, now: Now) {
         match input {
-            MemberInput::Client(Input::Connect { conn, .. }) if self.is_cut_off() => {
-                self.cx.node.refuse_while_cut_off(&conn);
-            }
             MemberInput::Client(input) => match &mut self.phase {
                 MemberPhase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
                 _ => self.cx.node.handle(input, now),
@@ -272,6 +266,7 @@ impl Member {
                 break;
             }
         }
+        self.notice_renewal(now.mono);
         self.track_commits(now);
         self.ask_voters(now);
         // This is outside the loop so that each call renews only a limited number of sessions.
@@ -297,10 +292,7 @@ impl Member {
         while let Some(output) = self.cx.election.poll_output() {
             progressed = true;
             match output {
-                ElectionOutput::Send { to, note } => {
-                    let note = Notification { history: Some(Arc::new(self.cx.summary())), ..note };
-                    self.cx.outbox.push(MemberOutput::Notify { to, note });
-                }
+                ElectionOutput::Send { to, note } => self.cx.notify(to, note),
                 ElectionOutput::Elected { state, vote } => {
                     self.begin_role(RoleAssignment { state, vote }, now)
                 }
@@ -335,7 +327,8 @@ impl Member {
         }
     }
 
-    /// Returns the leader and its epoch if this member has reached the broadcast phase.
+    /// Returns the leader and its epoch if this member has reached the broadcast phase. It may be
+    /// [cut off](Member::is_cut_off) nevertheless.
     fn serving_under(&self) -> Option<(ServerId, u32)> {
         match &self.phase {
             MemberPhase::Electing(_) => None,

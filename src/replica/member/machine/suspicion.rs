@@ -1,10 +1,6 @@
 //! Watches the peers of the current role, and acts on the [pre-vote](crate::zab::pre_vote) when they are silent.
-//!
-//! A member keeps a silent role for as long as that may help, but its clients cannot wait indefinitely. It is
-//! *cut off* once its lease has not been renewed for the silence limit. It then accepts no new clients, and lets
-//! each existing one go while the client can still save its session elsewhere.
 
-use super::{LeaseWatch, Member, MemberPhase};
+use super::{Member, MemberPhase};
 use crate::peer::{Probe, Stance, Trust};
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::Eligibility;
@@ -14,13 +10,6 @@ use crate::zab::pre_vote::Viewpoint;
 use std::time::Duration;
 
 impl Member {
-    /// Returns whether the member still has its role, but no confirmed contact with a leader and a quorum.
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.lease_watch.timer.has_lasted(1)
-            && self.lease_watch.confirmed == self.cx.node.confirmed()
-            && self.serving_under().is_some()
-    }
-
     /// Returns how long the member tolerates silence, or `None` if only ZooKeeper's timeouts apply.
     fn silence_limit(&self) -> Option<Duration> {
         match &self.phase {
@@ -32,7 +21,7 @@ impl Member {
 
     /// Returns when [`Member::watch_peers`] must be called next.
     pub(super) fn watch_due(&self) -> Option<Instant> {
-        self.silence_limit().map(|limit| self.cx.pre_vote.due(limit).min(self.lease_watch.timer.due(limit)))
+        self.silence_limit().map(|limit| self.cx.pre_vote.due(limit).min(self.lease_watch.due(limit)))
     }
 
     pub(super) fn handle_probe(&mut self, from: ServerId, probe: &Probe, now: Now) {
@@ -66,14 +55,16 @@ impl Member {
                 None
             }
             MemberPhase::Leading(leading) => {
-                cx.pre_vote.advance(&view, leading.quorum_heard(cx, now), limit);
+                let followers = leading.followers_heard(cx, now);
+                cx.pre_vote.advance(&view, leading.quorum_heard(&followers, now), limit);
                 leading.set_quorum_lost(cx.pre_vote.is_silent());
-                let verdict = cx.pre_vote.leader_verdict(&leading.connected_followers(), &view);
+                let verdict = cx.pre_vote.leader_verdict(&followers, &view);
                 verdict.map(|verdict| (cx.config.me, verdict, RoleEnd::QuorumSilent(verdict)))
             }
             MemberPhase::Learning(learning) => {
                 cx.pre_vote.advance(&view, Some(learning.master_heard(cx, now)), limit);
-                let verdict = cx.pre_vote.learner_verdict(learning.leader(), learning.fallback(), &view);
+                learning.review_ensemble(cx, &view);
+                let verdict = cx.pre_vote.learner_verdict(learning.leader(), learning.fallback(cx), &view);
                 let master = learning.master();
                 verdict.map(|verdict| (learning.leader(), verdict, RoleEnd::MasterSilent { master, verdict }))
             }
@@ -92,41 +83,42 @@ impl Member {
         self.watch_lease(limit, &view);
     }
 
-    fn watch_lease(&mut self, limit: Option<Duration>, view: &Viewpoint) {
-        let confirmed = self.cx.node.confirmed();
-        let is_stuck = confirmed == self.lease_watch.confirmed && self.serving_under().is_some();
-        let Some(limit) = limit.filter(|_| is_stuck) else {
-            self.lease_watch = LeaseWatch::new(confirmed, view.now);
-            return;
-        };
-        // Closing visits every connection, so it is done only once per interval.
-        if view.now < self.lease_watch.timer.due(limit) {
-            return;
-        }
-        self.lease_watch.timer.check(limit, view.now);
-        let does_help = self.cx.pre_vote.may_others_serve(view) && !mutant::on("cut-off-clients-kept");
-        if self.is_cut_off() && does_help {
-            self.cx.node.release_waiting_clients(view.now);
-        }
-    }
-
     /// Sends the questions of a running inquiry that are due.
     pub(super) fn ask_voters(&mut self, now: Now) {
         if !self.cx.pre_vote.is_inquiring() {
             return;
         }
         let view = self.viewpoint(now);
+        let zookeeper_leader = self.zookeeper_leader();
         let cx = &mut self.cx;
         let has_role = matches!(view.stance, Stance::InRole { .. });
         for to in view.quorums.voters() {
             // A voter that a reconfiguration has added may not have voted yet. ZooKeeper ignores the question.
             let may_answer = cx.voters.is_native(to) || (has_role && !cx.voters.has_report(to));
-            if to != cx.config.me
-                && may_answer
-                && let Some(probe) = cx.pre_vote.poll_question(to, &view)
+            if to == cx.config.me {
+                continue;
+            } else if may_answer {
+                if let Some(probe) = cx.pre_vote.poll_question(to, &view) {
+                    cx.outbox.push(MemberOutput::Probe { to, probe });
+                }
+            } else if zookeeper_leader.is_some_and(|leader| leader != to)
+                // ZooKeeper repeats its vote only when it receives nothing, so it must be left alone in an election.
+                && !cx.pre_vote.has_voted(to)
+                && cx.pre_vote.poll_question(to, &view).is_some()
             {
-                cx.outbox.push(MemberOutput::Probe { to, probe });
+                let note = cx.election.outdated_vote(&cx.promises);
+                cx.notify(to, note);
             }
+        }
+    }
+
+    /// Returns this learner's leader, if it follows that leader by ZooKeeper's rules.
+    pub(super) fn zookeeper_leader(&self) -> Option<ServerId> {
+        match &self.phase {
+            MemberPhase::Learning(learning) if learning.follows_zookeeper(&self.cx) => {
+                Some(learning.leader())
+            }
+            _ => None,
         }
     }
 
@@ -146,7 +138,7 @@ impl Member {
                     && cx.membership.quorums().is_voter(cx.config.me)
                     && !cx.history.abstains()
                     && cx.voters.eligibility() == Eligibility::Eligible;
-                let trust = if may_vote { Trust::GivenUp } else { Trust::Waiting };
+                let trust = if may_vote { learning.trust_after_silence(cx) } else { Trust::Waiting };
                 Stance::InRole { leader: learning.leader(), epoch: learning.synchronized_epoch(), trust }
             }
         };

@@ -90,13 +90,14 @@ impl Member {
                 if let Some((_, epoch)) = learning.serving_under() {
                     self.masters.set_served(learning.master(), epoch);
                 }
+                learning.record_stranded_learners(&cause, &mut self.cx, now);
                 learning.holdable_epoch()
             }
         };
         // A member that was cut off for all of `syncLimit` has found no quorum for an election, so its clients are
         // better off elsewhere.
         let is_stuck = self.is_cut_off() && cause.is_sync_timeout();
-        let delayed_inputs = self.close_role(&cause);
+        let delayed_inputs = self.close_role(&cause, now);
         let cx = &mut self.cx;
         cx.pre_vote.restart(now.mono);
         if matches!(cause, RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_)) {
@@ -140,7 +141,7 @@ impl Member {
     /// when disk space is available again. For any other cause, the withdrawal is permanent.
     pub(super) fn withdraw(&mut self, cause: RoleEnd, now: Now) {
         let had_withdrawn = self.has_withdrawn();
-        let delayed_inputs = self.close_role(&cause);
+        let delayed_inputs = self.close_role(&cause, now);
         if let MemberPhase::Electing(electing) = &mut self.phase {
             electing.withdraw(cause.clone(), &mut self.cx);
         }
@@ -153,7 +154,8 @@ impl Member {
 
     /// Closes the links of the current role, if there is one, and enters [`Electing`]. Returns the client
     /// inputs that a paused leader had delayed.
-    fn close_role(&mut self, cause: &RoleEnd) -> VecDeque<Input> {
+    fn close_role(&mut self, cause: &RoleEnd, now: Now) -> VecDeque<Input> {
+        self.restart_lease_watch(now.mono);
         // After a clean shutdown, the record must cover the last commits too.
         if self.cx.config.record_commits
             && let Some(upto) = self.cx.committed.take_record()
@@ -203,7 +205,8 @@ impl Member {
     /// only briefly.
     pub(super) fn stop(&mut self, now: Now) {
         self.cx.transfer.begin_shutdown(&mut self.cx.outbox);
-        if let MemberPhase::Leading(leading) = &mut self.phase
+        if !self.is_cut_off()
+            && let MemberPhase::Leading(leading) = &mut self.phase
             && leading.hand_over(None, now).is_ok()
         {
             // The member withdraws when the transfer ends (see `role_gave_up`).

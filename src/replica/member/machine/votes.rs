@@ -72,6 +72,11 @@ impl Member {
             // sees the vote, so that the vote counts in the next round.
             self.cx.pre_vote.record_vote(from, now.mono);
             self.watch_peers(now);
+        } else if note.state == PeerState::Following
+            && note.history.is_none()
+            && self.zookeeper_leader() == Some(note.leader)
+        {
+            self.cx.pre_vote.record_fellow_follower(from, now.mono);
         }
         if !is_ignored {
             self.cx.election.handle(from, note, now.mono);

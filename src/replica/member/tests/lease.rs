@@ -9,7 +9,7 @@ const LEASE: Duration = Duration::from_secs(5);
 impl Cluster {
     /// Returns whether the client's member would still send to it after `delay`, if the lease were not
     /// renewed in the meantime.
-    fn may_send_after(&self, client: &Client, delay: Duration) -> bool {
+    pub(super) fn may_send_after(&self, client: &Client, delay: Duration) -> bool {
         self.servers[&client.server].member.shared().may_send(&client.conn, self.now.mono + delay)
     }
 

@@ -8,6 +8,7 @@ mod lease;
 mod moves;
 mod net;
 mod observers;
+mod outages;
 mod reconfig;
 mod sites;
 mod wrong_leader;
@@ -50,6 +51,17 @@ impl Cluster {
 
     /// Resumes `session`, or opens a new session if it is `SessionId::NONE`.
     fn open(&mut self, server: i64, session: SessionId, timeout: i32) -> Client {
+        self.try_open(server, session, timeout, false).expect("an answer to connect").0
+    }
+
+    /// Like [`Cluster::open`], but returns `None` if the member does not respond.
+    fn try_open(
+        &mut self,
+        server: i64,
+        session: SessionId,
+        timeout: i32,
+        accepts_read_only: bool,
+    ) -> Option<(Client, ConnectResponse)> {
         let peer = "127.0.0.1:4000".parse().unwrap();
         let conn = Conn::new(ConnId(self.now.mono.0), peer, false, self.now, Arc::new(NoWake));
         let request = ConnectRequest {
@@ -58,19 +70,19 @@ impl Cluster {
             timeout,
             session_id: session.0,
             password: crate::session::password(session).to_vec(),
-            read_only: Some(false),
+            read_only: Some(accepts_read_only),
         };
         let mut frame = Vec::new();
         request.encode(&mut frame);
         self.feed(server, &conn, &frame[4..]);
-        let answer = frames(&conn).pop().expect("an answer to connect");
-        assert_ne!(ConnectResponse::decode(&answer).unwrap().session_id, 0);
+        let response = ConnectResponse::decode(&frames(&conn).pop()?).unwrap();
+        assert_ne!(response.session_id, 0);
         if session != SessionId::NONE {
             // A learner lifts the barrier in the step after the one that applies the move.
             self.advance(1);
         }
         self.now.mono = self.now.mono + std::time::Duration::from_millis(1);
-        Client { server, conn, xid: 0 }
+        Some((Client { server, conn, xid: 0 }, response))
     }
 
     /// Sends one request, and returns the error code of its reply, or `None` if there is no reply yet.

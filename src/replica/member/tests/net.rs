@@ -10,7 +10,7 @@ use crate::disk::mem::MemDisk;
 use crate::driver::{
     MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
 };
-use crate::peer::{Notification, Packet, PacketKind};
+use crate::peer::{Notification, Packet, PacketKind, Ping};
 use crate::replica::member::TransferError;
 use crate::replica::member::{LinkItem, MemberInput, MemberOutput};
 use crate::replica::{DiskDone, DiskOp, NoopObserver, ReplicaConfig};
@@ -70,6 +70,10 @@ pub(crate) struct Cluster {
     /// The warnings of all members, each with the id of the member that logged it.
     pub warnings: Vec<(i64, LastCopyWarning)>,
     cut_off: Vec<i64>,
+    /// The members that exchange no messages with any other, although their links stay open.
+    silenced: Vec<i64>,
+    /// The members that use none of Oxkeeper's extensions of the protocol.
+    zookeepers: Vec<i64>,
     /// The member whose quorum packets stay in transit.
     delayed: Option<i64>,
     next_accepted: u64,
@@ -83,6 +87,15 @@ impl Cluster {
 
     /// Starts an ensemble of voters and observers. The observers get the ids after those of the voters.
     pub(crate) fn with_observers(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
+        Cluster::mixed(voters, observers, &[], adjust)
+    }
+
+    pub(crate) fn mixed(
+        voters: i64,
+        observers: i64,
+        zookeepers: &[i64],
+        adjust: fn(&mut MemberConfig),
+    ) -> Cluster {
         let role = |i| if i > voters { "observer" } else { "participant" };
         let all = 1..=voters + observers;
         let lines: Vec<String> =
@@ -101,6 +114,8 @@ impl Cluster {
             reports: Vec::new(),
             warnings: Vec::new(),
             cut_off: Vec::new(),
+            silenced: Vec::new(),
+            zookeepers: zookeepers.to_vec(),
             delayed: None,
             next_accepted: 0,
             adjust,
@@ -126,6 +141,10 @@ impl Cluster {
         let mut config = MemberConfig::new(ServerId(id), ensemble, replica, id as u64);
         config.last_seen = last_seen;
         (self.adjust)(&mut config);
+        if self.zookeepers.contains(&id) {
+            config.peer_silence = None;
+            config.ping_interval = config.tick / 2;
+        }
         let found = start_member(&disk, &dirs(), &rules(), tree, config.window).unwrap();
         let policy = SnapshotPolicy::new(&Default::default(), 1);
         let member_rules =
@@ -178,8 +197,16 @@ impl Cluster {
     pub(crate) fn cut_off(&mut self, ids: &[i64]) {
         self.cut_off = ids.to_vec();
         let ends = self.servers.iter().flat_map(|(id, s)| s.ends.values().map(|end| (*id, end.other)));
-        let cut: Vec<_> = ends.filter(|(id, other)| !self.reaches(*id, other.0)).collect();
+        let cut: Vec<_> = ends.filter(|(id, other)| ids.contains(id) != ids.contains(&other.0)).collect();
         cut.into_iter().for_each(|(_, other)| self.break_end(other));
+    }
+
+    /// Isolates each of the given members without closing its links, and delivers what the others have waited for.
+    pub(crate) fn silence(&mut self, ids: &[i64]) {
+        self.silenced = ids.to_vec();
+        let ends: Vec<_> = self.servers.values().flat_map(|s| s.ends.values().map(|end| end.other)).collect();
+        ends.into_iter().for_each(|(id, link)| self.receive(id, link));
+        self.settle();
     }
 
     /// Keeps the quorum packets that a member sends in transit, and delivers those that were kept so far.
@@ -200,7 +227,11 @@ impl Cluster {
     }
 
     fn reaches(&self, from: i64, to: i64) -> bool {
-        self.cut_off.contains(&from) == self.cut_off.contains(&to)
+        self.cut_off.contains(&from) == self.cut_off.contains(&to) && !self.is_silent(from, to)
+    }
+
+    fn is_silent(&self, from: i64, to: i64) -> bool {
+        self.silenced.contains(&from) || self.silenced.contains(&to)
     }
 
     fn break_end(&mut self, (id, link): (i64, LinkId)) {
@@ -264,7 +295,9 @@ impl Cluster {
             | MemberOutput::Heartbeat { to, .. }
             | MemberOutput::Probe { to, .. }
                 if !self.reaches(id, to.0) => {}
-            MemberOutput::Notify { to, note } => {
+            MemberOutput::Probe { to, .. } if self.zookeepers.contains(&to.0) => {}
+            MemberOutput::Notify { to, mut note } => {
+                note.history.take_if(|_| self.zookeepers.contains(&id));
                 let mut bytes = Vec::new();
                 note.encode(&mut bytes);
                 match Notification::decode(&bytes).unwrap() {
@@ -286,7 +319,7 @@ impl Cluster {
             MemberOutput::Send { link, item } => self.send(id, link, item),
             MemberOutput::Hangup { link, .. } => {
                 let end = self.servers.get_mut(&id).and_then(|s| s.ends.remove(&link));
-                if let Some(end) = end {
+                if let Some(end) = end.filter(|end| !self.is_silent(id, end.other.0)) {
                     self.break_end(end.other);
                 }
             }
@@ -372,6 +405,9 @@ impl Cluster {
 
     fn receive(&mut self, id: i64, link: LinkId) {
         let now = self.now;
+        let sender = self.servers.get(&id).and_then(|s| s.ends.get(&link)).map(|end| end.other.0);
+        let Some(sender) = sender.filter(|sender| !self.is_silent(*sender, id)) else { return };
+        let has_plain_pings = self.zookeepers.contains(&id) || self.zookeepers.contains(&sender);
         while let Some(s) = self.servers.get_mut(&id)
             && let Some(end) = s.ends.get_mut(&link)
         {
@@ -384,7 +420,10 @@ impl Cluster {
                 s.member.handle(MemberInput::SnapshotReceived { link, zxid }, now);
                 continue;
             }
-            let Some(packet) = Packet::decode(&mut end.bytes, 1 << 20).unwrap() else { return };
+            let Some(mut packet) = Packet::decode(&mut end.bytes, 1 << 20).unwrap() else { return };
+            if has_plain_pings && packet.kind == PacketKind::Ping && Ping::from_packet(&packet).is_some() {
+                packet.data = None;
+            }
             if packet.kind == PacketKind::Snap {
                 let disk = &self.disks[&id];
                 let dir = dirs().snap();

@@ -231,3 +231,29 @@ fn a_proposed_configuration_is_completed_by_the_next_leader() {
     assert!(cluster.assert_configuration(&[1, 2, 3, 4]) > 1 << 32);
     cluster.assert_converged();
 }
+
+#[test]
+fn a_leader_that_fails_while_an_observer_becomes_a_voter_is_replaced_promptly() {
+    mutant::assert_detects(&["promoted-observer-uncounted", "promoted-observer-unwilling"], || {
+        let failures: [fn(&mut Cluster); 2] = [|cluster| cluster.kill(3), |cluster| cluster.silence(&[3])];
+        for fail in failures {
+            let mut cluster = Cluster::with_observers(3, 1, |config| {
+                config.replica.reconfig_enabled = true;
+                config.replica.providers.skip_acl = true;
+                config.peer_silence = Some(Duration::from_secs(1));
+                config.init_limit = 40;
+                config.sync_limit = 60;
+            });
+            assert_eq!(cluster.elect(), 3);
+            let mut client = cluster.connect(3);
+            cluster.delay_packets_of(Some(1));
+            assert_eq!(reconfig(&mut cluster, &mut client, FOUR, ""), None);
+            fail(&mut cluster);
+            cluster.delay_packets_of(None);
+            cluster.advance(5000);
+            let mut client = cluster.connect(4);
+            assert_eq!(cluster.create(&mut client, "/a"), Some(0));
+            assert!(cluster.servers[&4].member.membership().active().is_voter(ServerId(4)));
+        }
+    });
+}

@@ -88,16 +88,14 @@ fn an_answer_is_vouched_for_once_a_later_round_is_confirmed() {
 }
 
 #[test]
-fn a_zookeeper_follower_counts_as_heard_while_it_is_connected() {
-    for is_native in [true, false] {
-        let mut rig = Rig::with(Quorums::from(quorum(&[1, 2, 3], &[], 0)), |_| {});
-        rig.establish(&[(A, 2)]);
-        rig.pong(A, 1, is_native);
-        let answered = rig.now;
-        rig.wait(2000);
-        assert_eq!(
-            rig.leader.quorum_heard(|_| None, rig.now),
-            Some(if is_native { answered } else { rig.now })
-        );
-    }
+fn a_zookeeper_follower_counts_as_heard_until_it_has_answered_a_ping() {
+    let heard = |rig: &Rig| rig.leader.quorum_heard(&rig.leader.followers_heard(|_| None, rig.now), rig.now);
+    let mut rig = Rig::with(Quorums::from(quorum(&[1, 2, 3], &[], 0)), |_| {});
+    rig.establish(&[(A, 2)]);
+    rig.wait(2000);
+    assert_eq!(heard(&rig), Some(rig.now));
+    rig.pong(A, 1, false);
+    let answered = rig.now;
+    rig.wait(2000);
+    assert_eq!(heard(&rig), Some(answered));
 }

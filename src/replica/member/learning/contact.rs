@@ -1,0 +1,144 @@
+//! Judges a learner's contact with its master, for the lease and for the pre-vote.
+//!
+//! An Oxkeeper leader pings often and confirms that it has a quorum, and its followers replace it if it is silent.
+//! A ZooKeeper leader confirms nothing, and is replaced only after `syncLimit`. If its learners stopped serving
+//! whenever it is silent, its failure would stop all reads for that long. Such a learner therefore asks the other
+//! voters, and keeps serving, as ZooKeeper does, unless a quorum may be carrying on without it.
+
+use super::{Learning, LearningStage};
+use crate::peer::Trust;
+use crate::replica::Contact;
+use crate::replica::member::context::MemberContext;
+use crate::replica::member::role_end::RoleEnd;
+use crate::types::{Instant, Now, ServerId, mutant};
+use crate::zab::pre_vote::{Fallback, Viewpoint};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// What a learner of a ZooKeeper server knows about the rest of the ensemble.
+#[derive(Debug, Default)]
+pub(super) struct EnsembleEvidence {
+    /// The voters that were already disconnected before the master fell silent, or have left it since.
+    absent: BTreeSet<ServerId>,
+    /// When the voters' answers last left no room for a quorum that serves without this member.
+    no_quorum_at: Instant,
+}
+
+impl Learning {
+    /// Returns whether the synchronized learner's leader or relay sends only ZooKeeper's plain pings.
+    pub(crate) fn follows_zookeeper(&self, cx: &MemberContext) -> bool {
+        // The first ping of an Oxkeeper leader may still be in flight.
+        self.stage != LearningStage::Synchronizing
+            && !self.learner.has_native_leader()
+            && !(cx.voters.is_native(self.leader()) && cx.voters.is_native(self.master()))
+    }
+
+    /// Returns `None` if the master's silence is not watched.
+    pub(crate) fn silence_limit(&self, cx: &MemberContext) -> Option<Duration> {
+        match self.stage {
+            LearningStage::Synchronizing => {
+                cx.config.silence_limit().filter(|_| cx.voters.is_native(self.master()))
+            }
+            LearningStage::CatchingUp | LearningStage::Serving => {
+                self.learner.silence_limit().or_else(|| cx.config.silence_limit())
+            }
+        }
+    }
+
+    /// Returns the time from which the master's silence is measured.
+    pub(crate) fn master_heard(&self, cx: &MemberContext, now: Now) -> Instant {
+        let on_link = self.learner.last_sign_of_life();
+        if self.installing().is_some() || self.uplink.is_waiting_to_begin() {
+            now.mono
+        } else if self.stage == LearningStage::Synchronizing && self.uplink.has_reached_master() {
+            // The link is legitimately quiet while either end waits for a disk or the KDC, or the leader for a
+            // quorum. The master's answers on the election connection show that it is still at work.
+            cx.pre_vote.last_support(self.master(), self.leader()).map_or(on_link, |at| at.max(on_link))
+        } else if self.stage != LearningStage::Synchronizing && !self.learner.has_native_leader() {
+            // ZooKeeper's next ping is due half a tick after the last one.
+            now.mono.min(on_link + cx.config.tick / 2)
+        } else {
+            on_link
+        }
+    }
+
+    /// Returns the most that this learner may conclude from silence. A ZooKeeper leader may just be collecting
+    /// garbage, and replacing it would disconnect every client.
+    pub(crate) fn trust_after_silence(&self, cx: &MemberContext) -> Trust {
+        if self.follows_zookeeper(cx) { Trust::Waiting } else { Trust::GivenUp }
+    }
+
+    pub(crate) fn fallback(&self, cx: &MemberContext) -> Fallback {
+        if self.uplink.is_relayed() && !self.follows_zookeeper(cx) {
+            Fallback::OtherRelay(self.master())
+        } else if self.uplink.has_reached_master() {
+            Fallback::KeepLink
+        } else {
+            Fallback::Redial
+        }
+    }
+
+    /// Takes note of what the leader's pings and the voters' answers show about the other members.
+    pub(crate) fn review_ensemble(&mut self, cx: &mut MemberContext, view: &Viewpoint) {
+        for learner in self.learner.zookeeper_learners().unwrap_or_default() {
+            cx.stranded.rejoined(*learner, view.now);
+        }
+        if !self.follows_zookeeper(cx) || mutant::on("zookeeper-leader-stops-reads") {
+            return;
+        }
+        if !cx.pre_vote.is_inquiring() {
+            let mut absent = view.quorums.voters();
+            absent.retain(|voter| *voter != self.leader() && !cx.voters.is_connected(*voter));
+            self.evidence.absent = absent;
+            return;
+        }
+        self.evidence
+            .absent
+            .extend(view.quorums.voters().into_iter().filter(|voter| cx.pre_vote.has_voted(*voter)));
+        if !cx.pre_vote.may_others_serve(&self.evidence.absent, view) {
+            self.evidence.no_quorum_at = view.now;
+        }
+    }
+
+    /// Returns the last known contact with the leader, which limits how long this member may keep sending to
+    /// its clients.
+    pub(super) fn contact(&self, cx: &MemberContext) -> Contact {
+        if self.learner.has_native_leader() {
+            return self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at);
+        }
+        let config = &cx.config;
+        let usual_age = match config.silence_limit() {
+            _ if !self.follows_zookeeper(cx) => config.tick,
+            // The other voters need the limit to notice a missing ping, and some more time to report that.
+            Some(limit) => config.tick.max(config.tick / 2 + limit * 3 / 2),
+            None => config.tick * config.sync_limit,
+        };
+        Contact::heard_at(self.last_packet.max(self.evidence.no_quorum_at), usual_age)
+    }
+
+    /// Called when the role ends. Records the learners that may not have noticed the loss of the leader.
+    pub(crate) fn record_stranded_learners(&self, cause: &RoleEnd, cx: &mut MemberContext, now: Now) {
+        // A leader that crashes or steps down while it is in contact closes the links of all its learners.
+        let was_silent = matches!(cause, RoleEnd::MasterSilent { .. })
+            || cause.is_sync_timeout()
+            || cx.node.contact().is_overdue(now.mono);
+        if !was_silent || !self.is_serving() || self.is_observer {
+            return;
+        }
+        let learners = match self.learner.zookeeper_learners() {
+            Some(listed) => listed.to_vec(),
+            None => possible_zookeeper_learners(self.leader(), cx),
+        };
+        cx.stranded.record(learners, self.last_packet);
+    }
+}
+
+/// Returns the members that may be ZooKeeper learners of a leader that does not list them.
+fn possible_zookeeper_learners(leader: ServerId, cx: &MemberContext) -> Vec<ServerId> {
+    // Only Oxkeeper supports a second site.
+    if cx.second_site.get().is_some() {
+        return Vec::new();
+    }
+    let observers = cx.membership.active().ensemble().observers().map(|id| ServerId(id.cast_signed()));
+    cx.voters.connected_non_native().into_iter().filter(|voter| *voter != leader).chain(observers).collect()
+}

@@ -1,0 +1,82 @@
+//! Decides when a member that has a role is *cut off*, and when it is in contact again.
+//!
+//! A member keeps a silent role for as long as that may help, but its clients cannot wait indefinitely. It is cut
+//! off once its lease has not been renewed for the silence limit. It then accepts no global sessions, and lets each
+//! existing client go while the client can still save its session elsewhere. No other file changes the node's
+//! [`Connectivity`].
+
+use super::Member;
+use crate::replica::Connectivity;
+use crate::replica::member::electing::{may_serve_reads, read_only_delay};
+use crate::types::{Instant, mutant};
+use crate::zab::SilenceTimer;
+use crate::zab::pre_vote::Viewpoint;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Measures for how long the member's last confirmed contact has not advanced.
+#[derive(Debug)]
+pub(super) struct LeaseWatch {
+    confirmed: Instant,
+    timer: SilenceTimer,
+    /// A copy of the node's value, which can be read for each input without a lock.
+    connectivity: Connectivity,
+}
+
+impl LeaseWatch {
+    pub(super) fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
+        LeaseWatch { confirmed, timer: SilenceTimer::new(now), connectivity: Connectivity::Normal }
+    }
+
+    /// Returns when [`Member::watch_lease`] must be called next.
+    pub(super) fn due(&self, limit: Duration) -> Instant {
+        self.timer.due(limit)
+    }
+}
+
+impl Member {
+    /// Returns whether the member still has its role, but no confirmed contact with a leader and a quorum.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.lease_watch.connectivity != Connectivity::Normal
+    }
+
+    pub(super) fn watch_lease(&mut self, limit: Option<Duration>, view: &Viewpoint) {
+        let is_stuck =
+            self.cx.node.confirmed() == self.lease_watch.confirmed && self.serving_under().is_some();
+        let Some(limit) = limit.filter(|_| is_stuck) else { return self.restart_lease_watch(view.now) };
+        // Closing visits every connection, so it is done only once per interval.
+        if view.now < self.lease_watch.due(limit) {
+            return;
+        }
+        self.lease_watch.timer.check(limit, view.now);
+        // The pings of a ZooKeeper leader can be further apart than the limit.
+        if !self.lease_watch.timer.has_lasted(1) || !self.cx.node.contact().is_overdue(view.now) {
+            return;
+        }
+        let cx = &mut self.cx;
+        let is_read_only = cx.config.replica.read_only_mode
+            && view.now >= cx.node.confirmed() + read_only_delay(&cx.config)
+            && may_serve_reads(cx)
+            && !mutant::on("read-only-awaits-election");
+        self.lease_watch.connectivity =
+            if is_read_only { Connectivity::CutOffReadOnly } else { Connectivity::CutOff };
+        cx.node.set_connectivity(self.lease_watch.connectivity, view.now);
+        if cx.pre_vote.may_others_serve(&BTreeSet::new(), view) && !mutant::on("cut-off-clients-kept") {
+            cx.node.release_waiting_clients(view.now);
+        }
+    }
+
+    /// Resumes service without waiting for a timer, if the member was cut off and its lease has been renewed.
+    #[inline]
+    pub(super) fn notice_renewal(&mut self, now: Instant) {
+        if self.is_cut_off() && self.cx.node.confirmed() != self.lease_watch.confirmed {
+            self.restart_lease_watch(now);
+        }
+    }
+
+    /// Called when the lease has been renewed, and when a role ends.
+    pub(super) fn restart_lease_watch(&mut self, now: Instant) {
+        self.cx.node.set_connectivity(Connectivity::Normal, now);
+        self.lease_watch = LeaseWatch::new(self.cx.node.confirmed(), now);
+    }
+}
