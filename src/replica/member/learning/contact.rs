@@ -12,17 +12,7 @@ use crate::replica::member::context::MemberContext;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Instant, Now, ServerId, mutant};
 use crate::zab::pre_vote::{Fallback, Viewpoint};
-use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// What a learner of a ZooKeeper server knows about the rest of the ensemble.
-#[derive(Debug, Default)]
-pub(super) struct EnsembleEvidence {
-    /// The voters that were already disconnected before the master fell silent, or have left it since.
-    absent: BTreeSet<ServerId>,
-    /// When the voters' answers last left no room for a quorum that serves without this member.
-    no_quorum_at: Instant,
-}
 
 impl Learning {
     /// Returns whether the synchronized learner's leader or relay sends only ZooKeeper's plain pings.

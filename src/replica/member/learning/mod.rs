@@ -40,9 +40,9 @@ use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
 use crate::zab::{CommitWindow, Proposal, Vote};
-use contact::EnsembleEvidence;
 use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use uplink::{Uplink, UplinkAction};
 
@@ -55,6 +55,15 @@ enum LearningStage {
     /// clients connected through the election.
     CatchingUp,
     Serving,
+}
+
+/// What a learner of a ZooKeeper server knows about the rest of the ensemble.
+#[derive(Debug, Default)]
+struct EnsembleEvidence {
+    /// The voters that were already disconnected before the master fell silent, or have left it since.
+    absent: BTreeSet<ServerId>,
+    /// When the voters' answers last left no room for a quorum that serves without this member.
+    no_quorum_at: Instant,
 }
 
 /// One attempt to follow a leader, from the first connection attempt to the end of the role.

@@ -5,34 +5,13 @@
 //! existing client go while the client can still save its session elsewhere. No other file changes the node's
 //! [`Connectivity`].
 
-use super::Member;
+use super::{LeaseWatch, Member};
 use crate::replica::Connectivity;
 use crate::replica::member::electing::{may_serve_reads, read_only_delay};
 use crate::types::{Instant, mutant};
-use crate::zab::SilenceTimer;
 use crate::zab::pre_vote::Viewpoint;
 use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// Measures for how long the member's last confirmed contact has not advanced.
-#[derive(Debug)]
-pub(super) struct LeaseWatch {
-    confirmed: Instant,
-    timer: SilenceTimer,
-    /// A copy of the node's value, which can be read for each input without a lock.
-    connectivity: Connectivity,
-}
-
-impl LeaseWatch {
-    pub(super) fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
-        LeaseWatch { confirmed, timer: SilenceTimer::new(now), connectivity: Connectivity::Normal }
-    }
-
-    /// Returns when [`Member::watch_lease`] must be called next.
-    pub(super) fn due(&self, limit: Duration) -> Instant {
-        self.timer.due(limit)
-    }
-}
 
 impl Member {
     /// Returns whether the member still has its role, but no confirmed contact with a leader and a quorum.
@@ -45,7 +24,7 @@ impl Member {
             self.cx.node.confirmed() == self.lease_watch.confirmed && self.serving_under().is_some();
         let Some(limit) = limit.filter(|_| is_stuck) else { return self.restart_lease_watch(view.now) };
         // Closing visits every connection, so it is done only once per interval.
-        if view.now < self.lease_watch.due(limit) {
+        if view.now < self.lease_watch.timer.due(limit) {
             return;
         }
         self.lease_watch.timer.check(limit, view.now);

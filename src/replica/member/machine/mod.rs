@@ -30,15 +30,14 @@ use super::status::MemberStatus;
 use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
 use crate::peer::Packet;
-use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
+use crate::replica::{Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
 use crate::zab::pre_vote::PreVote;
 use crate::zab::sites::{SiteStatus, Sites};
-use crate::zab::{CommitWindow, Election, Membership};
-use cut_off::LeaseWatch;
+use crate::zab::{CommitWindow, Election, Membership, SilenceTimer};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -46,6 +45,21 @@ enum MemberPhase {
     Electing(Box<Electing>),
     Leading(Box<Leading>),
     Learning(Box<Learning>),
+}
+
+/// Measures for how long the member's last confirmed contact has not advanced.
+#[derive(Debug)]
+struct LeaseWatch {
+    confirmed: Instant,
+    timer: SilenceTimer,
+    /// A copy of the node's value, which can be read for each input without a lock.
+    connectivity: Connectivity,
+}
+
+impl LeaseWatch {
+    fn new(confirmed: Instant, now: Instant) -> LeaseWatch {
+        LeaseWatch { confirmed, timer: SilenceTimer::new(now), connectivity: Connectivity::Normal }
+    }
 }
 
 /// The condition of the storage, as the disk last reported it.

@@ -21,7 +21,7 @@ impl Member {
 
     /// Returns when [`Member::watch_peers`] must be called next.
     pub(super) fn watch_due(&self) -> Option<Instant> {
-        self.silence_limit().map(|limit| self.cx.pre_vote.due(limit).min(self.lease_watch.due(limit)))
+        self.silence_limit().map(|limit| self.cx.pre_vote.due(limit).min(self.lease_watch.timer.due(limit)))
     }
 
     pub(super) fn handle_probe(&mut self, from: ServerId, probe: &Probe, now: Now) {
