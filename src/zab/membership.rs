@@ -135,7 +135,11 @@ impl Membership {
         // No successor was named. This member stays with its leader if the leader is still a voter at the
         // same addresses and this member's role is unchanged. Otherwise this member starts an election.
         let Some(designated) = designated else {
-            let moved = led_by.is_none_or(|leader| !same_quorum_addresses(&before, &quorum, leader));
+            // A leader that has its vote only from the new configuration was elected under that configuration.
+            let is_new_voter = |leader| quorum.is_voter(leader) && !before.is_voter(leader);
+            let moved = !led_by.is_some_and(|leader| {
+                is_new_voter(leader) || same_quorum_addresses(&before, &quorum, leader)
+            });
             return ActivationEffect { changed: true, leave: part_changes || moved, next: None };
         };
         let leader_changes = led_by != Some(designated);

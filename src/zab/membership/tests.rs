@@ -54,6 +54,13 @@ fn an_older_proposal_from_the_leader_replaces_a_newer_one() {
 }
 
 #[test]
+fn a_follower_stays_with_a_leader_that_the_configuration_makes_a_voter() {
+    let mut m = member(1, "1 2 3 4o");
+    assert!(!activate(&mut m, &ensemble("1 2 3 4", V5), 4, None).leave);
+    assert!(activate(&mut m, &ensemble("1 2 3 4o", V9), 4, None).leave);
+}
+
+#[test]
 fn without_reconfig_nothing_changes() {
     let mut m = Membership::new(ServerId(1), &ensemble("1 2 3", 0), None, false, false);
     let new = ensemble("1 2", V5);
