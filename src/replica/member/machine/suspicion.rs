@@ -95,19 +95,19 @@ impl Member {
         for to in view.quorums.voters() {
             // A voter that a reconfiguration has added may not have voted yet. ZooKeeper ignores the question.
             let may_answer = cx.voters.is_native(to) || (has_role && !cx.voters.has_report(to));
-            if to == cx.config.me {
-                continue;
-            } else if may_answer {
-                if let Some(probe) = cx.pre_vote.poll_question(to, &view) {
-                    cx.outbox.push(MemberOutput::Probe { to, probe });
-                }
-            } else if zookeeper_leader.is_some_and(|leader| leader != to)
-                // ZooKeeper repeats its vote only when it receives nothing, so it must be left alone in an election.
-                && !cx.pre_vote.has_voted(to)
-                && cx.pre_vote.poll_question(to, &view).is_some()
+            // ZooKeeper repeats its own vote only when it receives none, so it must be left alone in an election.
+            let needs_vote = !may_answer
+                && zookeeper_leader.is_some_and(|leader| leader != to)
+                && !cx.pre_vote.has_voted(to);
+            if to != cx.config.me
+                && (may_answer || needs_vote)
+                && let Some(probe) = cx.pre_vote.poll_question(to, &view)
             {
-                let note = cx.election.outdated_vote(&cx.promises);
-                cx.notify(to, note);
+                // Even a question that is ignored has its use: it renews a connection on which nothing comes back.
+                cx.outbox.push(MemberOutput::Probe { to, probe });
+                if needs_vote {
+                    cx.notify(to, cx.election.outdated_vote(&cx.promises));
+                }
             }
         }
     }
