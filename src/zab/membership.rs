@@ -132,15 +132,18 @@ impl Membership {
         if same_members(&before, &quorum) && !part_changes {
             return ActivationEffect { changed: true, ..ActivationEffect::default() };
         }
-        // No successor was named. This member stays with its leader if the leader is still a voter at the
-        // same addresses and this member's role is unchanged. Otherwise this member starts an election.
-        let Some(designated) = designated else {
-            // A leader that has its vote only from the new configuration was elected under that configuration.
-            let is_new_voter = |leader| quorum.is_voter(leader) && !before.is_voter(leader);
-            let moved = !led_by.is_some_and(|leader| {
-                is_new_voter(leader) || same_quorum_addresses(&before, &quorum, leader)
-            });
-            return ActivationEffect { changed: true, leave: part_changes || moved, next: None };
+        // If no successor was named, this member stays with a leader that is still a voter at the same addresses, or
+        // that was elected with the vote that this configuration gives it. It does so even if its own role changes:
+        // a leader that needs this member for its quorum could not be found again by an election.
+        let is_new_voter = |leader| quorum.is_voter(leader) && !before.is_voter(leader);
+        let remaining =
+            led_by.filter(|leader| is_new_voter(*leader) || same_quorum_addresses(&before, &quorum, *leader));
+        let designated = match (designated, remaining) {
+            (None, None) => return ActivationEffect { changed: true, leave: true, next: None },
+            (None, Some(leader)) if leader == self.me => {
+                return ActivationEffect { changed: true, ..ActivationEffect::default() };
+            }
+            (Some(leader), _) | (None, Some(leader)) => leader,
         };
         let leader_changes = led_by != Some(designated);
         let leave = part_changes || leader_changes;

@@ -61,6 +61,12 @@ fn a_follower_stays_with_a_leader_that_the_configuration_makes_a_voter() {
 }
 
 #[test]
+fn an_observer_that_learns_of_its_vote_from_a_new_leader_follows_that_leader() {
+    let mut m = member(4, "1 2 3 4o");
+    assert_eq!(activate(&mut m, &ensemble("1 2 3 4", V5), 2, None).next, next(PeerState::Following, 2, V5));
+}
+
+#[test]
 fn without_reconfig_nothing_changes() {
     let mut m = Membership::new(ServerId(1), &ensemble("1 2 3", 0), None, false, false);
     let new = ensemble("1 2", V5);
