@@ -5,49 +5,83 @@ import java.io.IOException;
 import java.io.PrintStream;
 import java.net.InetSocketAddress;
 import java.time.Instant;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Random;
+import java.util.Scanner;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.zookeeper.admin.ZooKeeperAdmin;
 import org.apache.zookeeper.client.ConnectStringParser;
 import org.apache.zookeeper.client.StaticHostProvider;
 import org.apache.zookeeper.client.ZKClientConfig;
 
 /**
- * Runs sessions that read or write at a steady rate, and records what they notice.
+ * Runs sessions that each hold a lock and read or write at a steady rate, and records what they notice.
  *
- * <p>Usage: Sessions EVENT_FILE CONNECT_STRING SESSION... A session is described as
- * "writer|reader-FIRST_SERVER_INDEX-TIMEOUT_SECONDS". An event is a line "TIME SESSION KIND DETAIL".
+ * <p>Usage: Sessions EVENT_FILE CONNECT_STRING INTERVAL_MS SESSION... A session is described as
+ * "ROLE-FIRST_SERVER_INDEX-TIMEOUT_MS". An event is a line "TIME SESSION KIND DETAIL". Each line of the
+ * standard input is either "die", or a "server.N" line to send to the first server as a reconfiguration.
  */
 public final class Sessions {
-    private static final long INTERVAL_MS = 500;
-    private static final long LIFETIME_MS = 300_000;
-    private static final String NAME_PROPERTY = "session.name";
-    private static PrintStream events;
+    private enum Role {
+        /** Writes, and takes the locks that other sessions have lost. */
+        WRITER,
+        READER,
+        /** Reads from a single server, also in read-only mode. */
+        PINNED,
+        /** Reads until the command "die", and then disappears without closing its session. */
+        VICTIM,
+    }
 
-    private final String servers;
+    private static final String NAME_PROPERTY = "session.name";
+    /** The locks that no writer has taken yet. Each is named after the id of its holder's session. */
+    private static final Set<String> LOCKS = ConcurrentHashMap.newKeySet();
+    private static final CountDownLatch DEATH = new CountDownLatch(1);
+    private static PrintStream events;
+    private static String servers;
+    private static long intervalMs;
+
     private final String name;
-    private final boolean isWriter;
+    private final Role role;
     private final int firstServer;
     private final int timeoutMs;
+    private final long phaseMs;
+    private final AtomicBoolean mustCheckLocks = new AtomicBoolean();
 
-    private Sessions(String servers, String name) {
+    private Sessions(String name, long phaseMs) {
         String[] parts = name.split("-");
-        this.servers = servers;
         this.name = name;
-        isWriter = parts[0].equals("writer");
+        this.phaseMs = phaseMs;
+        role = Role.valueOf(parts[0]);
         firstServer = Integer.parseInt(parts[1]);
-        timeoutMs = 1000 * Integer.parseInt(parts[2]);
+        timeoutMs = Integer.parseInt(parts[2]);
     }
 
     public static void main(String[] args) throws Exception {
         events = new PrintStream(args[0]);
-        int count = args.length - 2;
+        servers = args[1];
+        intervalMs = Long.parseLong(args[2]);
+        ZooKeeperAdmin admin = new ZooKeeperAdmin(servers.split(",")[0], 120_000, event -> {});
+        int count = args.length - 3;
         for (int index = 0; index < count; index++) {
-            Sessions session = new Sessions(args[1], args[index + 2]);
             // Evenly spread requests measure an outage far more precisely than one interval.
-            long phaseMs = INTERVAL_MS * index / count;
-            new Thread(() -> session.run(phaseMs), session.name).start();
+            Sessions session = new Sessions(args[index + 3], intervalMs * index / count);
+            new Thread(session::run, session.name).start();
         }
-        Thread.sleep(LIFETIME_MS);
+        AsyncCallback.DataCallback done = (code, path, context, data, stat) -> report("admin", "Reconfigured", code);
+        Scanner commands = new Scanner(System.in);
+        while (commands.hasNextLine()) {
+            String command = commands.nextLine();
+            if (command.equals("die")) {
+                DEATH.countDown();
+            } else {
+                admin.reconfigure(command, null, null, -1, done, null);
+            }
+        }
         System.exit(1);
     }
 
@@ -55,15 +89,14 @@ public final class Sessions {
         events.println(Instant.now() + " " + session + " " + kind + " " + detail);
     }
 
-    private void run(long phaseMs) {
+    private void run() {
         try {
-            while (true) {
-                ZooKeeper client = connect();
-                while (client.getState().isAlive()) {
-                    request(client);
-                    Thread.sleep(INTERVAL_MS - (System.currentTimeMillis() + phaseMs) % INTERVAL_MS);
-                }
-                client.close();
+            if (role == Role.VICTIM) {
+                runVictim();
+            } else if (role == Role.PINNED) {
+                runPinned();
+            } else {
+                runLive();
             }
         } catch (IOException | InterruptedException | RuntimeException e) {
             e.printStackTrace();
@@ -71,16 +104,103 @@ public final class Sessions {
         }
     }
 
+    private void runLive() throws IOException, InterruptedException {
+        while (true) {
+            ZooKeeper client = connect();
+            lock(client);
+            while (client.getState().isAlive()) {
+                request(client);
+                pause();
+            }
+            client.close();
+        }
+    }
+
+    private void runVictim() throws IOException, InterruptedException {
+        ZooKeeper client = connect();
+        lock(client);
+        while (!DEATH.await(intervalMs, TimeUnit.MILLISECONDS)) {
+            request(client);
+        }
+        report(name, "Died", client.getSessionId());
+        client.cnxn.disconnect();
+    }
+
+    /** Starts with a global session. A read-only server refuses those, so each failure leads to a new session. */
+    private void runPinned() throws IOException, InterruptedException {
+        for (boolean isFirst = true; ; isFirst = false) {
+            ZooKeeper client = new ZooKeeper(servers.split(",")[firstServer], timeoutMs, event -> {}, true);
+            try {
+                if (isFirst) {
+                    createEphemeral(client, name);
+                }
+                while (true) {
+                    report(name, "ReadPinned", client.exists("/", false).getMtime());
+                    pause();
+                }
+            } catch (KeeperException e) {
+                client.cnxn.disconnect();
+                pause();
+            }
+        }
+    }
+
+    private void pause() throws InterruptedException {
+        Thread.sleep(intervalMs - (System.currentTimeMillis() + phaseMs) % intervalMs);
+    }
+
     private void request(ZooKeeper client) throws InterruptedException {
         try {
-            if (isWriter) {
+            if (role == Role.WRITER) {
                 long epoch = client.setData("/", new byte[100], -1).getMzxid() >> 32;
                 report(name, "Wrote", epoch);
+                if (mustCheckLocks.getAndSet(false)) {
+                    takeFreeLocks(client);
+                }
             } else {
-                report(name, "Read", client.exists("/", false).getVersion());
+                report(name, "Read", client.exists("/", false).getMtime());
             }
         } catch (KeeperException e) {
             report(name, "Failed", e.code());
+        }
+    }
+
+    private void lock(ZooKeeper client) throws InterruptedException {
+        while (client.getState().isAlive()) {
+            try {
+                // The session has an id only once it is connected.
+                client.exists("/", false);
+                String lock = Long.toString(client.getSessionId());
+                createEphemeral(client, lock);
+                report(name, "Locked", lock);
+                LOCKS.add(lock);
+                return;
+            } catch (KeeperException e) {
+                pause();
+            }
+        }
+    }
+
+    /** Claims each lock that seems free. If the listing was stale, the claim fails. */
+    private void takeFreeLocks(ZooKeeper client) throws KeeperException, InterruptedException {
+        Set<String> free = new HashSet<>(LOCKS);
+        free.removeAll(client.getChildren("/", true));
+        for (String lock : free) {
+            // The znode is deleted in the same transaction, so that the claim can be repeated if its reply is lost.
+            Op create = Op.create("/" + lock, null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+            client.multi(List.of(create, Op.delete("/" + lock, -1)), (code, path, context, results) -> {
+                if (code == KeeperException.Code.OK.intValue() && LOCKS.remove(lock)) {
+                    report(name, "Took", lock);
+                }
+            }, null);
+        }
+    }
+
+    private static void createEphemeral(ZooKeeper client, String child) throws KeeperException, InterruptedException {
+        try {
+            client.create("/" + child, null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL);
+        } catch (KeeperException.NodeExistsException e) {
+            // The reply to an earlier attempt was lost.
         }
     }
 
@@ -88,7 +208,12 @@ public final class Sessions {
         ZKClientConfig config = new ZKClientConfig();
         config.setProperty(ZKClientConfig.ZOOKEEPER_CLIENT_CNXN_SOCKET, ReportingSocket.class.getName());
         config.setProperty(NAME_PROPERTY, name);
-        Watcher watcher = event -> report(name, event.getState().name(), "-");
+        Watcher watcher = event -> {
+            mustCheckLocks.set(true);
+            if (event.getType() == Watcher.Event.EventType.None && role != Role.VICTIM) {
+                report(name, event.getState().name(), "-");
+            }
+        };
         return new ZooKeeper(servers, timeoutMs, watcher, false, hostProvider(), config);
     }
 

@@ -1,31 +1,106 @@
-//! Builds the cases: each named scenario in each ensemble size, and seeded random pairs of scenarios.
+//! Selects cases: named scenarios in each ensemble size, random pairs of them, and cases drawn from seeds.
 
-use crate::fault::Fault;
-use crate::scenarios::{self, Scenario, Setup};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use crate::fault::{Fault, Members};
+use crate::release::{Release, Variant};
+use crate::scenarios::{self, Scenario};
+use crate::setup::Ticks;
 use crate::support::ensemble::size;
 use crate::support::rng::Rng;
+use crate::{Result, draw, manual};
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Origin {
+    Named,
+    Pair,
+    Drawn { faults: String },
+}
 
 #[derive(Clone, Debug)]
 pub struct Case {
     pub scenario: Scenario,
-    pub members: usize,
+    pub voters: usize,
+    pub origin: Origin,
 }
 
 impl Case {
     pub fn name(&self) -> String {
-        format!("{}.{}", self.scenario.name, self.members)
+        match self.origin {
+            Origin::Drawn { .. } => self.scenario.name.clone(),
+            _ => format!("{}.{}", self.scenario.name, self.voters),
+        }
     }
 
-    pub fn matches(&self, selector: &str) -> bool {
-        let group = if self.scenario.name.contains('+') { "pairs" } else { "named" };
-        [group, &self.scenario.name, &self.name()].contains(&selector)
+    pub fn size(&self) -> usize {
+        self.voters + self.scenario.setup.observers
+    }
+
+    pub fn indexes(&self, members: Members) -> Vec<usize> {
+        members.indexes(self.voters, self.size())
+    }
+
+    pub fn releases(&self, variant: Variant) -> Vec<Release> {
+        let release = |index: usize| self.scenario.mix.get(index).copied().unwrap_or(Release::Tested);
+        (0..self.size()).map(|index| variant.substitute(release(index))).collect()
+    }
+
+    pub fn faults(&self) -> impl Iterator<Item = Fault> {
+        self.scenario.steps.iter().map(|step| step.fault)
+    }
+
+    pub fn kills(&self, index: usize) -> bool {
+        self.faults().any(|fault| match fault {
+            Fault::Crash(members) | Fault::PowerLoss(members) => self.indexes(members).contains(&index),
+            _ => false,
+        })
+    }
+
+    fn matches(&self, selector: &str) -> bool {
+        match selector {
+            "named" => self.origin == Origin::Named,
+            "pairs" => self.origin == Origin::Pair,
+            "manual" => manual::ROWS.iter().any(|(name, _)| *name == self.name()),
+            _ => selector == self.scenario.name || selector == self.name(),
+        }
     }
 }
 
-pub fn all() -> Vec<Case> {
+/// Returns the cases for a value of `OXKEEPER_FAULTS`.
+pub fn select(selectors: &str) -> Result<Vec<Case>> {
+    let listed = named_and_pairs();
+    let mut cases = Vec::new();
+    for selector in selectors.split(',') {
+        let selected: Vec<Case> = match seeds(selector) {
+            Some(seeds) => seeds.map(draw::case).collect(),
+            None => listed.iter().filter(|case| case.matches(selector)).cloned().collect(),
+        };
+        if selected.is_empty() {
+            let names: Vec<String> = listed.iter().map(Case::name).collect();
+            return Err(format!("no case matches {selector}; use seed-N or {}", names.join(", ")).into());
+        }
+        cases.extend(selected);
+    }
+    let mut names = BTreeSet::new();
+    cases.retain(|case| names.insert(case.name()));
+    Ok(cases)
+}
+
+fn seeds(selector: &str) -> Option<RangeInclusive<u64>> {
+    if selector == "drawn" {
+        return Some(0..=99);
+    }
+    let range = selector.strip_prefix("seed-")?;
+    let (first, last) = range.split_once('-').unwrap_or((range, range));
+    Some(first.parse().ok()?..=last.parse().ok()?)
+}
+
+fn named_and_pairs() -> Vec<Case> {
     let mut cases = Vec::new();
     for scenario in scenarios::named() {
-        cases.extend(scenario.sizes.iter().map(|&members| Case { scenario: scenario.clone(), members }));
+        let case = |&voters| Case { scenario: scenario.clone(), voters, origin: Origin::Named };
+        cases.extend(scenario.sizes.iter().map(case));
     }
     let seed = size::count("OXKEEPER_FAULTS_SEED", 1, 1);
     cases.extend(pairs(seed as u64, size::count("OXKEEPER_FAULTS_PAIRS", 40, 40)));
@@ -35,8 +110,8 @@ pub fn all() -> Vec<Case> {
 /// Draws up to `count` different pairs.
 fn pairs(seed: u64, count: usize) -> Vec<Case> {
     let mut named = scenarios::named();
-    // Pairs use the default setup, in which this variant would be a duplicate.
-    named.retain(|scenario| scenario.setup != Setup::LongTicks);
+    // Pairs use the default setup, which does not suit the scenarios for long ticks.
+    named.retain(|scenario| scenario.setup.ticks == Ticks::DEFAULT);
     let mut rng = Rng::new(seed);
     let mut candidates = Vec::new();
     for (index, one) in named.iter().enumerate() {
@@ -65,12 +140,12 @@ fn combine(first: &Scenario, second: &Scenario, rng: &mut Rng) -> Case {
     steps.extend(second.steps.iter().map(|step| step.delayed(delay)));
     let sizes: Vec<usize> = first.sizes.iter().copied().filter(|size| second.sizes.contains(size)).collect();
     let name = format!("{}+{}", first.name, second.name);
-    Case { scenario: Scenario::new(&name, &steps), members: *rng.pick(&sizes) }
+    Case { scenario: Scenario::new(&name, &steps), voters: *rng.pick(&sizes), origin: Origin::Pair }
 }
 
 #[test]
 fn pairs_are_distinct_and_depend_only_on_the_seed() {
-    let names = |seed| pairs(seed, 40).iter().map(Case::name).collect::<std::collections::BTreeSet<_>>();
+    let names = |seed| pairs(seed, 40).iter().map(Case::name).collect::<BTreeSet<_>>();
     assert_eq!(names(1).len(), 40);
     assert_eq!(names(1), names(1));
     assert_ne!(names(1), names(2));

@@ -1,28 +1,30 @@
-//! An ensemble with Kerberos and TLS whose members run in network namespaces and find each other by name.
+//! An ensemble whose members run in network namespaces and find each other by name.
 
 use std::net::IpAddr;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
+use crate::Result;
 use crate::cases::Case;
-use crate::fault::Members;
+use crate::fault::{Fault, Members, RoleChange};
 use crate::name_server::NameServer;
-use crate::scenarios::Setup;
-use crate::store::Server;
+use crate::release::{Release, Variant};
+use crate::setup::Authentication;
+use crate::support::Spec;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::member::{Member, Mode};
 use crate::support::ensemble::network::{Namespace, Network};
 use crate::support::ensemble::{Security, Site};
 use crate::support::kdc::Realm;
-use crate::support::{Kind, Spec, ox};
-use crate::{Result, jvm};
 
-/// The lifetime of the members' tickets under [`Setup::AgedTickets`].
+/// The lifetime of the members' tickets under [`Authentication::AgedTickets`].
 const TICKET_LIFETIME: Duration = Duration::from_secs(60);
 
 pub struct Ensemble {
-    /// After [`Ensemble::order_by_role`], the leader and then the followers in order of id.
+    case: Case,
+    releases: Vec<Release>,
+    /// The leader, and then the followers and the observers in order of id.
     members: Vec<Member>,
     hosts: Vec<(IpAddr, String)>,
     site: Site,
@@ -32,71 +34,103 @@ pub struct Ensemble {
 
 impl Ensemble {
     /// Creates the network and its services, without starting the members.
-    pub fn new(case: &Case, server: Server) -> Result<Ensemble> {
-        let mut network = Network::new(case.members)?;
+    pub fn new(case: &Case, variant: Variant) -> Result<Ensemble> {
+        let network = Network::new(case.size())?;
+        let releases = case.releases(variant);
         let mut members = Vec::new();
         let mut hosts = Vec::new();
-        for (id, namespace) in (1..).zip(network.take()) {
+        // The voter with the highest id wins the first election.
+        let leader = case.voters as u64;
+        let ids = [leader].into_iter().chain((1..).filter(|id| *id != leader));
+        for (id, release) in ids.zip(&releases) {
+            println!("server {id} runs {release:?}");
+            let namespace = network.namespace(id).clone();
             let name = format!("zk{id}.zk.test");
             network.use_name_server(id, &name)?;
             hosts.push((namespace.address, name.clone()));
-            let mut member = Member::new(id, server.kind(), false, Some(namespace), false);
+            let mut member = Member::new(id, release.kind(), id > leader, Some(namespace), false);
             member.host = name;
             members.push(member);
         }
         let name_server = NameServer::start(network.address(), &hosts)?;
         let names: Vec<String> = members.iter().map(|member| member.host.clone()).collect();
-        let site = Site::with_kdc_at(network.address(), Security::FULL, &names)?;
+        let is_plain = case.scenario.setup.authentication == Authentication::None;
+        let security = if is_plain { Security::PLAIN } else { Security::FULL };
+        let site = Site::with_kdc_at(network.address(), security, &names)?;
         // Without the address in the certificate, ZooKeeper would need a reverse lookup for each handshake.
         for (address, name) in &hosts {
             site.issue_certificate_with(name, &[*address]);
         }
-        Ok(Ensemble { members, hosts, site, name_server, network })
+        Ok(Ensemble { case: case.clone(), releases, members, hosts, site, name_server, network })
     }
 
-    pub fn start(&mut self, setup: Setup) -> Result<()> {
-        const DEFAULT_TICKS: [&str; 2] = ["tickTime=2000", "syncLimit=5"];
-        match setup {
-            Setup::Default => self.launch(DEFAULT_TICKS)?,
-            Setup::LongTicks => self.launch(["tickTime=4000", "syncLimit=15"])?,
-            Setup::AgedTickets => {
+    pub fn start(&mut self) -> Result<()> {
+        let servers: Vec<String> = self.members.iter().map(Member::server_line).collect();
+        for member in &self.members {
+            member.write_config(&self.site, &servers, &self.config_lines())?;
+            if self.case.scenario.setup.authentication == Authentication::AgedTickets {
                 let seconds = TICKET_LIFETIME.as_secs();
-                for member in &self.members {
-                    self.realm().kadmin(&format!("modprinc -maxlife {seconds}s zkquorum/{}", member.host))?;
-                }
-                self.launch(DEFAULT_TICKS)?;
-                sleep(TICKET_LIFETIME);
+                self.realm().kadmin(&format!("modprinc -maxlife {seconds}s zkquorum/{}", member.host))?;
             }
         }
-        self.order_by_role()
-    }
-
-    fn launch(&mut self, ticks: [&str; 2]) -> Result<()> {
-        let servers: Vec<String> = self.members.iter().map(Member::server_line).collect();
-        let lines: Vec<String> =
-            ticks.into_iter().chain(["initLimit=10", "preAllocSize=1024"]).map(str::to_owned).collect();
-        for member in self.members.iter_mut().rev() {
-            let config = member.write_config(&self.site, &servers, &lines)?;
-            let spec = Spec { flags: self.site.flags(&member.host), env: self.site.env(), ..Spec::default() };
-            let command = match member.kind {
-                Kind::Oxkeeper => ox::serve_command(&spec, &config),
-                _ => jvm::serve_command(&spec, &config)?,
-            };
-            member.launch_command(command)?;
-        }
-        for member in &mut self.members {
-            member.wait_serving(SETTLE)?;
+        // A bare quorum cannot elect without the intended leader, however slowly that member starts.
+        let quorum = self.case.voters / 2 + 1;
+        for group in [0..quorum, quorum..self.members.len()] {
+            group.clone().try_for_each(|index| self.launch(index))?;
+            for member in &mut self.members[group] {
+                member.wait_serving(SETTLE)?;
+            }
         }
         Ok(())
     }
 
-    fn order_by_role(&mut self) -> Result<()> {
-        self.members.sort_by_cached_key(|member| (member.mode() != Some(Mode::Leader), member.id));
-        println!("server {} leads", self.members[0].id);
-        self.verify_roles()
+    /// Waits until the members' first tickets have expired, if the case asks for that.
+    pub fn age_tickets(&self) {
+        if self.case.scenario.setup.authentication == Authentication::AgedTickets {
+            sleep(TICKET_LIFETIME);
+        }
     }
 
-    /// Fails unless the first member leads and all others follow.
+    fn config_lines(&self) -> Vec<String> {
+        let setup = self.case.scenario.setup;
+        let mut lines = vec!["preAllocSize=1024", "emptyMemberWait=0"];
+        if setup.has_read_only_mode {
+            // A read-only server can create only local sessions.
+            lines.extend(["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"]);
+        }
+        if self.case.faults().any(|fault| matches!(fault, Fault::Reconfigure(_))) {
+            lines.extend(["reconfigEnabled=true", "skipACL=yes"]);
+        }
+        lines.into_iter().map(str::to_owned).chain(setup.ticks.lines()).collect()
+    }
+
+    fn launch(&mut self, index: usize) -> Result<()> {
+        let member = &mut self.members[index];
+        let mut flags = self.site.flags(&member.host);
+        flags.push(format!("-Dreadonlymode.enabled={}", self.case.scenario.setup.has_read_only_mode));
+        let spec = Spec { flags, env: self.site.env(), ..Spec::default() };
+        Ok(member.launch_command(self.releases[index].serve_command(&spec, &member.config())?)?)
+    }
+
+    pub fn restart(&mut self, members: Members) -> Result<()> {
+        for index in self.case.indexes(members) {
+            self.network.reattach(self.members[index].id)?;
+            self.launch(index)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the `server.N` line that brings about the change.
+    pub fn server_line_after(&self, change: RoleChange) -> String {
+        let (member, role) = match change {
+            RoleChange::PromoteObserver => (&self.members[self.case.voters], "participant"),
+            RoleChange::DemoteFollower => (&self.members[1], "observer"),
+        };
+        let [quorum, election] = member.peer_ports();
+        format!("server.{}={}:{quorum}:{election}:{role};{}", member.id, member.host, member.address())
+    }
+
+    /// Fails unless the first member leads and all other voters follow.
     pub fn verify_roles(&self) -> Result<()> {
         let are = |members, mode| self.select(members).all(|member| member.mode() == Some(mode));
         if are(Members::Leader, Mode::Leader) && are(Members::Followers, Mode::Follower) {
@@ -106,11 +140,11 @@ impl Ensemble {
     }
 
     pub fn select(&self, members: Members) -> impl Iterator<Item = &Member> {
-        members.indexes(self.members.len()).into_iter().map(|index| &self.members[index])
+        self.case.indexes(members).into_iter().map(|index| &self.members[index])
     }
 
     pub fn select_mut(&mut self, members: Members) -> impl Iterator<Item = &mut Member> {
-        let indexes = members.indexes(self.members.len());
+        let indexes = self.case.indexes(members);
         self.members
             .iter_mut()
             .enumerate()
@@ -157,7 +191,9 @@ impl Ensemble {
 
     /// Copies all logs to `dir`, and kills the members.
     pub fn finish(mut self, dir: &Path) -> Result<()> {
-        std::fs::write(dir.join("kdc.log"), self.realm().kdc_log())?;
+        if let Some(realm) = self.site.realm() {
+            std::fs::write(dir.join("kdc.log"), realm.kdc_log())?;
+        }
         for member in &self.members {
             std::fs::write(dir.join(format!("member{}.log", member.id)), member.log())?;
             if let Ok(syncs) = std::fs::read(member.home().join("syncs")) {

@@ -11,7 +11,7 @@ pub const LEAD_IN: Millis = 4000;
 pub const LASTING: Millis = 15_000;
 
 /// Members, by the roles that they had before the first fault. Later elections do not change the selection,
-/// so both servers face the same faults.
+/// so all variants face the same faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Members {
     All,
@@ -23,18 +23,21 @@ pub enum Members {
     LastFollower,
     FollowersExceptFirst,
     AllExceptFirstFollower,
+    /// The observer if there is one, and otherwise the last follower.
+    LastMember,
 }
 
 impl Members {
-    /// Returns indexes into a list of `size` members in which the leader precedes the followers.
-    pub fn indexes(self, size: usize) -> Vec<usize> {
+    /// Returns indexes into a list of `size` members: the leader, the followers and then the observers.
+    pub fn indexes(self, voters: usize, size: usize) -> Vec<usize> {
         let includes = |index: &usize| match self {
             Members::All => true,
             Members::Leader => *index == 0,
-            Members::Followers => *index > 0,
+            Members::Followers => (1..voters).contains(index),
             Members::FirstFollower => *index == 1,
-            Members::LastFollower => *index == size - 1,
-            Members::FollowersExceptFirst => *index > 1,
+            Members::LastFollower => *index == voters - 1,
+            Members::LastMember => *index == size - 1,
+            Members::FollowersExceptFirst => (2..voters).contains(index),
             Members::AllExceptFirstFollower => *index != 1,
         };
         (0..size).filter(includes).collect()
@@ -65,13 +68,26 @@ pub enum Packets {
     ToKdc,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RoleChange {
+    PromoteObserver,
+    /// The first follower becomes an observer.
+    DemoteFollower,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Lose(Packets),
-    /// The process is killed and is not restarted. Its host resets the connections.
+    /// The process is killed. Its host resets the connections.
     Crash(Members),
-    /// The host disappears without closing any connection, and does not return.
+    /// The host disappears without closing any connection.
     PowerLoss(Members),
+    /// A member returns after a crash or a power loss.
+    Restart(Members),
+    /// A client asks the leader for a reconfiguration.
+    Reconfigure(RoleChange),
+    /// Two clients that hold locks disappear. This happens in every run.
+    ClientsDie,
     Pause(Members),
     SlowSyncs(Members, Millis),
     /// The name server answers SERVFAIL.
@@ -81,6 +97,11 @@ pub enum Fault {
 impl Fault {
     pub fn during(self, period: Range<Millis>) -> Step {
         Step { fault: self, period }
+    }
+
+    /// Returns a step for a fault that has no end.
+    pub fn at(self, time: Millis) -> Step {
+        self.during(time..time)
     }
 
     pub fn lasting(self) -> Step {

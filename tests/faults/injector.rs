@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use rustix::process::Signal;
 
 use crate::Result;
+use crate::clients::Clients;
 use crate::ensemble::Ensemble;
 use crate::fault::{Fault, LASTING, LEAD_IN, Members, Millis, Step};
 use crate::firewall::Table;
@@ -26,7 +27,8 @@ enum Transition {
 }
 
 /// Runs all steps, and returns the wall-clock time to which their periods were relative.
-pub fn play(steps: &[Step], ensemble: &mut Ensemble) -> Result<Millis> {
+pub fn play(steps: &[Step], ensemble: &mut Ensemble, clients: &mut Clients) -> Result<Millis> {
+    let steps = [steps, &[Fault::ClientsDie.at(-500)]].concat();
     let mut tables = BTreeMap::new();
     let mut schedule = Vec::new();
     for (index, step) in steps.iter().enumerate() {
@@ -34,10 +36,12 @@ pub fn play(steps: &[Step], ensemble: &mut Ensemble) -> Result<Millis> {
             tables.insert(index, Table::new(index, packets, ensemble)?);
         }
         schedule.push((step.period.start, Transition::Begin, index));
-        schedule.push((step.period.end, Transition::End, index));
+        if !step.period.is_empty() {
+            schedule.push((step.period.end, Transition::End, index));
+        }
     }
     schedule.sort_unstable();
-    let mut injector = Injector { ensemble, tables, tracers: BTreeMap::new() };
+    let mut injector = Injector { ensemble, clients, tables, tracers: BTreeMap::new() };
     let origin = now() + LEAD_IN;
     for (time, transition, index) in schedule {
         sleep_until(origin + time);
@@ -48,7 +52,7 @@ pub fn play(steps: &[Step], ensemble: &mut Ensemble) -> Result<Millis> {
         }
         let lateness = now() - origin - time;
         println!("{:.3} at {time}{lateness:+} ms: {transition:?} {fault:?}", Timestamp::now());
-        if time >= 0 && lateness > MAX_LATENESS {
+        if time > -LEAD_IN && lateness > MAX_LATENESS {
             return Err(format!("a step was {lateness} ms late; lower OXKEEPER_FAULTS_JOBS").into());
         }
     }
@@ -63,6 +67,7 @@ fn sleep_until(time: Millis) {
 
 struct Injector<'a> {
     ensemble: &'a mut Ensemble,
+    clients: &'a mut Clients,
     /// The firewall rules, by index of the step.
     tables: BTreeMap<usize, Table>,
     /// The `strace` processes that delay syncs, by server id.
@@ -78,6 +83,11 @@ impl Injector<'_> {
                 self.ensemble.unplug(members)?;
                 self.kill(members);
             }
+            Fault::Restart(members) => self.ensemble.restart(members)?,
+            Fault::Reconfigure(change) => {
+                self.clients.reconfigure(&self.ensemble.server_line_after(change))?
+            }
+            Fault::ClientsDie => self.clients.kill_victims()?,
             Fault::Pause(members) => self.signal(members, Signal::STOP),
             Fault::SlowSyncs(members, delay) => {
                 for member in self.ensemble.select(members) {
@@ -94,7 +104,11 @@ impl Injector<'_> {
     fn end(&mut self, step: usize, fault: Fault) -> Result<()> {
         match fault {
             Fault::Lose(_) => self.tables[&step].remove()?,
-            Fault::Crash(_) | Fault::PowerLoss(_) => {}
+            Fault::Crash(_)
+            | Fault::PowerLoss(_)
+            | Fault::Restart(_)
+            | Fault::Reconfigure(_)
+            | Fault::ClientsDie => {}
             Fault::Pause(members) => self.signal(members, Signal::CONT),
             Fault::SlowSyncs(..) => {
                 for mut tracer in std::mem::take(&mut self.tracers).into_values() {

@@ -1,102 +1,156 @@
-//! Decides whether Oxkeeper has met the goals of a scenario and has been as available as ZooKeeper.
+//! Decides whether the tested ensemble has met the goals of a case and has done as well as its controls.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::cases::Case;
-use crate::fault::Millis;
+use crate::exceptions::EXCEPTIONS;
 use crate::outcome::Outcome;
+use crate::release::Variant;
 use crate::scenarios::Goal;
+use crate::setup::DEAD_CLIENT_TIMEOUT;
 
-/// By how much Oxkeeper's outage may exceed ZooKeeper's.
-const OUTAGE_MARGIN: Millis = 1000;
-
-/// The cases in which Oxkeeper may be worse than ZooKeeper.
-pub const EXCEPTIONS: &[Exception] = &[
-    Exception {
-        cases: &[
-            "blip-forgotten-connections.5",
-            "blip-dns-silent+packet-loss.3",
-            "blip-election-ports-blocked+blip-slow-disks.5",
-            "blip-kdc-silent+resume-slow-disks.5",
-            "blip-slow-disks+blip-3s.5",
-        ],
-        figures: &[Figure::Outage, Figure::Disconnects],
-        reason: "TCP retransmits about 1.5, 3.2 and 6.6 s after the first lost packet, so an outage that \
-                 just covers one of these times lasts until the next. Oxkeeper's frequent pings start that \
-                 clock earlier than ZooKeeper's traffic does. A member that is still cut off after two \
-                 thirds of a session timeout loses that client, whereas ZooKeeper keeps answering reads.",
-    },
-    Exception {
-        cases: &[
-            "resume-slow-disks.5",
-            "resume-slow-disks+blip-election-ports-blocked.5",
-            "crash+resume-slow-disks.5",
-        ],
-        figures: &[Figure::Outage],
-        reason: "Oxkeeper logs the move of a resumed session. If that record reaches an idle disk first, \
-                 the next writes wait for one more sync, which takes 2.2 s here.",
-    },
-];
-
-/// An accepted difference from ZooKeeper. It cannot excuse a missed goal.
-pub struct Exception {
-    /// Selectors of cases, as in `OXKEEPER_FAULTS`.
-    pub cases: &'static [&'static str],
-    pub figures: &'static [Figure],
-    pub reason: &'static str,
-}
-
-impl Exception {
-    pub fn covers(&self, case: &Case, problem: Problem) -> bool {
-        matches!(problem, Problem::Worse(figure) if self.figures.contains(&figure))
-            && self.cases.iter().any(|selector| case.matches(selector))
-    }
-}
+pub type Outcomes = BTreeMap<Variant, Outcome>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Figure {
-    Outage,
+    WriteOutage,
+    ReadOutage,
+    ReadOnlyOutage,
     Disconnects,
     Expired,
+    TwoHolders,
+    LockRelease,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Problem {
-    NoResult,
-    NoRecovery,
-    MemberExited,
-    Missed(Goal),
-    Worse(Figure),
-}
+impl Figure {
+    pub const ALL: [Figure; 7] = [
+        Figure::WriteOutage,
+        Figure::ReadOutage,
+        Figure::ReadOnlyOutage,
+        Figure::Disconnects,
+        Figure::Expired,
+        Figure::TwoHolders,
+        Figure::LockRelease,
+    ];
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    pub fn name(self) -> &'static str {
         match self {
-            Problem::NoResult => f.write_str("no result"),
-            Problem::NoRecovery => f.write_str("no recovery"),
-            Problem::MemberExited => f.write_str("a member exited"),
-            Problem::Missed(goal) => write!(f, "missed \"{goal}\""),
-            Problem::Worse(Figure::Outage) => f.write_str("longer outage"),
-            Problem::Worse(Figure::Disconnects) => f.write_str("more disconnects"),
-            Problem::Worse(Figure::Expired) => f.write_str("more expired sessions"),
+            Figure::WriteOutage => "Write outage",
+            Figure::ReadOutage => "Read outage",
+            Figure::ReadOnlyOutage => "Read-only outage",
+            Figure::Disconnects => "Disconnects",
+            Figure::Expired => "Expired sessions",
+            Figure::TwoHolders => "Two holders",
+            Figure::LockRelease => "Lock release",
+        }
+    }
+
+    /// Returns a count, or a time in milliseconds.
+    pub fn of(self, outcome: &Outcome) -> i64 {
+        match self {
+            Figure::WriteOutage => outcome.outage,
+            Figure::ReadOutage => outcome.read_outage,
+            Figure::ReadOnlyOutage => outcome.read_only_outage,
+            Figure::Disconnects => outcome.disconnects as i64,
+            Figure::Expired => outcome.expired as i64,
+            Figure::TwoHolders => outcome.two_holders,
+            Figure::LockRelease => outcome.lock_release,
+        }
+    }
+
+    fn is_judged(self, case: &Case, control: Variant) -> bool {
+        match self {
+            Figure::Disconnects => case.scenario.compares_disconnects,
+            // A release that expires live sessions too early also frees a dead client's lock early.
+            Figure::LockRelease => control == Variant::ZooKeeper,
+            _ => true,
+        }
+    }
+
+    /// Returns the highest value that counts as no worse than `theirs`.
+    fn limit(self, case: &Case, theirs: i64) -> i64 {
+        match self {
+            Figure::Disconnects | Figure::Expired => theirs,
+            Figure::LockRelease => theirs + DEAD_CLIENT_TIMEOUT,
+            // The clients sample both ends of a period. A long period also depends on the phase of the ticks.
+            _ => theirs + (2 * case.scenario.setup.interval).max(theirs / 15),
         }
     }
 }
 
-pub fn problems(goals: &[Goal], ours: Option<&Outcome>, theirs: Option<&Outcome>) -> Vec<Problem> {
-    let Some(ours) = ours else { return vec![Problem::NoResult] };
-    let mut checks =
-        vec![(ours.has_recovered, Problem::NoRecovery), (ours.exited == 0, Problem::MemberExited)];
-    checks.extend(goals.iter().map(|&goal| (is_met(goal, ours), Problem::Missed(goal))));
-    match theirs {
-        Some(theirs) => checks.extend([
-            (ours.outage <= theirs.outage + OUTAGE_MARGIN, Problem::Worse(Figure::Outage)),
-            (ours.disconnects <= theirs.disconnects, Problem::Worse(Figure::Disconnects)),
-            (ours.expired <= theirs.expired, Problem::Worse(Figure::Expired)),
-        ]),
-        None => checks.push((false, Problem::NoResult)),
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Problem {
+    NoResult(Variant),
+    NoRecovery,
+    MemberExited,
+    Missed(Goal),
+    Worse(Figure, Variant),
+    /// Worse than ZooKeeper, but within the ceiling of the exception with this index.
+    Excepted(Figure, usize),
+}
+
+impl Problem {
+    pub fn needs_confirmation(self) -> bool {
+        matches!(self, Problem::NoRecovery | Problem::Missed(_) | Problem::Worse(..))
     }
-    checks.into_iter().filter(|(has_passed, _)| !has_passed).map(|(_, problem)| problem).collect()
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = |figure: &Figure| figure.name().to_lowercase();
+        match self {
+            Problem::NoResult(variant) => write!(f, "no result for `{}`", variant.name()),
+            Problem::NoRecovery => f.write_str("no recovery"),
+            Problem::MemberExited => f.write_str("a member exited"),
+            Problem::Missed(goal) => write!(f, "missed \"{goal}\""),
+            Problem::Worse(figure, control) => write!(f, "{} above `{}`", name(figure), control.name()),
+            Problem::Excepted(figure, index) => write!(f, "{} (exception {})", name(figure), index + 1),
+        }
+    }
+}
+
+/// Returns whether any outcome of the control could make the case fail.
+pub fn needs_control(case: &Case, ours: &Outcome, control: Variant) -> bool {
+    let best = Outcome { lock_release: DEAD_CLIENT_TIMEOUT, ..Outcome::default() };
+    !worse_figures(case, ours, control, &best).is_empty()
+}
+
+pub fn problems(case: &Case, outcomes: &Outcomes) -> Vec<Problem> {
+    let Some(ours) = outcomes.get(&Variant::Tested) else { return vec![Problem::NoResult(Variant::Tested)] };
+    let mut problems = Vec::new();
+    problems.extend((!ours.has_recovered).then_some(Problem::NoRecovery));
+    problems.extend((ours.exited > 0).then_some(Problem::MemberExited));
+    problems
+        .extend(case.scenario.goals.iter().copied().filter(|goal| !is_met(*goal, ours)).map(Problem::Missed));
+    for control in Variant::CONTROLS {
+        let Some(theirs) = outcomes.get(&control) else {
+            problems.extend(needs_control(case, ours, control).then_some(Problem::NoResult(control)));
+            continue;
+        };
+        for figure in worse_figures(case, ours, control, theirs) {
+            problems.push(match exception(case, figure, outcomes) {
+                Some(index) if control == Variant::ZooKeeper => Problem::Excepted(figure, index),
+                _ => Problem::Worse(figure, control),
+            });
+        }
+    }
+    problems
+}
+
+fn worse_figures(case: &Case, ours: &Outcome, control: Variant, theirs: &Outcome) -> Vec<Figure> {
+    let judged = Figure::ALL.into_iter().filter(|figure| figure.is_judged(case, control));
+    judged.filter(|figure| figure.of(ours) > figure.limit(case, figure.of(theirs))).collect()
+}
+
+fn exception(case: &Case, figure: Figure, outcomes: &Outcomes) -> Option<usize> {
+    let ours = figure.of(&outcomes[&Variant::Tested]);
+    EXCEPTIONS.iter().position(|exception| {
+        let is_under_ceiling = |basis| ours <= figure.limit(case, (exception.ceiling)(figure, basis));
+        exception.figures.contains(&figure)
+            && (exception.applies)(case)
+            && outcomes.get(&exception.basis).is_some_and(is_under_ceiling)
+    })
 }
 
 fn is_met(goal: Goal, outcome: &Outcome) -> bool {
@@ -111,49 +165,66 @@ fn is_met(goal: Goal, outcome: &Outcome) -> bool {
 
 mod tests {
     use super::*;
-    use crate::scenarios::Scenario;
+    use crate::cases;
 
-    fn outage(outage: Millis) -> Outcome {
+    fn outage(outage: i64) -> Outcome {
         Outcome { outage, has_recovered: true, ..Outcome::default() }
     }
 
-    #[test]
-    fn only_the_outage_has_a_margin() {
-        assert_eq!(problems(&[], Some(&outage(3000)), Some(&outage(2000))), []);
-        let worse = Outcome { disconnects: 1, expired: 1, ..outage(3001) };
-        let expected = [Figure::Outage, Figure::Disconnects, Figure::Expired].map(Problem::Worse);
-        assert_eq!(problems(&[], Some(&worse), Some(&outage(2000))), expected);
+    /// Judges the outcomes of the tested ensemble, ZooKeeper and the previous release, in this order.
+    fn judge(name: &str, outcomes: &[&Outcome]) -> Vec<Problem> {
+        let outcomes = Variant::ALL.into_iter().zip(outcomes.iter().copied().cloned()).collect();
+        problems(&cases::select(name).unwrap()[0], &outcomes)
     }
 
     #[test]
-    fn goals_apply_even_if_zookeeper_is_no_better() {
-        let goals = [
-            Goal::OutageUnder(1000),
-            Goal::ResumeUnder(1000),
-            Goal::NoDisconnect,
-            Goal::NoElection,
-            Goal::NoSnapshot,
-        ];
+    fn each_figure_is_compared_with_its_margin() {
+        let exceeding = |excess: usize| {
+            let time = 1000 + excess as i64;
+            Outcome {
+                read_outage: time,
+                read_only_outage: time,
+                two_holders: time,
+                lock_release: DEAD_CLIENT_TIMEOUT + excess as i64,
+                disconnects: excess,
+                expired: excess,
+                ..outage(time)
+            }
+        };
+        assert_eq!(judge("packet-loss", &[&exceeding(0), &outage(0), &outage(0)]), []);
+        let worse = exceeding(1);
+        let all = |control| Figure::ALL.map(|figure| Problem::Worse(figure, control));
+        assert_eq!(judge("packet-loss", &[&worse, &outage(0), &worse]), all(Variant::ZooKeeper));
+        assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)]), all(Variant::Previous)[..6]);
+    }
+
+    #[test]
+    fn goals_apply_even_if_the_controls_are_no_better() {
         let bad = Outcome { disconnects: 1, elections: 1, snapshots: 1, ..outage(1000) };
-        assert_eq!(problems(&goals, Some(&bad), Some(&bad)), goals.map(Problem::Missed));
-        assert_eq!(problems(&goals, Some(&Outcome { resume: Some(999), ..outage(999) }), Some(&bad)), []);
+        for case in cases::select("crash,blip-3s,leader-cut-2s,resume-slow-disks").unwrap() {
+            let missed: Vec<_> = case.scenario.goals.iter().copied().map(Problem::Missed).collect();
+            assert_eq!(judge(&case.name(), &[&bad; 3]), missed);
+            assert_eq!(judge(&case.name(), &[&Outcome { resume: Some(999), ..outage(999) }, &bad, &bad]), []);
+        }
     }
 
     #[test]
-    fn missing_results_and_broken_ensembles_fail() {
-        assert_eq!(problems(&[], None, Some(&outage(0))), [Problem::NoResult]);
-        assert_eq!(problems(&[], Some(&outage(0)), None), [Problem::NoResult]);
+    fn broken_ensembles_and_missing_results_that_matter_fail() {
+        assert_eq!(judge("star", &[]), [Problem::NoResult(Variant::Tested)]);
+        assert_eq!(judge("star", &[&outage(1000)]), []);
+        assert_eq!(judge("star", &[&outage(1001)]), Variant::CONTROLS.map(Problem::NoResult));
         let broken = Outcome { exited: 1, ..Outcome::default() };
-        assert_eq!(problems(&[], Some(&broken), Some(&broken)), [Problem::NoRecovery, Problem::MemberExited]);
+        assert_eq!(judge("star", &[&broken; 3]), [Problem::NoRecovery, Problem::MemberExited]);
     }
 
     #[test]
-    fn an_exception_covers_only_its_cases_and_figures() {
-        let exception = Exception { cases: &["star"], figures: &[Figure::Disconnects], reason: "" };
-        let case = |name| Case { scenario: Scenario::new(name, &[]), members: 3 };
-        assert!(exception.covers(&case("star"), Problem::Worse(Figure::Disconnects)));
-        assert!(!exception.covers(&case("star+crash"), Problem::Worse(Figure::Disconnects)));
-        assert!(!exception.covers(&case("star"), Problem::Worse(Figure::Outage)));
-        assert!(!exception.covers(&case("star"), Problem::Missed(Goal::NoDisconnect)));
+    fn an_exception_covers_only_its_cases_up_to_its_ceiling() {
+        let reads = |read_outage| Outcome { read_outage, ..outage(3000) };
+        let worse = |control| [Problem::Worse(Figure::ReadOutage, control)];
+        let accepted = [&reads(4000), &reads(0), &reads(4000)];
+        assert_eq!(judge("blip-3s", &accepted), [Problem::Excepted(Figure::ReadOutage, 2)]);
+        assert_eq!(judge("zookeeper-leader-power-loss", &accepted), worse(Variant::ZooKeeper));
+        assert_eq!(judge("blip-3s", &[&reads(4001), &reads(0), &reads(4001)]), worse(Variant::ZooKeeper));
+        assert_eq!(judge("blip-3s", &[&reads(4000), &reads(4000), &reads(0)]), worse(Variant::Previous));
     }
 }

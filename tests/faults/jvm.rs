@@ -9,8 +9,9 @@ use std::process::Command;
 use crate::support::{Spec, cache};
 use crate::{Result, output_of, store};
 
-const CLIENT_SOURCE: &str = include_str!("Sessions.java");
-const FLAGS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx128m"];
+pub const CLIENT_SOURCE: &str = include_str!("Sessions.java");
+const FLAGS: [&str; 5] =
+    ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmn8m", "-Xmx128m"];
 
 fn dir() -> PathBuf {
     store::root().join("jvm")
@@ -22,6 +23,10 @@ fn archive() -> PathBuf {
 
 fn jars() -> Result<String> {
     Ok(format!("{}/*", cache::jars("zookeeper-3.9.6")?.display()))
+}
+
+pub fn server_jar() -> Result<PathBuf> {
+    Ok(cache::jars("zookeeper-3.9.6")?.join("zookeeper-3.9.6.jar"))
 }
 
 /// Compiles the client program unless it is up to date.

@@ -1,24 +1,32 @@
-//! Compares the availability of Oxkeeper and ZooKeeper under faults of the network, the disks, the name
-//! server and the KDC. `make faults` runs the comparison, and tests/README.md describes its settings.
+//! Compares the availability of this build with that of ZooKeeper and of the previous release, under faults of
+//! hosts, the network, the disks, the name server and the KDC. `make faults` runs the comparison, and
+//! tests/README.md describes its settings.
 //!
-//! [`scenarios`] describes the faults, and [`cases`] combines them. For each case and server, [`matrix`] starts
-//! a [`run`] in namespaces of its own. The run reduces what its clients noticed to an [`outcome`], and
-//! [`judge`] compares the outcomes of the two servers.
+//! A case is one of the named [`scenarios`], or comes from a seed through [`draw`]. For each case, [`matrix`]
+//! starts a [`comparison`], which executes each [`run`] that it needs in separate namespaces. A run reduces what
+//! its clients noticed to an [`outcome`], and [`judge`] compares the outcomes.
 
 mod cases;
 mod clients;
+mod comparison;
+mod draw;
 mod ensemble;
+mod exceptions;
 mod fault;
 mod firewall;
 mod injector;
 mod judge;
 mod jvm;
+mod locks;
+mod manual;
 mod matrix;
 mod name_server;
 mod outcome;
+mod release;
 mod report;
 mod run;
 mod scenarios;
+mod setup;
 mod store;
 #[path = "../support/mod.rs"]
 mod support;

@@ -1,49 +1,15 @@
-//! Runs the selected cases concurrently, prints the table, and fails where Oxkeeper is worse.
+//! Compares the selected cases concurrently, prints the table, and fails where this build is worse.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use crate::cases::{self, Case};
-use crate::report::Report;
-use crate::store::{self, Server};
+use crate::comparison::{Comparison, Scope};
+use crate::release::Variant;
 use crate::support::ensemble::size;
 use crate::support::skip;
-use crate::{Result, jvm, run};
-
-/// The delay between the first runs. Starting up takes far more processor time than the rest of a run.
-const STAGGER: Duration = Duration::from_secs(4);
-
-/// The runs to execute. All other results are taken from the store.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
-    Both,
-    Only(Server),
-    Missing,
-    None,
-}
-
-impl Scope {
-    fn parse(name: &str) -> Result<Scope> {
-        match name {
-            "both" => Ok(Scope::Both),
-            "oxkeeper" => Ok(Scope::Only(Server::Oxkeeper)),
-            "zookeeper" => Ok(Scope::Only(Server::ZooKeeper)),
-            "missing" => Ok(Scope::Missing),
-            "none" => Ok(Scope::None),
-            _ => Err("OXKEEPER_FAULTS_RUN must be both, oxkeeper, zookeeper, missing or none".into()),
-        }
-    }
-
-    fn includes(self, case: &Case, server: Server) -> bool {
-        match self {
-            Scope::Both => true,
-            Scope::Only(only) => server == only,
-            Scope::Missing => store::load(case, server).is_none(),
-            Scope::None => false,
-        }
-    }
-}
+use crate::{Result, jvm, manual, report, run, store};
 
 #[test]
 fn compare() -> Result<()> {
@@ -54,62 +20,53 @@ fn compare() -> Result<()> {
         skip::not_run("outages compared with ZooKeeper's", "`make faults` runs them");
         return Ok(());
     };
-    assert!(rustix::process::geteuid().is_root(), "creating network namespaces needs root");
     let scope = Scope::parse(&scope)?;
-    let cases = selected_cases()?;
-    let mut runs: Vec<_> = cases.iter().flat_map(|case| Server::BOTH.map(|server| (case, server))).collect();
-    runs.retain(|(case, server)| scope.includes(case, *server));
-    jvm::compile_client()?;
-    if !jvm::has_archive()
-        && let Some(index) = runs.iter().position(|(_, server)| *server == Server::ZooKeeper)
-    {
-        // The first run of ZooKeeper shows which classes belong in the archive.
-        let (case, server) = runs.remove(index);
-        run::execute(case, server)?;
-        jvm::create_archive()?;
+    let cases = cases::select(env::var("OXKEEPER_FAULTS").as_deref().unwrap_or("named,drawn"))?;
+    fs::create_dir_all(store::root())?;
+    if scope != Scope::None {
+        assert!(rustix::process::geteuid().is_root(), "creating network namespaces needs root");
+        prepare_java()?;
     }
-    execute_all(&runs);
-    let report = Report::load(&cases);
-    fs::write(store::root().join("table.md"), report.to_string())?;
-    println!("\n{report}\nThe table and the logs are in {}.", store::root().display());
-    let failures = if scope == Scope::Only(Server::ZooKeeper) {
-        cases.iter().filter(|case| store::load(case, Server::ZooKeeper).is_none()).map(Case::name).collect()
-    } else {
-        report.failures()
-    };
-    assert!(failures.is_empty(), "repeat the failed cases with OXKEEPER_FAULTS={}", failures.join(","));
+    let comparisons = compare_all(&cases, scope);
+    let page = report::page(&comparisons);
+    fs::write(store::root().join("table.md"), &page)?;
+    println!("\n{page}\nThe table and the logs are in {}.", store::root().display());
+    if env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
+        fs::write("tests/faults/results.md", page)?;
+        manual::update(&comparisons)?;
+    }
+    let failed = comparisons.iter().filter(|comparison| comparison.has_failed());
+    let names: Vec<String> = failed.map(|comparison| comparison.case.name()).collect();
+    assert!(names.is_empty(), "replay with OXKEEPER_FAULTS_RUN=all OXKEEPER_FAULTS={}", names.join(","));
     Ok(())
 }
 
-fn selected_cases() -> Result<Vec<Case>> {
-    let mut cases = cases::all();
-    let Ok(selectors) = env::var("OXKEEPER_FAULTS") else { return Ok(cases) };
-    for selector in selectors.split(',') {
-        if !cases.iter().any(|case| case.matches(selector)) {
-            let names: Vec<String> = cases.iter().map(Case::name).collect();
-            return Err(format!("no case matches {selector}; the cases are {}", names.join(", ")).into());
-        }
+fn prepare_java() -> Result<()> {
+    jvm::compile_client()?;
+    if !jvm::has_archive() {
+        // A run with Kerberos, TLS and an election shows which classes belong in the archive.
+        let case = cases::select("crash.3")?.remove(0);
+        run::execute(&case, Variant::ZooKeeper, &store::dir(&case, Variant::ZooKeeper)?)?;
+        jvm::create_archive()?;
     }
-    cases.retain(|case| selectors.split(',').any(|selector| case.matches(selector)));
-    Ok(cases)
+    Ok(())
 }
 
-fn execute_all(runs: &[(&Case, Server)]) {
+fn compare_all(cases: &[Case], scope: Scope) -> Vec<Comparison<'_>> {
+    let slots: Vec<_> = cases.iter().map(|case| (case, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     let work = || {
-        while let Some(&(case, server)) = runs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let started = Instant::now();
-            let result = match run::execute(case, server) {
-                Ok(outcome) => format!("{outcome:?}"),
-                Err(error) => error.to_string(),
-            };
-            println!("{} {} ({:.0?}): {result}", server.name(), case.name(), started.elapsed());
+        while let Some((case, slot)) = slots.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let comparison =
+                Comparison::of(case, scope).unwrap_or_else(|why| panic!("{}: {why}", case.name()));
+            println!("{}: {}", case.name(), report::verdict(&comparison));
+            slot.get_or_init(|| comparison);
         }
     };
-    thread::scope(|scope| {
-        for _ in 0..size::count("OXKEEPER_FAULTS_JOBS", 5, 5).max(1).min(runs.len()) {
-            scope.spawn(work);
-            thread::sleep(STAGGER);
+    thread::scope(|threads| {
+        for _ in 0..size::count("OXKEEPER_FAULTS_JOBS", 12, 12).max(1) {
+            threads.spawn(work);
         }
     });
+    slots.into_iter().map(|(_, slot)| slot.into_inner().expect("every case was compared")).collect()
 }

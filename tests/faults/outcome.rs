@@ -6,8 +6,8 @@ use std::ops::Range;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::Result;
 use crate::fault::Millis;
+use crate::{Result, locks};
 
 /// Returns the wall-clock time, which the clients' events and the members' logs also use.
 pub fn now() -> Millis {
@@ -15,9 +15,27 @@ pub fn now() -> Millis {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum EventKind {
-    Wrote { epoch: u64 },
-    Read,
+pub enum EventKind {
+    Wrote {
+        epoch: u64,
+    },
+    /// The client has read data that was written at this time.
+    Read {
+        written: Millis,
+    },
+    ReadPinned {
+        written: Millis,
+    },
+    Locked {
+        lock: i64,
+    },
+    /// The client has acquired the lock of another session.
+    Took {
+        lock: i64,
+    },
+    Died {
+        lock: i64,
+    },
     Failed,
     Dialing,
     Connected,
@@ -29,7 +47,7 @@ enum EventKind {
 pub struct Event {
     pub time: Millis,
     pub session: String,
-    kind: EventKind,
+    pub kind: EventKind,
 }
 
 impl Event {
@@ -39,7 +57,11 @@ impl Event {
         };
         let kind = match kind {
             "Wrote" => EventKind::Wrote { epoch: detail.parse()? },
-            "Read" => EventKind::Read,
+            "Read" => EventKind::Read { written: detail.parse()? },
+            "ReadPinned" => EventKind::ReadPinned { written: detail.parse()? },
+            "Locked" => EventKind::Locked { lock: detail.parse()? },
+            "Took" => EventKind::Took { lock: detail.parse()? },
+            "Died" => EventKind::Died { lock: detail.parse()? },
             "Failed" => EventKind::Failed,
             "Dialing" => EventKind::Dialing,
             "SyncConnected" => EventKind::Connected,
@@ -51,8 +73,14 @@ impl Event {
         Ok(Event { time: time.parse::<Timestamp>()?.as_millisecond(), session: session.to_owned(), kind })
     }
 
-    pub fn is_success(&self) -> bool {
-        matches!(self.kind, EventKind::Wrote { .. } | EventKind::Read)
+    /// A stale read does not end the wait, because its member may still be following a dead leader.
+    pub fn ends_wait_for_service(&self, since: Millis) -> bool {
+        match self.kind {
+            EventKind::Wrote { .. } => self.time > since,
+            EventKind::Read { written } | EventKind::ReadPinned { written } => written > since,
+            EventKind::Died { .. } => true,
+            _ => false,
+        }
     }
 
     fn written_epoch(&self) -> Option<u64> {
@@ -64,9 +92,14 @@ impl Event {
 pub struct Outcome {
     /// The longest time in which no client completed a write.
     pub outage: Millis,
-    /// The longest time in which no client completed a read. It is not judged, because ZooKeeper answers
-    /// reads on a member that is cut off, and Oxkeeper deliberately does not.
+    /// The longest time in which no client completed a read.
     pub read_outage: Millis,
+    /// The longest time in which one of the read-only clients, which stay with one member, completed no read.
+    pub read_only_outage: Millis,
+    /// The longest time for which a client was connected although another client had taken its lock.
+    pub two_holders: Millis,
+    /// The longest time from a client's death until another client had taken its lock.
+    pub lock_release: Millis,
     /// The longest time from a client's first attempt to reconnect until it had a session. This excludes the
     /// random pause of up to a second that the client makes before that attempt.
     pub resume: Option<Millis>,
@@ -97,7 +130,13 @@ impl Outcome {
         };
         Outcome {
             outage: longest_gap(within().filter(|event| event.written_epoch().is_some()), window),
-            read_outage: longest_gap(of_kind(EventKind::Read), window),
+            read_outage: longest_gap(
+                within().filter(|event| matches!(event.kind, EventKind::Read { .. })),
+                window,
+            ),
+            read_only_outage: longest_pinned_gap(events, window),
+            two_holders: locks::longest_overlap(events, window.end),
+            lock_release: locks::longest_release(events, window.end),
             resume: longest_resume(within(), window.end),
             failed: of_kind(EventKind::Failed).count(),
             // The client reports a state only when it changes, so failed attempts do not count again.
@@ -114,6 +153,14 @@ fn longest_gap<'a>(events: impl Iterator<Item = &'a Event>, window: &Range<Milli
     times.extend(events.map(|event| event.time));
     times.push(window.end);
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+}
+
+fn longest_pinned_gap(events: &[Event], window: &Range<Millis>) -> Millis {
+    let mut reads: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
+    for event in events.iter().filter(|event| matches!(event.kind, EventKind::ReadPinned { .. })) {
+        reads.entry(&event.session).or_default().extend(window.contains(&event.time).then_some(event));
+    }
+    reads.into_values().map(|reads| longest_gap(reads.into_iter(), window)).max().unwrap_or(0)
 }
 
 fn longest_resume<'a>(events: impl Iterator<Item = &'a Event>, end: Millis) -> Option<Millis> {
@@ -148,6 +195,26 @@ mod tests {
     fn an_unfinished_outage_or_resume_lasts_until_the_end() {
         let outcome = outcome(&["0 a Wrote 1", "2 a Disconnected -", "3 a Dialing -"]);
         assert_eq!((outcome.outage, outcome.resume, outcome.disconnects), (8000, Some(6000), 1));
+    }
+
+    #[test]
+    fn each_read_only_client_has_its_own_outage() {
+        assert_eq!(outcome(&["0 a ReadPinned 0", "5 b ReadPinned 0"]).read_only_outage, 8000);
+    }
+
+    #[test]
+    fn a_lock_has_two_holders_only_while_the_first_is_connected() {
+        let overlap = |lines: &[&str]| outcome(&[&["0 a Locked 7"], lines].concat()).two_holders;
+        assert_eq!(overlap(&["2 b Took 7", "5 a Disconnected -"]), 3000);
+        assert_eq!(overlap(&["2 a Disconnected -", "3 b Took 7", "7 a SyncConnected -"]), 2000);
+        assert_eq!(overlap(&["2 a Disconnected -", "3 b Took 7", "4 a Expired -", "5 a SyncConnected -"]), 0);
+        assert_eq!(overlap(&["2 a Died 7", "3 b Took 7"]), 0);
+    }
+
+    #[test]
+    fn a_dead_clients_lock_is_held_until_another_client_takes_it() {
+        assert_eq!(outcome(&["2 a Died 7", "5 b Took 7"]).lock_release, 3000);
+        assert_eq!(outcome(&["2 a Died 7", "5 b Took 8"]).lock_release, 7000);
     }
 
     #[test]

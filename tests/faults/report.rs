@@ -1,108 +1,76 @@
-//! Formats the stored results and their verdicts as a Markdown table.
+//! Formats the outcomes and their verdicts as Markdown.
 
-use std::fmt;
+use crate::cases::{Case, Origin};
+use crate::comparison::Comparison;
+use crate::exceptions::EXCEPTIONS;
+use crate::judge::{Figure, Problem};
+use crate::release::{Release, Variant};
 
-use crate::cases::Case;
-use crate::fault::Millis;
-use crate::judge::{self, EXCEPTIONS, Problem};
-use crate::outcome::Outcome;
-use crate::scenarios::Goal;
-use crate::store::{self, Server};
+const INTRODUCTION: &str = "# Results of `make faults`
 
-const HEADER: &str = "Each cell shows Oxkeeper / ZooKeeper 3.9.6.
+Each cell shows the first run of the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds.
+A dash marks a control that was not run because it could not change the verdict. The
+[README](../README.md#comparing-availability-with-zookeeper) explains the figures and when a result is \"ok\".
 
-| Scenario | Members | Write outage (s) | Read outage (s) | Failed requests | Disconnects | Expired sessions \
-| Elections | Goal | Result |
-|---|---|---|---|---|---|---|---|---|---|";
+The members are listed with the leader first, and observers after a plus sign. They run the tested binary (T),
+ZooKeeper (Z), the previous release (P) or the one before it (O).";
 
-pub struct Report<'a> {
-    rows: Vec<Row<'a>>,
+pub fn page(comparisons: &[Comparison]) -> String {
+    let failed = comparisons.iter().filter(|comparison| comparison.has_failed()).count();
+    let mut page = format!("{INTRODUCTION}\n\nOf {} cases, {failed} failed.\n\n", comparisons.len());
+    page +=
+        &header(&[&["Case", "Members"][..], &Figure::ALL.map(Figure::name), &["Result", "Details"]].concat());
+    for comparison in comparisons {
+        let case = comparison.case;
+        let mut cells = vec![format!("`{}`", case.name()), members(case)];
+        cells.extend(Figure::ALL.map(|figure| cell(comparison, figure, &Variant::ALL)));
+        cells.extend([verdict(comparison), details(case)]);
+        page += &row(&cells);
+    }
+    for (number, exception) in (1..).zip(EXCEPTIONS) {
+        page += &format!("\nException {number}: {}\n", exception.reason);
+    }
+    page
 }
 
-impl<'a> Report<'a> {
-    pub fn load(cases: &'a [Case]) -> Self {
-        Report { rows: cases.iter().map(Row::load).collect() }
-    }
-
-    /// Returns the names of the cases with a problem that no exception covers.
-    pub fn failures(&self) -> Vec<String> {
-        let has_failed = |row: &&Row| row.problems.iter().any(|problem| row.exception(*problem).is_none());
-        self.rows.iter().filter(has_failed).map(|row| row.case.name()).collect()
-    }
+pub fn header(titles: &[&str]) -> String {
+    format!("| {} |\n{}|\n", titles.join(" | "), "|---".repeat(titles.len()))
 }
 
-impl fmt::Display for Report<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{HEADER}")?;
-        for row in &self.rows {
-            writeln!(f, "| {} |", row.cells().join(" | "))?;
-        }
-        for (number, exception) in (1..).zip(EXCEPTIONS) {
-            writeln!(f, "\nException {number}: {}", exception.reason)?;
-        }
-        Ok(())
-    }
+pub fn row(cells: &[String]) -> String {
+    format!("| {} |\n", cells.join(" | "))
 }
 
-struct Row<'a> {
-    case: &'a Case,
-    outcomes: [Option<Outcome>; 2],
-    problems: Vec<Problem>,
+pub fn cell(comparison: &Comparison, figure: Figure, variants: &[Variant]) -> String {
+    if figure == Figure::ReadOnlyOutage && !comparison.case.scenario.setup.has_read_only_mode {
+        return String::new();
+    }
+    let value = |variant| match comparison.outcomes.get(variant).map(|outcome| figure.of(outcome)) {
+        None => "-".to_owned(),
+        Some(count) if matches!(figure, Figure::Disconnects | Figure::Expired) => count.to_string(),
+        Some(time) => format!("{:.1}", time as f64 / 1000.0),
+    };
+    variants.iter().map(value).collect::<Vec<_>>().join(" / ")
 }
 
-impl<'a> Row<'a> {
-    fn load(case: &'a Case) -> Self {
-        let ours = store::load(case, Server::Oxkeeper);
-        let theirs = store::load(case, Server::ZooKeeper);
-        let problems = judge::problems(&case.scenario.goals, ours.as_ref(), theirs.as_ref());
-        Row { case, outcomes: [ours, theirs], problems }
-    }
-
-    fn exception(&self, problem: Problem) -> Option<usize> {
-        EXCEPTIONS.iter().position(|exception| exception.covers(self.case, problem))
-    }
-
-    fn cells(&self) -> Vec<String> {
-        vec![
-            format!("`{}`", self.case.scenario.name),
-            self.case.members.to_string(),
-            self.both(|outcome| seconds(outcome.outage)),
-            self.both(|outcome| seconds(outcome.read_outage)),
-            self.both(|outcome| outcome.failed.to_string()),
-            self.both(|outcome| outcome.disconnects.to_string()),
-            self.both(|outcome| outcome.expired.to_string()),
-            self.both(|outcome| outcome.elections.to_string()),
-            self.goals(),
-            self.verdict(),
-        ]
-    }
-
-    fn both(&self, figure: impl Fn(&Outcome) -> String) -> String {
-        self.outcomes.each_ref().map(|outcome| outcome.as_ref().map_or("-".to_owned(), &figure)).join(" / ")
-    }
-
-    fn goals(&self) -> String {
-        let describe = |goal: &Goal| match goal {
-            Goal::ResumeUnder(_) => {
-                format!("{goal} ({})", self.both(|outcome| outcome.resume.map_or("-".to_owned(), seconds)))
-            }
-            _ => goal.to_string(),
-        };
-        self.case.scenario.goals.iter().map(describe).collect::<Vec<_>>().join(", ")
-    }
-
-    fn verdict(&self) -> String {
-        if self.problems.is_empty() {
-            return "ok".to_owned();
-        }
-        let describe = |problem: &Problem| match self.exception(*problem) {
-            Some(index) => format!("{problem} (exception {})", index + 1),
-            None => format!("**{problem}**"),
-        };
-        self.problems.iter().map(describe).collect::<Vec<_>>().join(", ")
-    }
+pub fn verdict(comparison: &Comparison) -> String {
+    let mut parts = vec![if comparison.has_failed() { "**failed**" } else { "ok" }.to_owned()];
+    parts.extend(comparison.problems.iter().map(Problem::to_string));
+    parts.extend(comparison.unrepeated.iter().map(|problem| format!("{problem} (did not repeat)")));
+    parts.join("; ")
 }
 
-fn seconds(time: Millis) -> String {
-    format!("{:.1}", time as f64 / 1000.0)
+fn members(case: &Case) -> String {
+    let mut letters: String = case.releases(Variant::Tested).into_iter().map(Release::letter).collect();
+    if case.scenario.setup.observers > 0 {
+        letters.insert(case.voters, '+');
+    }
+    letters
+}
+
+fn details(case: &Case) -> String {
+    match &case.origin {
+        Origin::Drawn { faults } => format!("{}: `{faults}`", case.scenario.setup),
+        _ => case.scenario.goals.iter().map(|goal| format!("goal: {goal}")).collect::<Vec<_>>().join(", "),
+    }
 }

@@ -1,40 +1,42 @@
-//! Runs one case on one server.
+//! Runs one variant of one case.
 //!
 //! Each run is a copy of this program in its own network, mount and PID namespaces. No packet can leave
 //! them, and the kernel removes the run's processes, links and mounts however it ends.
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use crate::cases::{self, Case};
 use crate::clients::Clients;
 use crate::ensemble::Ensemble;
-use crate::fault::LEAD_IN;
+use crate::fault::{LEAD_IN, Millis};
 use crate::outcome::{Outcome, now};
-use crate::store::{self, Server};
+use crate::release::Variant;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::process::Process;
-use crate::{Result, injector, output_of};
+use crate::{Result, injector, locks, output_of, store};
 
-/// The environment variable that passes the server and the case to the copy.
+/// The environment variable that passes the variant, the case and the directory to the copy.
 pub const TASK: &str = "OXKEEPER_FAULTS_TASK";
-const RUN_LIMIT: Duration = Duration::from_secs(300);
-/// How long to wait for service after the last fault has ended. This caps outages that never end.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
+const RUN_LIMIT: Duration = Duration::from_secs(600);
+/// The time that clients get to find a member that serves.
+const RECONNECT_LIMIT: Millis = 15_000;
+/// Starting up takes far more processor time than the rest of a run, so runs take turns. A turn ends when the
+/// run prints [`STARTED`], or after this time.
+const START_TURN: Duration = Duration::from_secs(5);
+const STARTED: &str = "all members are serving";
 /// A run raises its priority once it has started up, so that the start of other runs does not distort it.
 const STARTING_NICENESS: i32 = 0;
 const MEASURING_NICENESS: i32 = -18;
 
-/// Runs the case, and replaces its stored result and logs.
-pub fn execute(case: &Case, server: Server) -> Result<Outcome> {
-    let dir = store::dir(case, server);
-    if dir.exists() {
-        fs::remove_dir_all(&dir)?;
-    }
-    fs::create_dir_all(&dir)?;
+/// Runs the case, and replaces the outcome and the logs in `dir`.
+pub fn execute(case: &Case, variant: Variant, dir: &Path) -> Result<Outcome> {
+    store::remove(dir)?;
+    fs::create_dir_all(dir)?;
     let scratch = Dir::new("faults");
     let mut command = Command::new("setpriv");
     command.args([
@@ -48,31 +50,47 @@ pub fn execute(case: &Case, server: Server) -> Result<Outcome> {
         "--kill-child",
     ]);
     command.arg(env::current_exe()?).args(["--exact", "matrix::compare", "--nocapture"]);
-    command.env(TASK, format!("{} {}", server.name(), case.name())).env("TMPDIR", scratch.path());
+    command
+        .env(TASK, format!("{} {} {}", variant.name(), case.name(), dir.display()))
+        .env("TMPDIR", scratch.path());
     command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH")?));
-    let mut process = Process::start(command, &dir.join("run.log"))?;
+    let mut process = start_in_turn(command, &dir.join("run.log"))?;
     process.wait(RUN_LIMIT);
     process.kill();
-    store::load(case, server)
-        .ok_or_else(|| format!("no result in {}:\n{}", dir.display(), process.log()).into())
+    store::load(dir).ok_or_else(|| format!("no result in {}:\n{}", dir.display(), process.log()).into())
+}
+
+fn start_in_turn(command: Command, log: &Path) -> Result<Process> {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().expect("no thread panics during its turn");
+    let mut process = Process::start(command, log)?;
+    let deadline = Instant::now() + START_TURN;
+    while process.ended().is_none() && Instant::now() < deadline && !process.log().contains(STARTED) {
+        process.wait(Duration::from_millis(100));
+    }
+    Ok(process)
 }
 
 /// The entry point of the copy that [`execute`] starts.
 pub fn in_namespaces(task: &str) -> Result<()> {
-    let (server, case) = task.split_once(' ').ok_or("malformed task")?;
-    let server = Server::BOTH.into_iter().find(|known| known.name() == server).ok_or("unknown server")?;
-    let case = cases::all().into_iter().find(|known| known.name() == case).ok_or("unknown case")?;
+    let [variant, case, dir] = task.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+        return Err("malformed task".into());
+    };
+    let variant = Variant::ALL.into_iter().find(|known| known.name() == variant).ok_or("unknown variant")?;
+    let case = cases::select(case)?.remove(0);
+    let dir = Path::new(dir);
     prepare_namespaces()?;
-    let dir = store::dir(&case, server);
-    let mut ensemble = Ensemble::new(&case, server)?;
-    let outcome = ensemble.start(case.scenario.setup).and_then(|()| {
-        let mut clients = Clients::start(&ensemble)?;
+    let mut ensemble = Ensemble::new(&case, variant)?;
+    let outcome = ensemble.start().and_then(|()| {
+        println!("{STARTED}: {}", case.scenario.setup);
+        ensemble.age_tickets();
+        let mut clients = Clients::start(&case, &ensemble)?;
         let outcome = measure(&case, &mut ensemble, &mut clients);
-        clients.finish(&dir)?;
+        clients.finish(dir)?;
         outcome
     });
-    ensemble.finish(&dir)?;
-    store::save(&case, server, outcome?)
+    ensemble.finish(dir)?;
+    store::save(dir, &outcome?)
 }
 
 fn prepare_namespaces() -> Result<()> {
@@ -99,15 +117,26 @@ fn set_niceness(niceness: i32) -> Result<()> {
     Ok(rustix::process::setpriority_pgrp(None, niceness)?)
 }
 
+/// Waits until the outcome is known. Returns false if that takes longer than noticing a dead leader and giving
+/// up on one successor, which caps the outages that never end.
+fn wait_for_recovery(case: &Case, clients: &mut Clients) -> Result<bool> {
+    let ticks = case.scenario.setup.ticks;
+    let deadline = now() + ticks.sync_limit() + ticks.init_limit() + RECONNECT_LIMIT;
+    // A leader can commit expiries just after service has resumed, which the second round of requests shows.
+    Ok(clients.wait_served(deadline)?
+        && clients.wait_until(deadline, locks::are_released)?
+        && clients.wait_served(deadline)?)
+}
+
 fn measure(case: &Case, ensemble: &mut Ensemble, clients: &mut Clients) -> Result<Outcome> {
-    if !clients.wait_served(SETTLE)? {
+    if !clients.wait_served(now() + Millis::try_from(SETTLE.as_millis())?)? {
         return Err("the clients were not served before the first fault".into());
     }
     set_niceness(MEASURING_NICENESS)?;
     ensemble.verify_roles()?;
     let snapshots_before = ensemble.snapshots_sent();
-    let origin = injector::play(&case.scenario.steps, ensemble)?;
-    let has_recovered = clients.wait_served(RECOVERY_LIMIT)?;
+    let origin = injector::play(&case.scenario.steps, ensemble, clients)?;
+    let has_recovered = wait_for_recovery(case, clients)?;
     // The lead-in counts, because a background fault can disturb the clients by itself.
     let window = origin - LEAD_IN..now();
     let snapshots = ensemble.snapshots_sent().into_iter().zip(snapshots_before);
@@ -115,6 +144,6 @@ fn measure(case: &Case, ensemble: &mut Ensemble, clients: &mut Clients) -> Resul
         snapshots: snapshots.map(|(after, before)| after.saturating_sub(before)).sum(),
         exited: ensemble.count_exited(),
         has_recovered,
-        ..Outcome::of(&clients.events()?, &window)
+        ..Outcome::of(clients.events()?, &window)
     })
 }

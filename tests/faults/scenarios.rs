@@ -6,10 +6,12 @@ use crate::fault::Fault::{Crash, DnsErrors, Lose, Pause, PowerLoss, SlowSyncs};
 use crate::fault::Members::{
     All, AllExceptFirstFollower, FirstFollower, Followers, FollowersExceptFirst, LastFollower, Leader,
 };
-use crate::fault::{Fault, LASTING, Millis, Packets, Step};
+use crate::fault::{Fault, LASTING, LEAD_IN, Millis, Packets, RoleChange, Step};
+use crate::release::Release::{self, Older, Tested, ZooKeeper};
+use crate::setup::Setup;
 use Goal::{NoDisconnect, NoElection, NoSnapshot, OutageUnder, ResumeUnder};
 
-/// A requirement on Oxkeeper that applies in addition to the comparison with ZooKeeper.
+/// A requirement on Oxkeeper that applies in addition to the comparison with the controls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Goal {
     OutageUnder(Millis),
@@ -31,23 +33,16 @@ impl fmt::Display for Goal {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Setup {
-    /// The ticks of ZooKeeper's sample configuration.
-    Default,
-    /// The ticks of Huawei's MRS.
-    LongTicks,
-    /// The ensemble has run for longer than the lifetime of the tickets that its members started with.
-    AgedTickets,
-}
-
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub name: String,
     pub steps: Vec<Step>,
     pub goals: Vec<Goal>,
     pub setup: Setup,
-    /// The numbers of members with which the scenario runs.
+    /// The releases of the leader, the followers and the observers. Unlisted members run the binary under test.
+    pub mix: Vec<Release>,
+    pub compares_disconnects: bool,
+    /// The numbers of voters with which the scenario runs.
     pub sizes: &'static [usize],
 }
 
@@ -57,7 +52,9 @@ impl Scenario {
             name: name.to_owned(),
             steps: steps.to_vec(),
             goals: Vec::new(),
-            setup: Setup::Default,
+            setup: Setup::DEFAULT,
+            mix: Vec::new(),
+            compares_disconnects: true,
             sizes: &[3, 5],
         }
     }
@@ -66,7 +63,16 @@ impl Scenario {
         Scenario { goals: goals.to_vec(), ..self }
     }
 
-    fn setup(self, setup: Setup) -> Scenario {
+    pub fn mix(self, mix: &[Release]) -> Scenario {
+        Scenario { mix: mix.to_vec(), ..self }
+    }
+
+    /// Marks a scenario whose faults can outlast a session. Oxkeeper then disconnects clients on purpose.
+    pub fn allow_disconnects(self) -> Scenario {
+        Scenario { compares_disconnects: false, ..self }
+    }
+
+    pub fn setup(self, setup: Setup) -> Scenario {
         Scenario { setup, ..self }
     }
 
@@ -76,7 +82,37 @@ impl Scenario {
 }
 
 pub fn named() -> Vec<Scenario> {
-    [blips(), interruptions(), crashes(), partitions(), disks()].concat()
+    [blips(), interruptions(), crashes(), partitions(), disks(), maintenance()].concat()
+}
+
+/// Returns the steps after which the followers have logged a reconfiguration that the leader has not committed.
+pub fn uncommitted(change: RoleChange) -> [Step; 2] {
+    [
+        Lose(Packets::OneWay { from: Followers, to: Leader }).during(-300..100),
+        Fault::Reconfigure(change).at(-250),
+    ]
+}
+
+/// Faults during maintenance, migrations and upgrades, with a `syncLimit` that exceeds the session timeouts.
+fn maintenance() -> Vec<Scenario> {
+    let scenario = |name, steps: &[Step]| {
+        Scenario::new(name, steps).setup(Setup::LONG_TICKS).sizes(&[3]).allow_disconnects()
+    };
+    let cut = |members, length| Lose(Packets::Between(members, All)).during(0..length);
+    let with_observer = Setup { observers: 1, ..Setup::LONG_TICKS };
+    let promotion = [&uncommitted(RoleChange::PromoteObserver)[..], &[Crash(Leader).at(0)]].concat();
+    vec![
+        scenario("maintenance-partition", &[Crash(FirstFollower).at(-LEAD_IN), cut(All, 30_000)]),
+        scenario("power-loss-zookeeper-observer", &[PowerLoss(Leader).at(0)])
+            .setup(with_observer)
+            .mix(&[Tested, Tested, Tested, ZooKeeper]),
+        scenario("zookeeper-leader-power-loss", &[PowerLoss(Leader).at(0)]).mix(&[ZooKeeper]),
+        scenario("read-only-cut-off", &[cut(LastFollower, 75_000)])
+            .setup(Setup { has_read_only_mode: true, ..Setup::LONG_TICKS }),
+        scenario("crash-during-promotion", &promotion).setup(with_observer),
+        scenario("older-follower-blip", &[PowerLoss(FirstFollower).at(-LEAD_IN), cut(LastFollower, 2000)])
+            .mix(&[Tested, Tested, Older]),
+    ]
 }
 
 /// Short losses of all packets between the members.
@@ -85,7 +121,7 @@ fn blips() -> Vec<Scenario> {
     let blip_with = |name, fault: Fault| Scenario::new(name, &[fault.in_background(), blip(1500)]);
     vec![
         blip_with("blip-dns-silent", Lose(Packets::ToNameServer)),
-        blip_with("blip-kdc-silent", Lose(Packets::ToKdc)).setup(Setup::AgedTickets),
+        blip_with("blip-kdc-silent", Lose(Packets::ToKdc)).setup(Setup::AGED_TICKETS),
         blip_with("blip-slow-disks", SlowSyncs(All, 1200)),
         blip_with("blip-forgotten-connections", Lose(Packets::OldElectionConnections)),
         blip_with("blip-election-ports-blocked", Lose(Packets::ToElectionPorts)),
@@ -105,7 +141,7 @@ fn interruptions() -> Vec<Scenario> {
     let redial_goals = [OutageUnder(5000), NoDisconnect];
     vec![
         Scenario::new("redial", &redial).goals(&redial_goals),
-        Scenario::new("redial-long-ticks", &redial).goals(&redial_goals).setup(Setup::LongTicks),
+        Scenario::new("redial-long-ticks", &redial).goals(&redial_goals).setup(Setup::LONG_TICKS),
         Scenario::new("leader-cut-2s", &[Lose(Packets::Between(Leader, Followers)).during(0..2000)])
             .goals(&[NoDisconnect, NoSnapshot]),
         Scenario::new("leader-paused-2s", &[Pause(Leader).during(0..2000)]),
@@ -121,7 +157,7 @@ fn crashes() -> Vec<Scenario> {
         Scenario::new("power-loss", &[PowerLoss(Leader).lasting()]).goals(&[OutageUnder(2000)]),
         crash_with("crash-dns-errors", DnsErrors, 1000),
         crash_with("crash-dns-silent", Lose(Packets::ToNameServer), 2000),
-        crash_with("crash-kdc-silent", Lose(Packets::ToKdc), 2000).setup(Setup::AgedTickets),
+        crash_with("crash-kdc-silent", Lose(Packets::ToKdc), 2000).setup(Setup::AGED_TICKETS),
         crash_with("winner-port-blocked", Lose(Packets::ToQuorumPort(LastFollower)), 5000),
     ]
 }

@@ -1,67 +1,62 @@
-//! Stores the result of each run next to its logs, so that one server can be measured again without the other.
+//! Stores the outcome of each run next to its logs, so that later comparisons can use it again.
+//!
+//! The name of a run's directory is a checksum of the case, the client program and the members' programs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-
-use crate::Result;
 use crate::cases::Case;
 use crate::outcome::Outcome;
-use crate::support::Kind;
+use crate::release::{Release, Variant};
+use crate::{Result, jvm};
 
 const RESULT: &str = "result.json";
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Server {
-    Oxkeeper,
-    ZooKeeper,
-}
-
-impl Server {
-    pub const BOTH: [Server; 2] = [Server::Oxkeeper, Server::ZooKeeper];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Server::Oxkeeper => "oxkeeper",
-            Server::ZooKeeper => "zookeeper",
-        }
-    }
-
-    pub fn kind(self) -> Kind {
-        match self {
-            Server::Oxkeeper => Kind::Oxkeeper,
-            Server::ZooKeeper => Kind::Java396,
-        }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct Record {
-    definition: String,
-    outcome: Outcome,
-}
-
-fn definition(case: &Case) -> String {
-    format!("{:?} {:?}", case.scenario.setup, case.scenario.steps)
-}
 
 pub fn root() -> PathBuf {
     std::env::var_os("OXKEEPER_FAULTS_DIR")
         .map_or_else(|| Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults"), PathBuf::from)
 }
 
-pub fn dir(case: &Case, server: Server) -> PathBuf {
-    root().join(server.name()).join(case.name())
+/// Returns the directory of a variant's first run.
+pub fn dir(case: &Case, variant: Variant) -> Result<PathBuf> {
+    let programs = case.releases(variant).into_iter().map(Release::checksum).collect::<Result<Vec<_>>>()?;
+    let scenario = &case.scenario;
+    let definition = format!("{:?} {:?} {programs:?} {}", scenario.setup, scenario.steps, jvm::CLIENT_SOURCE);
+    Ok(root().join(case.name()).join(format!("{:08x}", crc32fast::hash(definition.as_bytes()))))
 }
 
-pub fn save(case: &Case, server: Server, outcome: Outcome) -> Result<()> {
-    let record = Record { definition: definition(case), outcome };
-    Ok(fs::write(dir(case, server).join(RESULT), serde_json::to_string_pretty(&record)?)?)
+/// Returns the directory of a run that confirms a difference. It lies within the first tested run, so that
+/// another binary gets fresh controls.
+pub fn repeat_dir(case: &Case, variant: Variant, repeat: usize) -> Result<PathBuf> {
+    let first = dir(case, variant)?;
+    let checksum = first.file_name().unwrap_or_default().display();
+    Ok(dir(case, Variant::Tested)?.join(format!("repeat{repeat}-{}-{checksum}", variant.name())))
 }
 
-/// Returns the stored outcome, unless the scenario has changed since it was measured.
-pub fn load(case: &Case, server: Server) -> Option<Outcome> {
-    let record: Record = serde_json::from_slice(&fs::read(dir(case, server).join(RESULT)).ok()?).ok()?;
-    (record.definition == definition(case)).then_some(record.outcome)
+/// Points `<case>/<variant>` to the variant's first run, for people who look for its logs.
+pub fn link(case: &Case, variant: Variant) -> Result<()> {
+    let dir = dir(case, variant)?;
+    let link = dir.with_file_name(variant.name());
+    if link.is_symlink() {
+        fs::remove_file(&link)?;
+    }
+    if dir.exists() {
+        std::os::unix::fs::symlink(dir.file_name().unwrap_or_default(), link)?;
+    }
+    Ok(())
+}
+
+pub fn remove(dir: &Path) -> Result<()> {
+    if dir.exists() {
+        fs::remove_dir_all(dir)?;
+    }
+    Ok(())
+}
+
+pub fn save(dir: &Path, outcome: &Outcome) -> Result<()> {
+    Ok(fs::write(dir.join(RESULT), serde_json::to_string_pretty(outcome)?)?)
+}
+
+pub fn load(dir: &Path) -> Option<Outcome> {
+    serde_json::from_slice(&fs::read(dir.join(RESULT)).ok()?).ok()
 }

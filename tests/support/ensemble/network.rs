@@ -49,7 +49,9 @@ impl Network {
         // 198.18.0.0/15 is reserved for network testing, so it does not conflict with real networks.
         let net = |host: u8| Ipv4Addr::new(198, 18, (std::process::id() % 250) as u8 ^ n, host);
         let mut network = Network { bridge: format!("oxb{tag}"), address: net(254), namespaces: Vec::new() };
-        ip(&["link", "add", &network.bridge, "type", "bridge"])?;
+        // Without a MAC address of its own, a bridge uses the lowest one of its ports. Detaching that port would
+        // then cut the clients off from all members until their neighbour entries expire.
+        ip(&["link", "add", &network.bridge, "address", "02:00:00:00:00:01", "type", "bridge"])?;
         ip(&["addr", "add", &format!("{}/24", network.address), "dev", &network.bridge])?;
         ip(&["link", "set", &network.bridge, "up"])?;
         for host in (1..=count).filter_map(|host| u8::try_from(host).ok()) {
@@ -163,6 +165,14 @@ impl Network {
     /// Returns the output of `ip` if it fails.
     pub fn isolate(&self, id: u64) -> Result<(), String> {
         ip(&["link", "set", self.port(id), "nomaster"])
+    }
+
+    /// Undoes [`Network::isolate`] for one member.
+    ///
+    /// # Errors
+    /// Returns the output of `ip` if it fails.
+    pub fn reattach(&self, id: u64) -> Result<(), String> {
+        self.join(self.port(id))
     }
 
     /// Cuts the link between two members. Clients and all other members can still reach both.
