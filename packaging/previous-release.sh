@@ -3,12 +3,15 @@
 #
 #   packaging/previous-release.sh            its binary
 #   packaging/previous-release.sh packages   a directory with its packages, built by its own scripts
+#   packaging/previous-release.sh older      the binary of the release before it, from which sites still upgrade
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# Version 0.2.0.
+COMMIT=e8b91fc4a56e4a1d88c6e398362e6db5dd241a6a
 # The last release with the version 0.1.0.
-COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
+OLDER_COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {
@@ -22,15 +25,21 @@ build_packages() {
 }
 
 kind=${1:-binary}
+variable=OXKEEPER_PREVIOUS_${kind^^}
+if [ "$kind" = older ]; then
+    COMMIT=$OLDER_COMMIT
+    kind=binary
+    variable=OXKEEPER_OLDER_BINARY
+fi
 case $kind in
 binary) result=$releases/oxkeeper-$COMMIT ;;
 packages) result=$releases/packages-$COMMIT-$ARCH ;;
-*) echo "usage: $0 [packages]" >&2; exit 2 ;;
+*) echo "usage: $0 [packages|older]" >&2; exit 2 ;;
 esac
 
 if [ ! -e "$result" ]; then
     if ! committed=$(git log -1 --format=%ct "$COMMIT" 2> /dev/null); then
-        echo "This checkout lacks commit $COMMIT. Run git fetch --unshallow, or set OXKEEPER_PREVIOUS_${kind^^}." >&2
+        echo "This checkout lacks commit $COMMIT. Run git fetch --unshallow, or set $variable." >&2
         exit 1
     fi
     mkdir -p "$releases"

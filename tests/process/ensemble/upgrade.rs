@@ -12,14 +12,15 @@ use std::time::Duration;
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
+use super::second_site::{self, site_members};
 use super::{LoadedGroup, plan, run_exclusively, shape};
 use crate::need;
-use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
-use crate::support::ensemble::load::LoadDriver;
+use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
-use crate::support::ensemble::{Group, Plan};
+use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::{Kind, skip};
 
 fn previous_binary() -> Result<PathBuf, String> {
     let path = std::env::var_os("OXKEEPER_PREVIOUS_BINARY").filter(|path| !path.is_empty());
@@ -48,23 +49,55 @@ fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
     let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
     // The manual says to restart the leader last. The third pass restarts it first, as an operator might do
     // anyway.
-    for (binary, leader_last) in [(None, true), (Some(previous), true), (None, false)] {
-        let leader = loaded.leader();
-        let mut ids = loaded.group.ids();
-        ids.sort_by_key(|id| (*id == leader) == leader_last);
-        for id in ids {
-            let release = if binary.is_some() { "the previous release" } else { "this build" };
-            loaded.record_event(format!("server {id} changes to {release}"));
-            let status = loaded.group.member(id).stop();
-            assert_eq!(status.and_then(|s| s.code()), Some(0), "{}", loaded.group.member(id).log_end());
-            loaded.wait_for_progress();
-            loaded.group.member(id).binary.clone_from(&binary);
-            loaded.join(id);
-            loaded.wait_for_progress();
-        }
+    for (binary, leader_last) in [(None, true), (Some(previous.as_path()), true), (None, false)] {
+        let ids = loaded.group.ids();
+        restart_in_turn(&mut loaded, ids, binary, leader_last);
     }
     loaded.group.members.iter().for_each(assert_not_repaired);
     loaded.finish(0);
+}
+
+#[test]
+fn two_sites_are_upgraded_and_downgraded_one_member_at_a_time_under_load() {
+    let _turn = run_exclusively();
+    let previous = need!("upgrade: two sites", previous_binary());
+    need!("upgrade: promote", skip::root());
+    need!("upgrade: Kerberos", available());
+    let (mut group, _wan) = second_site::prepare(Security::FULL, &[]);
+    launch_all(&mut group, Some(&previous));
+    let shape = LoadSpec { clients: 6, pause: Duration::from_millis(20), ..shape() };
+    let load = group.load(LoadDriver::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
+    let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
+    // The standby site changes first in both directions, so each release is active while the other stands by.
+    // The sites then switch roles, which shows that the standby can still take over.
+    for (generation, binary) in [None, Some(previous.as_path())].into_iter().enumerate() {
+        let standby = site_members(generation + 1);
+        for site in [standby.clone(), site_members(generation)] {
+            restart_in_turn(&mut loaded, site.collect(), binary, true);
+        }
+        second_site::promote_when_possible(&mut loaded.group, *standby.start(), &["--planned"]);
+        loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+        assert!(standby.contains(&loaded.leader()));
+        loaded.wait_for_progress();
+    }
+    loaded.group.members.iter().for_each(assert_not_repaired);
+    loaded.finish(0);
+}
+
+/// Restarts these members one at a time with `binary`. Writes must succeed after each stop and each start.
+fn restart_in_turn(loaded: &mut LoadedGroup, mut ids: Vec<u64>, binary: Option<&Path>, leader_last: bool) {
+    let leader = loaded.leader();
+    ids.sort_by_key(|id| (*id == leader) == leader_last);
+    for id in ids {
+        let release = if binary.is_some() { "the previous release" } else { "this build" };
+        loaded.record_event(format!("server {id} changes to {release}"));
+        let status = loaded.group.member(id).stop();
+        assert_eq!(status.and_then(|s| s.code()), Some(0), "{}", loaded.group.member(id).log_end());
+        loaded.wait_for_progress();
+        loaded.group.member(id).binary = binary.map(Path::to_path_buf);
+        loaded.join(id);
+        loaded.wait_for_progress();
+    }
 }
 
 #[test]
