@@ -52,8 +52,18 @@ pub fn case(seed: u64) -> Case {
     let setup = setup(&mut rng, condition);
     let mut draw = Draw { rng, condition, voters, setup, steps: Vec::new(), phrases: Vec::new() };
     let mix = draw.mix();
+    // The older release leaves a silent leader by itself. If the quorum needs that member and the others wait for
+    // `syncLimit`, only a long limit distinguishes the wait from TCP's backoff.
+    if condition == Condition::MemberDown && mix[1..voters].contains(&Release::Older) {
+        draw.setup.ticks = Ticks::MRS;
+    }
     draw.add_condition();
-    draw.add_main_fault();
+    // This choice has its own generator, so that changing its weight keeps the other cases and their stored controls.
+    let prefers_silence = Rng::new(!seed).chance(60);
+    match draw.long_silence(&mix).filter(|_| prefers_silence) {
+        Some((phrase, step)) => draw.add(phrase, [step]),
+        None => draw.add_main_fault(),
+    }
     draw.add_background_fault();
     let scenario =
         Scenario::new(&format!("seed-{seed}"), &draw.steps).setup(draw.setup).mix(&mix).allow_disconnects();
@@ -129,9 +139,31 @@ impl Draw {
         }
     }
 
+    /// Returns a fault that outlasts `syncLimit`, for the ensembles in which something waits for that limit while
+    /// the other members react at once: a single ZooKeeper member, or read-only mode.
+    fn long_silence(&self, mix: &[Release]) -> Option<(String, Step)> {
+        match mix.iter().filter(|release| **release == Release::ZooKeeper).count() {
+            1 if self.condition == Condition::Healthy => {
+                let fault = PowerLoss(Leader);
+                Some((format!("{fault:?}"), fault.at(0)))
+            }
+            0 if self.setup.has_read_only_mode => {
+                let fault = Lose(Packets::Between(LastMember, All));
+                let length = self.beyond_sync_limit();
+                Some((format!("{fault:?} for {length} ms"), fault.during(0..length)))
+            }
+            _ => None,
+        }
+    }
+
+    fn beyond_sync_limit(&self) -> Millis {
+        self.setup.ticks.sync_limit() + 8000
+    }
+
     fn add_main_fault(&mut self) {
         let limit = self.setup.ticks.sync_limit();
-        let lengths = [(1, 500), (3, 2000), (2, 4000), (1, 8000), (3, limit / 2), (2, limit + 8000)];
+        let lengths =
+            [(1, 500), (3, 2000), (2, 4000), (1, 8000), (3, limit / 2), (2, self.beyond_sync_limit())];
         let length = self.rng.weighted(&lengths);
         let target = self.rng.weighted(&[(7, Leader), (2, LastFollower), (1, LastMember)]);
         let kill_weight = match self.condition {

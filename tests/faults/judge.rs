@@ -86,7 +86,7 @@ pub enum Problem {
     MemberExited,
     Missed(Goal),
     Worse(Figure, Variant),
-    /// Worse than ZooKeeper, but within the ceiling of the exception with this index.
+    /// Worse than a control, but within the ceiling of the exception with this index.
     Excepted(Figure, usize),
 }
 
@@ -129,9 +129,9 @@ pub fn problems(case: &Case, outcomes: &Outcomes) -> Vec<Problem> {
             continue;
         };
         for figure in worse_figures(case, ours, control, theirs) {
-            problems.push(match exception(case, figure, outcomes) {
-                Some(index) if control == Variant::ZooKeeper => Problem::Excepted(figure, index),
-                _ => Problem::Worse(figure, control),
+            problems.push(match exception(case, figure, control, outcomes) {
+                Some(index) => Problem::Excepted(figure, index),
+                None => Problem::Worse(figure, control),
             });
         }
     }
@@ -143,11 +143,12 @@ fn worse_figures(case: &Case, ours: &Outcome, control: Variant, theirs: &Outcome
     judged.filter(|figure| figure.of(ours) > figure.limit(case, figure.of(theirs))).collect()
 }
 
-fn exception(case: &Case, figure: Figure, outcomes: &Outcomes) -> Option<usize> {
+fn exception(case: &Case, figure: Figure, control: Variant, outcomes: &Outcomes) -> Option<usize> {
     let ours = figure.of(&outcomes[&Variant::Tested]);
     EXCEPTIONS.iter().position(|exception| {
-        let is_under_ceiling = |basis| ours <= figure.limit(case, (exception.ceiling)(figure, basis));
-        exception.figures.contains(&figure)
+        let is_under_ceiling = |basis| ours <= figure.limit(case, (exception.ceiling)(case, figure, basis));
+        exception.control == control
+            && exception.figures.contains(&figure)
             && (exception.applies)(case)
             && outcomes.get(&exception.basis).is_some_and(is_under_ceiling)
     })
@@ -185,14 +186,16 @@ mod tests {
                 read_outage: time,
                 read_only_outage: time,
                 two_holders: time,
-                lock_release: DEAD_CLIENT_TIMEOUT + excess as i64,
+                lock_release: DEAD_CLIENT_TIMEOUT,
                 disconnects: excess,
                 expired: excess,
                 ..outage(time)
             }
         };
         assert_eq!(judge("packet-loss", &[&exceeding(0), &outage(0), &outage(0)]), []);
-        let worse = exceeding(1);
+        let late = Outcome { lock_release: DEAD_CLIENT_TIMEOUT + 1, ..outage(0) };
+        assert_eq!(judge("packet-loss", &[&late, &outage(0)]), [Problem::Excepted(Figure::LockRelease, 5)]);
+        let worse = Outcome { lock_release: DEAD_CLIENT_TIMEOUT + 2001, ..exceeding(1) };
         let all = |control| Figure::ALL.map(|figure| Problem::Worse(figure, control));
         assert_eq!(judge("packet-loss", &[&worse, &outage(0), &worse]), all(Variant::ZooKeeper));
         assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)]), all(Variant::Previous)[..6]);
@@ -223,6 +226,7 @@ mod tests {
         let worse = |control| [Problem::Worse(Figure::ReadOutage, control)];
         let accepted = [&reads(4000), &reads(0), &reads(4000)];
         assert_eq!(judge("blip-3s", &accepted), [Problem::Excepted(Figure::ReadOutage, 2)]);
+        assert_eq!(judge("crash-during-promotion", &accepted), worse(Variant::ZooKeeper));
         assert_eq!(judge("zookeeper-leader-power-loss", &accepted), worse(Variant::ZooKeeper));
         assert_eq!(judge("blip-3s", &[&reads(4001), &reads(0), &reads(4001)]), worse(Variant::ZooKeeper));
         assert_eq!(judge("blip-3s", &[&reads(4000), &reads(4000), &reads(0)]), worse(Variant::Previous));

@@ -85,6 +85,8 @@ pub fn serve_command(spec: &Spec, config: &Path) -> Result<Command> {
     let mut command = command()?;
     // With the default of 30 s, each DNS fault would have to begin that much earlier to have an effect.
     command.arg("-Dsun.net.inetaddr.ttl=3");
+    // With the default of a minute, ZooKeeper would spin instead of renewing the short tickets of some cases.
+    command.arg("-Dzookeeper.kerberos.minReLoginTimeMs=5000");
     command.args(&spec.flags).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
     Ok(command)
 }

@@ -121,7 +121,8 @@ fn set_niceness(niceness: i32) -> Result<()> {
 /// up on one successor, which caps the outages that never end.
 fn wait_for_recovery(case: &Case, clients: &mut Clients) -> Result<bool> {
     let ticks = case.scenario.setup.ticks;
-    let deadline = now() + ticks.sync_limit() + ticks.init_limit() + RECONNECT_LIMIT;
+    // With TLS, a ZooKeeper member takes twice `syncLimit` to leave a silent leader.
+    let deadline = now() + 2 * ticks.sync_limit() + ticks.init_limit() + RECONNECT_LIMIT;
     // A leader can commit expiries just after service has resumed, which the second round of requests shows.
     Ok(clients.wait_served(deadline)?
         && clients.wait_until(deadline, locks::are_released)?

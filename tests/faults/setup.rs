@@ -20,6 +20,10 @@ impl Ticks {
     pub const MRS: Ticks = Ticks { length: 4000, sync_limit: 15 };
     const INIT_LIMIT: i64 = 10;
 
+    pub fn length(self) -> Millis {
+        self.length
+    }
+
     pub fn sync_limit(self) -> Millis {
         self.length * self.sync_limit
     }
