@@ -11,6 +11,7 @@ use crate::runs::run;
 
 /// 700 sessions expire at the same time. There are no faults.
 pub fn crowds(plan: &mut Plan) {
+    plan.use_server_defaults();
     (plan.shape.crowd, plan.shape.reconfigures, plan.shape.zxids_left, plan.shape.epoch_end) =
         (700, false, None, None);
     (plan.faults, plan.length) = (Some(Vec::new()), 40 * SECOND);

@@ -15,13 +15,11 @@ fn small(plan: &mut Plan, observers: usize) {
     let shape = &mut plan.shape;
     shape.voters = 3;
     shape.observers = observers;
-    shape.dials = false;
     shape.silent_address = None;
     shape.network_delay = shape.network_delay.min(MS);
     shape.sync_time = shape.sync_time.min(2 * MS);
     shape.epoch_end = None;
     shape.read_only = false;
-    shape.linearizable_sync = true;
     plan.min_writes = 100;
 }
 

@@ -36,7 +36,6 @@ pub fn blips(plan: &mut Plan) {
     let mut rng = SplitMix64::new(plan.seed ^ 0xb11b);
     let voters = plan.shape.voters;
     plan.length = 40 * SECOND;
-    plan.shape.dials = rng.below(2) == 0;
     for n in 0..4 {
         let at = AT + n * 8 * SECOND + rng.below(SECOND);
         add(plan, at, 300 * MS + rng.below(2100 * MS), cut(voters, |_, _| true));
@@ -78,7 +77,6 @@ pub fn lasting_partitions(plan: &mut Plan) {
     realistic(plan);
     let mut rng = SplitMix64::new(plan.seed ^ 0x1a57);
     plan.length = 60 * SECOND;
-    plan.shape.dials = rng.below(2) == 0;
     for at in [AT, AT + 30 * SECOND] {
         let port = [None, None, Some(Port::Election), Some(Port::Quorum)][rng.below(4) as usize];
         let directions = partition(&mut rng, plan.shape.voters);
@@ -166,7 +164,6 @@ fn silent_leader_after_growth(plan: &mut Plan) {
 /// A firewall has forgotten all election connections when the leader crashes.
 pub fn forgotten_connections(plan: &mut Plan) {
     realistic(plan);
-    plan.shape.dials = true;
     add(plan, AT - SECOND, 0, FaultKind::ForgetConnections);
     add(plan, AT, 10 * SECOND, FaultKind::CrashLeader);
     plan.expectations = vec![(AT + 3 * SECOND, Expect::Leaders(2))];

@@ -30,7 +30,7 @@ enum Activity {
 const ALL: [Activity; 3] = [Activity::Serving, Activity::CatchingUp, Activity::InstallingSnapshot];
 
 /// The number of consecutive disk operations at which a crash is tested. This is more than a member performs
-/// between two snapshots. It must not be a multiple of three, or the members could not take turns.
+/// between two snapshots.
 const OPERATIONS: u64 = 80;
 
 /// The time at which the fault under test begins. A member that has to catch up restarts at this time.
@@ -39,7 +39,8 @@ const AT: Time = 4 * SECOND;
 /// Returns a plan with three members under a load of small writes, in which the member `who` is in the given
 /// activity at time [`AT`].
 fn base_plan(doing: Activity, who: MemberIndex) -> Plan {
-    let plan = Plan::of(1);
+    let mut plan = Plan::of(1);
+    plan.use_server_defaults();
     let (snap_count, window) = match doing {
         Activity::Serving => (20, 500),
         Activity::CatchingUp => (100_000, 500),
@@ -62,7 +63,6 @@ fn base_plan(doing: Activity, who: MemberIndex) -> Plan {
         drifts: false,
         local_sessions: false,
         read_only: false,
-        linearizable_sync: false,
         ..plan.shape
     };
     // To have something to catch up on, the member must first be down while the others keep writing.
@@ -120,18 +120,15 @@ fn run_variants(most: u64, cases: &[(Activity, FaultKind)]) -> u64 {
     runs.into_inner()
 }
 
-/// `OXKEEPER_SIM_IMAGES` sets the number of crash images that are tested for each disk operation. Without
-/// it, the members take turns, so that each operation is tested on only one of them.
+/// `OXKEEPER_SIM_IMAGES` sets the number of crash images that are tested for each disk operation.
 #[test]
 fn a_member_of_three_serves_again_from_crash_images_of_every_operation() {
-    let asked = env_number("OXKEEPER_SIM_IMAGES");
-    let most = asked.unwrap_or(2).max(1) as u64;
+    let most = env_number("OXKEEPER_SIM_IMAGES").unwrap_or(2).max(1) as u64;
     for doing in ALL {
         let of = |who| (1..=OPERATIONS).map(move |op| (doing, FaultKind::Image { who, op, number: 0 }));
-        let cases: Vec<_> = (0..3).flat_map(of).step_by(if asked.is_some() { 1 } else { 3 }).collect();
-        let images = run_variants(most, &cases);
+        let images = run_variants(most, &(0..3).flat_map(of).collect::<Vec<_>>());
         println!("{doing:?}: {images} images");
-        assert!(images >= OPERATIONS);
+        assert!(images >= 3 * OPERATIONS);
     }
 }
 

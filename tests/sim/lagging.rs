@@ -13,9 +13,9 @@ use oxkeeper::zab::leader::LagLimits;
 /// until no new write has arrived during a round.
 #[test]
 fn learners_catch_up_from_the_log() {
-    for seed in 0..env_number("OXKEEPER_SIM_LAGGING").unwrap_or(6) as u64 {
+    for seed in 0..env_number("OXKEEPER_SIM_LAGGING").unwrap_or(20) as u64 {
         let mut plan =
-            Plan { pace: LagLimits { queue: 200, gap: 0, ..LagLimits::default() }, ..Plan::of(seed) };
+            Plan { pace: Some(LagLimits { queue: 200, gap: 0, ..LagLimits::default() }), ..Plan::of(seed) };
         (plan.shape.window, plan.shape.snap_count) = (5, 20);
         if let Err(what) = run(&plan) {
             panic!("{}", report(&plan, &what));

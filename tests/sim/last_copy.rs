@@ -10,9 +10,9 @@ use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND};
 use crate::outcome::env_number;
 use crate::plan::Plan;
-use crate::runs::{report, run};
+use crate::runs::run;
 
-/// Sets up three or five voters with separate log directories and production dialling. `faults` replaces the
+/// Sets up three or five voters with separate log directories and a server's default settings. `faults` replaces the
 /// random fault schedule.
 pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     let shape = &mut plan.shape;
@@ -22,8 +22,7 @@ pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     shape.zxids_left = None;
     shape.crowd = 0;
     shape.separate_log_dir = true;
-    shape.guards_data = true;
-    shape.dials = true;
+    plan.use_server_defaults();
     plan.length = 40 * SECOND;
     plan.faults = Some(faults);
 }
@@ -94,27 +93,23 @@ pub fn old_damage(plan: &mut Plan) {
 /// Runs a range of seeds with each of the given scenarios. `OXKEEPER_SIM_FROM` sets the first seed, and
 /// `OXKEEPER_SIM_SCRIPTED` the number of seeds.
 pub fn run_each(shapes: &[fn(&mut Plan)]) {
-    // The sixth seed is the first with dialling and with small steps.
-    run_seeds(6, shapes);
-}
-
-/// Like [`run_each`], with another default for the number of seeds.
-pub fn run_seeds(default: u64, shapes: &[fn(&mut Plan)]) {
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
-    let seeds = env_number("OXKEEPER_SIM_SCRIPTED").map_or(default, |n| n as u64);
+    let seeds = env_number("OXKEEPER_SIM_SCRIPTED").unwrap_or(10) as u64;
+    let mut failures = Vec::new();
     for seed in from..from + seeds {
-        for shape in shapes {
+        for (number, shape) in shapes.iter().enumerate() {
             let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };
             shape(&mut plan);
             if let Err(what) = run(&plan) {
-                plan.print = false;
-                panic!(
-                    "{}\nreplay this test with OXKEEPER_SIM_PRINT=1 OXKEEPER_SIM_FROM={seed}",
-                    report(&plan, &what)
-                );
+                failures.push(format!("seed {seed}, scenario {number}: {what}"));
             }
         }
     }
+    assert!(
+        failures.is_empty(),
+        "{}\nreplay this test with OXKEEPER_SIM_PRINT=1 OXKEEPER_SIM_SCRIPTED=1 OXKEEPER_SIM_FROM=<seed>",
+        failures.join("\n")
+    );
 }
 
 #[test]
@@ -143,6 +138,6 @@ fn a_lost_log_disk_and_old_damage_are_noticed() {
 fn the_guards_refuse_no_correct_leader() {
     run_each(&[|plan| {
         plan.shape.separate_log_dir = true;
-        plan.shape.guards_data = true;
+        plan.use_server_defaults();
     }]);
 }

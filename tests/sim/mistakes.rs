@@ -5,7 +5,7 @@
 
 use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
-use crate::last_copy::{run_seeds, scripted};
+use crate::last_copy::{run_each, scripted};
 use crate::plan::{Expect, Plan};
 use oxkeeper::driver::SplitMix64;
 
@@ -71,10 +71,10 @@ pub fn with(plan: &mut Plan, mistake: Mistake) {
         plan.expectations.push((at + INTERVAL - 3 * SECOND, Expect::Writes));
     }
     let length = plan.length;
-    let dials = plan.shape.dials;
     scripted(plan, faults);
     plan.length = length;
-    plan.shape.dials = dials && mistake != Mistake::ClonedId;
+    // The simulated election connections cannot lead to two machines with one id.
+    plan.shape.dials = mistake != Mistake::ClonedId;
     plan.shape.epoch_end = None;
     plan.shape.read_only = false;
     // These two are noticed only in the transactions that a member replays at startup.
@@ -91,5 +91,5 @@ pub fn any(plan: &mut Plan) {
 
 #[test]
 fn a_mistake_on_one_member_loses_no_write_and_stops_no_other_member() {
-    run_seeds(ALL.len() as u64, &[any]);
+    run_each(&[any]);
 }

@@ -11,6 +11,7 @@ use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::net::MemberIndex;
+use crate::world::{SYNC_LIMIT, TICK};
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::replica::member::MemberConfig;
 use oxkeeper::zab::leader::LagLimits;
@@ -32,21 +33,44 @@ pub enum Load {
     SequenceOverflow,
 }
 
-/// The settings with which members detect unresponsive peers and stalled disks.
-#[derive(Clone, Copy, Debug)]
+/// `tickTime`, and the limits that are counted in ticks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ticks {
+    pub tick: Time,
+    pub init_limit: u32,
+    pub sync_limit: u32,
+}
+
+impl Ticks {
+    /// Short ticks, with which many timeouts fit into one run.
+    pub const SHORT: Ticks = Ticks { tick: TICK, init_limit: 10, sync_limit: SYNC_LIMIT };
+    /// The values of ZooKeeper's sample configuration.
+    pub const USUAL: Ticks = Ticks { tick: 2 * SECOND, init_limit: 10, sync_limit: 5 };
+    pub const MRS: Ticks = Ticks { tick: 4 * SECOND, init_limit: 10, sync_limit: 15 };
+
+    pub fn init_time(self) -> Time {
+        self.tick * Time::from(self.init_limit)
+    }
+
+    pub fn sync_time(self) -> Time {
+        self.tick * Time::from(self.sync_limit)
+    }
+}
+
+/// Overrides of the settings with which a server detects unresponsive peers and stalled disks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Liveness {
-    pub ping_interval: Time,
+    pub ping_interval: Option<Time>,
     /// `peerSilenceMs` for the members with an even index and for those with an odd index. If set, it is also
     /// the time after which a disk counts as stalled.
-    pub silence: [Option<Time>; 2],
-    /// Overrides the limit on the bytes that may be queued for a stalled disk.
+    pub silence: Option<[Option<Time>; 2]>,
+    /// The limit on the bytes that may be queued for a stalled disk.
     pub stalled_backlog: Option<usize>,
 }
 
 impl Liveness {
-    /// The default settings of a real server.
-    pub const DEFAULT: Liveness =
-        Liveness { ping_interval: 100 * MS, silence: [Some(SECOND); 2], stalled_backlog: None };
+    /// Overrides nothing.
+    pub const DEFAULT: Liveness = Liveness { ping_interval: None, silence: None, stalled_backlog: None };
 
     /// Draws the settings for a seed. Most seeds ping less often than a real server, which makes the
     /// simulation faster.
@@ -56,16 +80,18 @@ impl Liveness {
         let choices =
             [[None, None], [short, short], [short, short], [long, long], [short, long], [None, short]];
         Liveness {
-            ping_interval: if seed % 5 == 3 { 100 * MS } else { 250 * MS },
-            silence: choices[rng.below(choices.len() as u64) as usize],
+            ping_interval: (seed % 5 != 3).then_some(250 * MS),
+            silence: Some(choices[rng.below(choices.len() as u64) as usize]),
             stalled_backlog: (rng.below(4) == 0).then_some(4096),
         }
     }
 
     pub fn configure(&self, who: MemberIndex, config: &mut MemberConfig) {
-        config.ping_interval = Duration::from_nanos(self.ping_interval);
-        config.peer_silence = self.silence[who % 2].map(Duration::from_nanos);
-        config.disk_stall_timeout = config.peer_silence.unwrap_or(config.disk_stall_timeout);
+        config.ping_interval = self.ping_interval.map_or(config.ping_interval, Duration::from_nanos);
+        if let Some(silence) = self.silence {
+            config.peer_silence = silence[who % 2].map(Duration::from_nanos);
+            config.disk_stall_timeout = config.peer_silence.unwrap_or(config.disk_stall_timeout);
+        }
         config.stalled_backlog_bytes = self.stalled_backlog.unwrap_or(config.stalled_backlog_bytes);
     }
 }
@@ -178,11 +204,20 @@ pub struct Shape {
     /// they arrive in a single socket read.
     pub commit_batches: bool,
     pub liveness: Liveness,
+    pub ticks: Ticks,
+    /// Whether members keep their client connections open during an election, as they do by default.
+    pub holds_clients: bool,
+    /// The members that behave like ZooKeeper, with one bit for each index. See `world/zookeeper.rs`.
+    pub zookeepers: u16,
 }
 
 impl Shape {
     pub fn members(&self) -> usize {
         self.voters + self.observers
+    }
+
+    pub fn is_zookeeper(&self, who: MemberIndex) -> bool {
+        self.zookeepers >> who & 1 == 1
     }
 
     /// Draws a shape from the seed.
@@ -231,6 +266,9 @@ impl Shape {
             small_steps: seed % 9 == 5,
             commit_batches: seed % 10 == 8,
             liveness: Liveness::draw(seed),
+            ticks: Ticks::SHORT,
+            holds_clients: seed % 13 != 12,
+            zookeepers: 0,
         }
         .with_modes(&mut rng)
     }
@@ -259,12 +297,14 @@ pub struct Plan {
     pub seed: u64,
     /// The ensemble and its workload.
     pub shape: Shape,
-    /// The leader's limits on how far a learner may lag behind.
-    pub pace: LagLimits,
+    /// Overrides the leader's limits on how far a learner may lag behind.
+    pub pace: Option<LagLimits>,
     /// The virtual duration of the fault phase. The liveness phase follows it.
     pub length: Time,
     /// The fault schedule. If `None`, the schedule is drawn from the seed.
     pub faults: Option<Vec<Fault>>,
+    /// The times from which faults and expectations name roles instead of members. See `world/roles.rs`.
+    pub roles_from: Vec<Time>,
     /// The time at which each member first starts, by member index. Members without an entry start at a
     /// random time.
     pub starts: Vec<Time>,
@@ -298,13 +338,10 @@ impl Plan {
         Plan {
             seed,
             shape: Shape::draw(seed),
-            pace: if seed % 18 == 14 {
-                LagLimits { large: 100, lag: 100, ..LagLimits::default() }
-            } else {
-                LagLimits::default()
-            },
+            pace: (seed % 18 == 14).then(|| LagLimits { large: 100, lag: 100, ..LagLimits::default() }),
             length: 116 * SECOND,
             faults: None,
+            roles_from: Vec::new(),
             starts: Vec::new(),
             longest_outage: None,
             leader_within: None,
@@ -332,6 +369,30 @@ impl Plan {
             plan.shape.tcp_backoff = !seed.is_multiple_of(3);
         }
         plan
+    }
+
+    /// Makes the members guard their data, dial, ping, detect silence and hold clients as a server does by default.
+    pub fn use_server_defaults(&mut self) {
+        self.pace = None;
+        self.shape.guards_data = true;
+        self.shape.dials = true;
+        self.shape.holds_clients = true;
+        self.shape.linearizable_sync = true;
+        self.shape.liveness = Liveness::DEFAULT;
+    }
+
+    /// Like [`Plan::use_server_defaults`], and also draws the ticks of a real site, with session timeouts below and
+    /// above `syncLimit`. Steps and epochs have their real sizes, and TCP backs off.
+    pub fn use_site_settings(&mut self) {
+        self.use_server_defaults();
+        let shape = &mut self.shape;
+        (shape.ticks, shape.session_timeouts) = match SplitMix64::new(self.seed ^ 0x71c5).below(2) {
+            0 => (Ticks::USUAL, [6000, 10_000, 30_000]),
+            _ => (Ticks::MRS, [10_000, 30_000, 80_000]),
+        };
+        shape.tcp_backoff = true;
+        shape.small_steps = false;
+        shape.epoch_end = None;
     }
 
     /// Returns the scripted fault schedule, or draws one from the seed if there is none.

@@ -173,7 +173,7 @@ fn the_same_seed_gives_the_same_trace() {
 /// phase.
 #[test]
 fn no_seed_breaks_an_invariant() {
-    const DEFAULT_SEEDS: u64 = 80;
+    const DEFAULT_SEEDS: u64 = 300;
     let seeds = env_number("OXKEEPER_SIM_SEEDS").map_or(DEFAULT_SEEDS, |n| n as u64);
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
     let begun = std::time::Instant::now();
@@ -182,7 +182,7 @@ fn no_seed_breaks_an_invariant() {
     let hours = total.simulated_ms as f64 / 3_600_000.0;
     println!("{seeds} seeds: {total:?}");
     println!("{hours:.1} simulated hours in {spent:.0} s: {:.0} times real time", hours * 3600.0 / spent);
-    if seeds >= 300 || (from == 0 && seeds >= DEFAULT_SEEDS) {
+    if seeds >= DEFAULT_SEEDS {
         let rare = [
             total.flips,
             total.repaired,

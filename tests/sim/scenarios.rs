@@ -211,7 +211,7 @@ fn closes_are_delayed(plan: &mut Plan) {
 /// Some clients close their upgraded sessions while a write that they left at another member is still delayed.
 fn writes_outlive_their_sessions(plan: &mut Plan) {
     clients_leave_delayed_members(plan, 4 * SECOND);
-    plan.shape.liveness.silence = [None; 2];
+    plan.shape.liveness.silence = Some([None; 2]);
     plan.shape.local_sessions = true;
 }
 
@@ -231,8 +231,8 @@ pub fn clients_move_to_a_lagging_member(plan: &mut Plan) {
 /// A member with a foreign directory takes part in a restart of all members, and hears of the others late.
 fn stray_member_hears_late(plan: &mut Plan) {
     use crate::faults::{Fault, FaultKind};
-    plan.shape.dials = false;
     mistakes::with(plan, Mistake::LateForeignDirectory);
+    plan.shape.dials = false;
     let faults = plan.faults.get_or_insert_default();
     let Some(&Fault { at, what: FaultKind::Mistake { who, .. }, .. }) = faults.get(2) else { return };
     faults.push(Fault { at, lasts: MS, what: FaultKind::RestartAll });

@@ -13,6 +13,7 @@ use crate::runs::{report, run};
 /// Returns the plan for a seed. The seed determines the kind of damage and the timing of the crashes.
 fn plan(seed: u64) -> Plan {
     let mut plan = Plan::of(seed);
+    plan.use_server_defaults();
     let who = seed as usize % plan.shape.voters;
     (plan.shape.reconfigures, plan.length) = (false, 40 * SECOND);
     (plan.shape.snap_count, plan.shape.window) =

@@ -1,19 +1,19 @@
 //! Scenarios in which a member or its disk stops responding, and scenarios in which it only appears to.
 //!
-//! The members start in quick succession. The one with the highest id starts first and becomes the leader.
+//! The scenarios name roles: the followers are numbered from 0, and the leader comes after them.
 //! All checkers are enabled.
 
 use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
 use crate::net::{MemberIndex, Port};
-use crate::plan::{Expect, Liveness, Plan};
+use crate::plan::{Expect, Plan};
 
 /// The time at which the fault begins in most scenarios.
 pub const AT: Time = 5 * SECOND;
 
-/// Sets up a fast network, fast disks and the default liveness settings of a real server. Returns the member
-/// that will be the first leader.
+/// Sets up a fast network, fast disks and the default settings of a server. Returns the number that
+/// stands for the leader at the time of the first fault.
 pub fn healthy(plan: &mut Plan) -> MemberIndex {
     scripted(plan, Vec::new());
     let shape = &mut plan.shape;
@@ -22,11 +22,7 @@ pub fn healthy(plan: &mut Plan) -> MemberIndex {
     shape.epoch_end = None;
     shape.drifts = false;
     shape.silent_address = None;
-    // Both settings are off because they could let another member win the first election: dialling adds
-    // call-backs, and the guards make empty members wait for the other voters.
-    shape.dials = false;
-    shape.guards_data = false;
-    shape.liveness = Liveness::DEFAULT;
+    plan.roles_from = vec![0];
     plan.starts = (0..shape.voters).rev().map(|later| later as Time * 20 * MS).collect();
     plan.length = 20 * SECOND;
     plan.min_writes = 100;
@@ -58,8 +54,7 @@ pub fn isolated_leader(plan: &mut Plan) {
 /// The leader's process is paused, and the members have different values of `peerSilenceMs`.
 fn stopped_leader(plan: &mut Plan) {
     healthy(plan);
-    plan.shape.dials = true;
-    plan.shape.liveness.silence = [Some(500 * MS), Some(1500 * MS)];
+    plan.shape.liveness.silence = Some([Some(500 * MS), Some(1500 * MS)]);
     add(plan, AT, 4 * SECOND, FaultKind::PauseLeader);
     plan.expectations = vec![(AT + 2 * SECOND, Expect::Leaders(2)), (plan.length, Expect::Leaders(2))];
 }
@@ -67,7 +62,7 @@ fn stopped_leader(plan: &mut Plan) {
 /// With `peerSilenceMs` turned off, a leader survives a pause that is shorter than `syncLimit`.
 fn silence_detection_off(plan: &mut Plan) {
     healthy(plan);
-    plan.shape.liveness.silence = [None, None];
+    plan.shape.liveness.silence = Some([None, None]);
     add(plan, AT, 3 * SECOND, FaultKind::PauseLeader);
     plan.expectations = vec![(plan.length, Expect::Leaders(1))];
 }
@@ -115,7 +110,6 @@ pub fn common_pause(plan: &mut Plan) {
 /// must take over, and the first one joins when its disk recovers.
 pub fn frozen_winner(plan: &mut Plan) {
     let winner = healthy(plan);
-    plan.shape.dials = plan.seed % 2 == 1;
     add(plan, 0, 12 * SECOND, FaultKind::Freeze { who: winner });
     plan.expectations = vec![
         (2 * SECOND, Expect::Leaders(1)),
@@ -181,7 +175,7 @@ pub fn frozen_observer(plan: &mut Plan) {
 /// stalled.
 pub fn common_stall(plan: &mut Plan) {
     healthy(plan);
-    plan.shape.liveness.silence = [Some(500 * MS); 2];
+    plan.shape.liveness.silence = Some([Some(500 * MS); 2]);
     for who in 0..plan.shape.voters {
         add(plan, AT, 4 * SECOND, FaultKind::Freeze { who });
     }
@@ -193,7 +187,7 @@ pub fn common_stall(plan: &mut Plan) {
 pub fn slow_disks_elect(plan: &mut Plan) {
     plan.shape.voters = 5;
     healthy(plan);
-    plan.shape.liveness.silence = [Some(400 * MS); 2];
+    plan.shape.liveness.silence = Some([Some(400 * MS); 2]);
     for who in 0..plan.shape.voters {
         add(plan, 0, 19 * SECOND, FaultKind::Stall { who, extra: 500 * MS });
     }

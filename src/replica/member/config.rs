@@ -1,11 +1,18 @@
 //! The settings of a member, and the recovered state that it starts from.
 
-use crate::config::quorum::Ensemble;
-use crate::limits::{DISK_STALL_TIMEOUT_MS, PING_INTERVAL_MS, STALLED_BACKLOG_BYTES};
+use crate::config::Settings;
+use crate::config::quorum::{Ensemble, MemberKind};
+use crate::config::settings::QuorumSettings;
+use crate::limits::{
+    APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES,
+    PING_INTERVAL_MS, STALLED_BACKLOG_BYTES,
+};
 use crate::lineage::{Conflict, LineageTracker};
 use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig};
+use crate::types::capacity::buffer_within;
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
+use crate::zab::quorum::Quorum;
 use crate::zab::{DurableState, ElectionConfig, Membership, Proposal, peer_limit};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -96,7 +103,8 @@ pub struct MemberConfig {
 }
 
 impl MemberConfig {
-    /// Returns the default settings. Those that also exist in ZooKeeper have ZooKeeper's defaults.
+    /// Returns a base configuration with ZooKeeper's defaults, without silence detection or self-repair. See
+    /// [`MemberConfig::from_settings`] for that of a server.
     pub fn new(me: ServerId, ensemble: Ensemble, replica: ReplicaConfig, seed: u64) -> MemberConfig {
         MemberConfig {
             me,
@@ -133,10 +141,86 @@ impl MemberConfig {
             standalone_enabled: true,
             self_repair: false,
             empty_wait: Duration::ZERO,
-            record_commits: false,
+            record_commits: true,
             election_hold: Duration::from_secs(5),
             seed,
         }
+    }
+
+    /// Returns the configuration that a server derives from these settings if it may use `memory_limit` bytes.
+    pub fn from_settings(settings: &Settings, me: ServerId, memory_limit: u64, seed: u64) -> MemberConfig {
+        MemberConfig::resolve(settings, me, ReplicaConfig::member(settings, me, seed), memory_limit, seed)
+    }
+
+    /// Like [`MemberConfig::from_settings`], for a server that has already resolved the settings of its replica.
+    pub(crate) fn resolve(
+        settings: &Settings,
+        me: ServerId,
+        replica: ReplicaConfig,
+        memory_limit: u64,
+        seed: u64,
+    ) -> MemberConfig {
+        let quorum = &settings.quorum;
+        let millis = |ms: u32| Duration::from_millis(u64::from(ms));
+        let silence = quorum.peer_silence.map(millis);
+        // Add `flushDelay`, because it delays writes even on a healthy disk.
+        let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
+            + Duration::from_millis(settings.storage.flush_delay);
+        let buffer = |full| buffer_within(memory_limit, full, settings.limits.jute_maxbuffer);
+        let share = usize::try_from(memory_limit / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
+        let apply_backlog = share.clamp(*APPLY_BACKLOG_BYTES.start(), *APPLY_BACKLOG_BYTES.end());
+        let replica = ReplicaConfig { apply_backlog, held_history: buffer(replica.held_history), ..replica };
+        MemberConfig {
+            stalled_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
+            slow_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
+            pace: LagLimits {
+                queue: buffer(LEARNER_QUEUE_BYTES),
+                gap: buffer(LEARNER_GAP_BYTES as usize) as u64,
+                ..LagLimits::default()
+            },
+            peer_silence: silence,
+            disk_stall_timeout: disk_patience,
+            last_seen: quorum.last_seen.clone(),
+            second_site: quorum.second_site.clone(),
+            init_limit: quorum.init_limit,
+            sync_limit: quorum.sync_limit,
+            connect_limit: quorum.connect_to_learner_master_limit,
+            min_notification: millis(quorum.min_notification_interval),
+            max_notification: millis(quorum.max_notification_interval),
+            dial_retry: millis(quorum.leader_connect_delay_ms),
+            window: settings.storage.commit_log_count as usize,
+            snapshot_size_factor: quorum.snapshot_size_factor.unwrap_or(-1.0),
+            force_snapshot: quorum.force_snapshot_sync,
+            max_snap_syncs: quorum.max_concurrent_snap_syncs as usize,
+            max_diff_syncs: quorum.max_concurrent_diff_syncs as usize,
+            leader_serves: quorum.leader_serves,
+            max_epoch_wait: quorum.max_time_to_wait_for_epoch.map(millis),
+            relays: quorum.observer_master_port.is_some(),
+            reconnect_delay: Duration::from_millis(quorum.observer_reconnect_delay_ms),
+            observer_delay: Duration::from_millis(quorum.observer_election_delay_ms),
+            observer: quorum.peer_type == MemberKind::Observer,
+            multi_address: quorum.multi_address_enabled,
+            standalone_enabled: quorum.standalone_enabled,
+            self_repair: MemberConfig::can_self_repair(settings, me),
+            election_hold: millis(quorum.election_hold_ms),
+            empty_wait: quorum.empty_member_wait.map_or(replica.tick * quorum.init_limit, millis),
+            ..MemberConfig::new(me, quorum.ensemble.clone(), replica, seed)
+        }
+    }
+
+    /// Returns whether this member may discard damaged or incomplete data and resynchronize from a leader.
+    ///
+    /// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
+    /// others cannot establish which transactions were committed.
+    pub(crate) fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
+        let QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
+        // For a member of the second site, use the voters that the ensemble has once that site is promoted.
+        let quorum = match second_site.contains(&me.0.cast_unsigned()) {
+            true => Quorum::new(&ensemble.promoted(second_site)),
+            false => Quorum::new(ensemble),
+        };
+        let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
+        settings.storage.self_repair && quorum.contains_quorum(&others)
     }
 
     /// The time between two rounds of pings. ZooKeeper's leader pings twice per tick, and the interval must never

@@ -7,9 +7,8 @@
 
 use super::{Check, Observation, View};
 use crate::book::{id, voters};
-use crate::heap::Time;
+use crate::heap::SECOND;
 use crate::history::z;
-use crate::world::INIT_LIMIT;
 use oxkeeper::peer::{PacketKind, PeerState};
 use oxkeeper::types::ServerRole;
 
@@ -40,9 +39,9 @@ impl Check for DiskFaults {
                     // disk.
                     let out = page.role == ServerRole::Stopped
                         || (page.role == ServerRole::Looking && !page.knows_disk_failed);
-                    if !out && view.now > since.max(page.resumes_at) + 2 * view.tick {
+                    if !out && view.now > since.max(page.resumes_at) + 2 * SECOND {
                         return Err(format!(
-                            "{} is still {:?} two ticks after its disk failed",
+                            "{} is still {:?} two seconds after its disk failed",
                             id(who),
                             page.role
                         ));
@@ -86,7 +85,7 @@ impl Check for DiskFaults {
             }
             Observation::Voted { who, note } if note.zxid.0 >= 0 && note.leader == id(*who) => {
                 // The wait is reduced by 5% to allow for clock drift.
-                let patience = Time::from(INIT_LIMIT) * view.tick * 19 / 20;
+                let patience = view.shape.ticks.init_time() * 19 / 20;
                 match view.book.members[*who].doubtful_since {
                     Some(since) if view.now < since + patience => {
                         Err(format!("{} votes for itself, although its log may be incomplete", id(*who)))

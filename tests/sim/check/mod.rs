@@ -37,6 +37,7 @@ use crate::clients::{Client, PendingRequest};
 use crate::heap::Time;
 use crate::history::History;
 use crate::net::{MemberIndex, Net};
+use crate::plan::Shape;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::peer::{Notification, Packet};
 use oxkeeper::proto::ReplyHeader;
@@ -151,7 +152,7 @@ pub enum Observation<'a> {
         /// it is not connected.
         belief: Option<(i64, Time)>,
     },
-    /// One `tickTime` of virtual time has passed.
+    /// One second of virtual time has passed.
     Tick,
     /// The current state of the network, in a run that limits the time without a leader to `bound`.
     Network { net: &'a Net, voters: usize, bound: Time },
@@ -173,8 +174,8 @@ pub struct View<'a> {
     pub history: &'a History,
     /// The current virtual time.
     pub now: Time,
-    /// `tickTime`.
-    pub tick: Time,
+    /// The ensemble and its settings.
+    pub shape: &'a Shape,
     /// A function that recovers a crash image. Recovery is expensive, so it is provided only for a sample of
     /// the acknowledgements (see `Plan::image_every`).
     pub image: Option<&'a Recover<'a>>,

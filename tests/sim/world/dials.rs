@@ -5,7 +5,7 @@
 //! address is not the silent one. Otherwise the SYN is retransmitted as on Linux, after 1 s, 2 s, 4 s and so
 //! on.
 
-use super::{Event, INIT_LIMIT, TICK, World};
+use super::{Event, World};
 use crate::book::id;
 use crate::heap::{SECOND, Time};
 use crate::net::{MemberIndex, Port};
@@ -53,7 +53,7 @@ impl World {
                 AddressRace::new(now + Duration::from_millis(quorum.cnx_timeout.into()), Vec::new())
             }
             Purpose::Link { .. } => AddressRace::new(
-                now + Duration::from_nanos(TICK) * INIT_LIMIT,
+                now + Duration::from_nanos(self.plan.shape.ticks.init_time()),
                 leader_pauses(Duration::from_millis(quorum.leader_connect_delay_ms.into())),
             ),
         };
@@ -140,7 +140,9 @@ impl World {
         match purpose {
             Purpose::Election => self.election_dial_ended(who, to, is_connected),
             Purpose::Link { link, relay } if is_connected => {
-                self.heap.after(0, Event::Dialled { from: who, to, link, life, relay });
+                self.heap.after(0, Event::Reached { who, link, life });
+                self.heap
+                    .after(self.net.handshake_delay, Event::Dialled { from: who, to, link, life, relay });
             }
             Purpose::Link { link, .. } => self.heap.after(0, Event::Refused { who, link, life }),
         }

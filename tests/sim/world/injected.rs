@@ -17,6 +17,7 @@ use oxkeeper::replica::member::MemberInput;
 impl World {
     /// Begins the fault with index `n` in the schedule.
     pub(super) fn begin_fault(&mut self, n: usize) {
+        self.resolve_roles(n);
         self.summary.faults += 1;
         let lasts = self.schedule[n].lasts;
         self.trace(|| format!("fault {n}: {}", self.schedule[n]));

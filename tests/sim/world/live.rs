@@ -6,7 +6,7 @@
 //!
 //! This module also checks the liveness requirements that scripted scenarios have during their fault phase.
 
-use super::{INIT_LIMIT, TICK, World};
+use super::{TICK, World};
 use crate::book::id;
 use crate::check::{Observation, View};
 use crate::clients::Phase;
@@ -23,7 +23,7 @@ impl World {
     /// Ends all faults, and checks that the ensemble recovers.
     pub(super) fn run_liveness_phase(&mut self) {
         self.heal();
-        let limit = self.heap.now() + 3 * (Time::from(INIT_LIMIT) * TICK + ELECTION);
+        let limit = self.heap.now() + 3 * (self.plan.shape.ticks.init_time() + ELECTION);
         let mut what = self.unsettled();
         while what.is_some() && self.heap.now() < limit {
             self.run_until(self.heap.now() + SECOND / 2);
@@ -38,7 +38,7 @@ impl World {
             self.run_until(self.heap.now() + SECOND);
         }
         self.clients_active = false;
-        let limit = self.heap.now() + 3 * (Time::from(INIT_LIMIT) * TICK + ELECTION);
+        let limit = self.heap.now() + 3 * (self.plan.shape.ticks.init_time() + ELECTION);
         let mut what = self.open_requests();
         while what.is_some() && self.heap.now() < limit {
             self.run_until(self.heap.now() + SECOND / 2);
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Checks that no running member has been out of service for longer than
-    /// [`Plan::longest_outage`](crate::plan::Plan::longest_outage). The check runs once per tick, which
+    /// [`Plan::longest_outage`](crate::plan::Plan::longest_outage). The check runs once per second, which
     /// limits its precision.
     pub(super) fn check_outages(&mut self) {
         let Some(limit) = self.plan.longest_outage else { return };
@@ -84,7 +84,8 @@ impl World {
             self.see(&Observation::Stable);
         }
         let Some(bound) = self.plan.leader_within else { return };
-        let view = View { book: &self.book, history: &self.history, now, tick: TICK, image: None };
+        let view =
+            View { book: &self.book, history: &self.history, now, shape: &self.plan.shape, image: None };
         let seen = Observation::Network { net: &self.net, voters: self.plan.shape.voters, bound };
         if let Err(what) = self.checks.see(&view, &seen) {
             panic!("{what}");
@@ -109,15 +110,17 @@ impl World {
                     leaders.len() == count && serving * 2 > self.plan.shape.voters
                 }
                 Expect::Writes => self.history.last() > committed,
-                Expect::Serves(who) => pages[who].serving,
-                Expect::NotServing(who) => !pages[who].serving,
-                Expect::Follows(who) => pages[who].serving && pages[who].role == ServerRole::Follower,
+                Expect::Serves(who) => pages[self.roles[who]].serving,
+                Expect::NotServing(who) => !pages[self.roles[who]].serving,
+                Expect::Follows(who) => {
+                    pages[self.roles[who]].serving && pages[self.roles[who]].role == ServerRole::Follower
+                }
                 Expect::Resumed => {
                     self.clients.iter().filter(|c| c.session.is_some() && c.phase != Phase::Connected).count()
                         <= 1
                 }
                 Expect::NoClients(who) => {
-                    self.clients.iter().all(|c| c.at != who || c.phase != Phase::Connected)
+                    self.clients.iter().all(|c| c.at != self.roles[who] || c.phase != Phase::Connected)
                 }
             };
             let failure = (!is_met).then(|| format!("{expected:?} is not met; the leaders were {leaders:?}"));

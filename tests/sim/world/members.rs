@@ -8,14 +8,13 @@
 
 use super::channels::Peer;
 use super::dials::Dial;
-use super::{Event, INIT_LIMIT, SYNC_LIMIT, TICK, World};
+use super::{Event, TICK, World};
 use crate::book::{id, who as who_of};
 use crate::check::Observation;
 use crate::heap::{MS, Time};
 use crate::history;
 use crate::mistakes::Mistake;
 use crate::net::{MemberIndex, Port};
-use crate::plan::Disruption;
 use bytes::BytesMut;
 use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::disk::Disk;
@@ -24,13 +23,12 @@ use oxkeeper::driver::{
     MemberWorker, MemberWorkerConfig, SnapshotJob, SnapshotPolicy, SnapshotReceiver, SplitMix64, start_member,
 };
 use oxkeeper::limits::STEP_WORK;
-use oxkeeper::replica::member::{Member, MemberConfig, MemberInput, MemberOutput, MemberStart, RoleChange};
+use oxkeeper::replica::member::{Member, MemberInput, MemberOutput, MemberStart, RoleChange};
 use oxkeeper::replica::{DiskDone, DiskOp, Shared};
 use oxkeeper::types::{Instant, Now, ServerRole};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The machine on which a member runs. It holds the state that survives a restart of the process.
 pub struct Machine {
@@ -308,39 +306,6 @@ impl World {
         } else {
             self.book.members[who].disk_failed_at = Some(self.heap.now());
         }
-    }
-
-    fn member_config(&mut self, who: MemberIndex) -> MemberConfig {
-        let machine = &mut self.machines[who];
-        let seed = machine.rng.below(u64::MAX);
-        let mut replica = self.replica.clone();
-        replica.server_id = who as u8 + 1;
-        let mut config =
-            MemberConfig::new(id(machine.clone_of.unwrap_or(who)), machine.ensemble.clone(), replica, seed);
-        config.last_seen = machine.next.clone();
-        // As in a real server, the member's own `server.N` entry determines `peerType`.
-        config.observer = machine.ensemble.observers().any(|number| number == who as u64 + 1);
-        config.tick = Duration::from_nanos(TICK);
-        (config.init_limit, config.sync_limit) = (INIT_LIMIT, SYNC_LIMIT);
-        config.window = self.plan.shape.window;
-        self.plan.shape.liveness.configure(who, &mut config);
-        config.self_repair = true;
-        if self.plan.shape.guards_data {
-            config.empty_wait = config.tick * INIT_LIMIT;
-            config.record_commits = true;
-        }
-        config.pace = self.plan.pace;
-        // In every 13th seed, members close their client connections during an election instead of holding
-        // them, if the plan allows that.
-        if self.plan.seed % 13 == 12 && self.plan.allowed_disruption > Disruption::Nothing {
-            config.election_hold = Duration::ZERO;
-        }
-        config.relays = self.plan.shape.relays;
-        if self.plan.shape.second_site {
-            config.second_site = config.ensemble.observers().collect();
-            config.relays = self.plan.seed % 2 == 1;
-        }
-        config
     }
 
     /// Updates a member's record to match what recovery found on the disk. `last` is the last recovered zxid.

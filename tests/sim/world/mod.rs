@@ -12,6 +12,7 @@
 
 mod begin;
 mod channels;
+mod config;
 mod crowd;
 mod damage;
 mod dials;
@@ -22,6 +23,7 @@ mod live;
 mod load;
 mod members;
 mod replaced_disks;
+mod roles;
 mod sites;
 mod stray;
 mod wires;
@@ -53,11 +55,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use wires::ClientConnection;
 
-/// The `tickTime` of all members.
+/// The shortest `tickTime`, and the interval of the periodic checks.
 pub const TICK: Time = SECOND;
-/// `initLimit`, in ticks.
-pub const INIT_LIMIT: u32 = 10;
-/// `syncLimit`, in ticks.
+/// `syncLimit` with the shortest ticks.
 pub const SYNC_LIMIT: u32 = 5;
 
 /// An event that is scheduled for a point in virtual time.
@@ -118,7 +118,7 @@ pub enum Event {
     Fault(usize),
     /// The fault with this index in the schedule ends.
     FaultEnds(usize),
-    /// The periodic checks run. This happens once per tick.
+    /// The periodic checks run. This happens once per second.
     Tick,
 }
 
@@ -162,6 +162,8 @@ pub struct World {
     /// data.
     last_copy: Option<replaced_disks::LastCopy>,
     stray: Option<stray::Stray>,
+    /// For each number that the plan uses for a role, the member that it stands for.
+    roles: Vec<MemberIndex>,
     /// A copy of a disk, with the record of its member at that time.
     disk_copy: Option<(MemDisk, MemberRecord)>,
     /// The random generator for the network between clients and members, and for the clients' start times.
@@ -182,18 +184,6 @@ pub struct World {
     acks_sent: u64,
     hash: DefaultHasher,
     summary: Summary,
-}
-
-fn settings(plan: &Plan) -> Settings {
-    let mut s = Settings::default();
-    s.session.tick_time = i32::try_from(TICK / MS).unwrap_or(1000);
-    s.session.min_session_timeout = 2000;
-    s.session.max_session_timeout = 20_000;
-    s.storage.snap_count = plan.shape.snap_count;
-    s.storage.pre_alloc_size = 4096;
-    s.quorum.reconfig_enabled = !plan.shape.second_site;
-    s.auth.skip_acl = true;
-    s
 }
 
 /// Returns the initial configuration. The voters have the lowest ids, followed by the observers.
@@ -222,25 +212,10 @@ pub fn line(who: MemberIndex, role: Part) -> Line {
 impl World {
     /// Creates the world for a plan. No member has started yet.
     pub fn new(plan: Plan) -> World {
-        let settings = settings(&plan);
+        let settings = config::settings(&plan);
         let mut rules = StorageRules::of(&settings.storage);
         rules.room = SpaceThresholds { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
-        let mut replica = ReplicaConfig::standalone(&settings, plan.seed);
-        (replica.local_sessions, replica.local_sessions_upgrade) =
-            (plan.shape.local_sessions, plan.shape.local_sessions);
-        (replica.read_only_mode, replica.linearizable_sync) =
-            (plan.shape.read_only, plan.shape.linearizable_sync);
-        replica.epoch_end = plan.shape.epoch_end.unwrap_or(Zxid::EPOCH_END);
-        if plan.shape.small_steps {
-            (replica.events_at_once, replica.parts_at_once) = (1, 1);
-        }
-        if let Some(load) = plan.shape.load {
-            replica.container_interval = std::time::Duration::from_secs(2);
-            replica.providers.skip_acl = load != Load::LongAcl;
-        }
-        if plan.shape.large_tables {
-            replica.container_interval = std::time::Duration::from_secs(10);
-        }
+        let replica = ReplicaConfig::standalone(&settings, plan.seed);
         let ensemble = ensemble(&plan);
         let mut seeds = SplitMix64::new(plan.seed);
         let mut seed = || seeds.below(u64::MAX);
@@ -264,6 +239,7 @@ impl World {
             promotion: None,
             last_copy: None,
             stray: None,
+            roles: (0..members).collect(),
             disk_copy: None,
             client_net_rng: SplitMix64::new(seed()),
             book: Bookkeeping::new(members, ensemble, replica.epoch_end),
@@ -472,8 +448,13 @@ impl World {
         if self.check_stray(seen) {
             return;
         }
-        let view =
-            View { book: &self.book, history: &self.history, now: self.heap.now(), tick: TICK, image: None };
+        let view = View {
+            book: &self.book,
+            history: &self.history,
+            now: self.heap.now(),
+            shape: &self.plan.shape,
+            image: None,
+        };
         if let Err(what) = self.checks.see(&view, seen) {
             panic!("{what}");
         }
@@ -500,7 +481,7 @@ impl World {
             book: &self.book,
             history: &self.history,
             now: self.heap.now(),
-            tick: TICK,
+            shape: &self.plan.shape,
             image: Some(&recover),
         };
         if let Err(what) = self.checks.see(&view, seen) {

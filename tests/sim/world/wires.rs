@@ -7,7 +7,7 @@
 //!   serving.
 //! * When a client drops a connection, the member may never notice.
 
-use super::{Event, TICK, World};
+use super::{Event, World};
 use crate::book::id;
 use crate::check::{Observation, View};
 use crate::clients::{Mix, Phase};
@@ -44,7 +44,7 @@ macro_rules! show {
         let book = &$world.book;
         let history = &$world.history;
         let now = $world.heap.now();
-        let view = View { book, history, now, tick: TICK, image: None };
+        let view = View { book, history, now, shape: &$world.plan.shape, image: None };
         if let Err(what) = $world.checks.see(&view, &$seen) {
             panic!("{what}");
         }
