@@ -71,10 +71,12 @@ pub struct MemberRecord {
     /// The lowest epoch that the member may serve. This is raised when its site is lost and the other site is
     /// promoted.
     pub min_epoch: u32,
+    /// When a packet last arrived from each member on a quorum connection.
+    pub last_packet: Vec<Time>,
 }
 
 impl MemberRecord {
-    fn new() -> MemberRecord {
+    fn new(members: usize) -> MemberRecord {
         MemberRecord {
             log: Log::new(),
             previous_log: None,
@@ -100,6 +102,7 @@ impl MemberRecord {
             durable_before_last_group: 0,
             serves_read_only: false,
             min_epoch: 0,
+            last_packet: vec![0; members],
         }
     }
 
@@ -136,7 +139,7 @@ impl Bookkeeping {
     /// Creates the records for members that have not started yet.
     pub fn new(members: usize, ensemble: Ensemble, epoch_end: u32) -> Bookkeeping {
         Bookkeeping {
-            members: (0..members).map(|_| MemberRecord::new()).collect(),
+            members: (0..members).map(|_| MemberRecord::new(members)).collect(),
             leaders: BTreeMap::new(),
             initial_histories: BTreeMap::new(),
             ensembles: vec![ensemble],
@@ -150,6 +153,16 @@ impl Bookkeeping {
         self.ensembles.iter().any(|e| {
             let votes = voters(e);
             votes.intersection(who).count() * 2 > votes.len()
+        })
+    }
+
+    /// Returns, for each configuration that may be in effect, how long `leader` has not heard from a quorum.
+    pub fn quorum_silences(&self, leader: MemberIndex, now: Time) -> impl Iterator<Item = Time> {
+        let silence = move |who| if who == leader { 0 } else { now - self.members[leader].last_packet[who] };
+        self.ensembles.iter().map(move |ensemble| {
+            let mut silences: Vec<Time> = voters(ensemble).into_iter().map(silence).collect();
+            silences.sort_unstable();
+            silences[silences.len() / 2]
         })
     }
 

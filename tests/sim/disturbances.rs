@@ -4,7 +4,7 @@
 //! of role in the scenarios that need none.
 
 use crate::faults::{FaultKind, partition};
-use crate::heap::{MS, SECOND};
+use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::run_each;
 use crate::net::{MemberIndex, Port};
 use crate::plan::{Disruption, Expect, Plan};
@@ -88,14 +88,29 @@ pub fn lasting_partitions(plan: &mut Plan) {
     plan.leader_within = Some(7 * SECOND);
 }
 
-/// Plays one of the scenarios with random faults, with enough faults and writes to count as a searched seed.
-pub fn any(plan: &mut Plan) {
-    [blips, lasting_partitions, lasting_partitions][(plan.seed / 17 % 3) as usize](plan);
-    for n in 0..5 {
-        add(plan, AT + n * SECOND, 0, FaultKind::ClockJump { who: 0, ms: 1000 });
-    }
+/// Blips of the whole network or of one follower fill a run with a site's settings.
+pub fn blips_at_a_site(plan: &mut Plan) {
+    realistic(plan);
+    plan.use_site_settings();
+    let mut rng = SplitMix64::new(plan.seed ^ 0xb11c);
+    let voters = plan.shape.voters;
+    plan.shape.session_timeouts = [12_000, 20_000, 40_000];
+    plan.shape.think_time = plan.shape.clients as Time * SECOND / 8;
     plan.length = 116 * SECOND;
     plan.min_writes = 300;
+    match rng.below(4) {
+        0 => add(plan, AT, 110 * SECOND, FaultKind::DialsFail),
+        1 => {
+            (0..voters).for_each(|who| add(plan, AT, 30 * SECOND, FaultKind::Stall { who, extra: 400 * MS }))
+        }
+        _ => {}
+    }
+    for n in 0..11 {
+        let what = if rng.below(3) == 0 { isolate(0, voters) } else { cut(voters, |_, _| true) };
+        add(plan, AT + n * 10 * SECOND + rng.below(SECOND), 300 * MS + rng.below(2100 * MS), what);
+    }
+    plan.stable_from = Some(AT);
+    plan.allowed_disruption = Disruption::Nothing;
 }
 
 /// Five members can each reach only the one with the lowest id.

@@ -26,6 +26,7 @@ mod heap;
 mod history;
 mod holding;
 mod images;
+mod incidents;
 mod lagging;
 mod last_copy;
 mod mistakes;
@@ -48,3 +49,7 @@ mod standalone;
 mod support;
 mod transcripts;
 mod world;
+
+/// The server's allocator, which is faster than glibc's for the many small messages of a run.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

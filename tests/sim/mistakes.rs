@@ -3,10 +3,11 @@
 //! Meanwhile the leader changes and all members restart together. No acknowledged write may be lost, and the
 //! other members must commit writes after each of these events.
 
-use crate::faults::{Fault, FaultKind};
+use crate::faults::{Fault, FaultKind, partition};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
 use crate::plan::{Expect, Plan};
+use crate::silence::add;
 use oxkeeper::driver::SplitMix64;
 
 /// What happens to a member's files while it is stopped.
@@ -87,6 +88,24 @@ pub fn with(plan: &mut Plan, mistake: Mistake) {
 /// Like [`with`], for a mistake that the seed selects.
 pub fn any(plan: &mut Plan) {
     with(plan, ALL[plan.seed as usize % ALL.len()]);
+}
+
+/// Like [`any`]. In two seeds out of three, a partition also lasts through one of the disturbances, and another
+/// member's disk is damaged if the ensemble can spare it.
+pub fn among_other_faults(plan: &mut Plan) {
+    any(plan);
+    let mut rng = SplitMix64::new(plan.seed ^ 0x07e2);
+    if rng.below(3) == 0 {
+        return;
+    }
+    let voters = plan.shape.voters;
+    let turn = rng.below(3);
+    let at = RETURNS_AT + turn * INTERVAL;
+    add(plan, at, INTERVAL, FaultKind::Cut { directions: partition(&mut rng, voters), port: None });
+    plan.expectations.remove(turn as usize);
+    let who = rng.below(voters as u64) as usize;
+    add(plan, at + rng.below(INTERVAL), SECOND, FaultKind::Flip { who, log: rng.below(3) != 0, dies: true });
+    plan.shape.tcp_backoff = true;
 }
 
 #[test]

@@ -91,6 +91,8 @@ pub struct Net {
     /// The election connections up to this number carry nothing.
     pub forgotten_up_to: u64,
     pub blocked_quorum_port: Option<MemberIndex>,
+    /// The hosts that have lost power, and so send and receive nothing.
+    pub dark: BTreeSet<MemberIndex>,
     pub do_dials_fail: bool,
     pub handshake_delay: Time,
     rng: SplitMix64,
@@ -114,6 +116,7 @@ impl Net {
             resumes: BTreeMap::new(),
             forgotten_up_to: 0,
             blocked_quorum_port: None,
+            dark: BTreeSet::new(),
             do_dials_fail: false,
             handshake_delay: 0,
             rng: SplitMix64::new(seed),
@@ -122,7 +125,7 @@ impl Net {
 
     /// Returns whether messages from `from` currently reach `to` on this port.
     pub fn reaches(&self, from: MemberIndex, to: MemberIndex, port: Port) -> bool {
-        !self.cut.contains(&(from, to, port))
+        !self.cut.contains(&(from, to, port)) && !self.dark.contains(&from) && !self.dark.contains(&to)
     }
 
     /// Returns whether both directions work, which a TCP connection requires.
@@ -148,6 +151,7 @@ impl Net {
     /// Removes all cuts and extra delays.
     pub fn heal_all(&mut self) {
         self.cut.clear();
+        self.dark.clear();
         self.slow.clear();
     }
 

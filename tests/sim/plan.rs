@@ -156,6 +156,8 @@ pub struct Shape {
     pub think_time: Time,
     /// Whether only the first client writes. That client also avoids members that are cut off.
     pub single_writer: bool,
+    /// The number of clients that send only pings during the fault phase, after their first few writes.
+    pub idlers: usize,
     /// From this time until the end of the fault phase, all clients except the first send only pings.
     pub idle_from: Option<Time>,
     /// Clients open their sessions with a short timeout and resume them with a long one.
@@ -244,6 +246,7 @@ impl Shape {
             // All clients together send 10 to 30 requests per second.
             think_time: clients as Time * SECOND / (10 + rng.below(20)),
             single_writer: false,
+            idlers: 0,
             idle_from: None,
             timeouts_grow: false,
             network_delay: [MS / 10, MS, 5 * MS][rng.below(3) as usize],
@@ -357,16 +360,22 @@ impl Plan {
     }
 
     /// Returns the plan that the search over many seeds runs. Unlike [`Plan::of`], on which scripted scenarios
-    /// build, it includes operators' mistakes, blips and lasting partitions.
+    /// build, it has a site's settings in seven seeds out of ten.
     pub fn searched(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
-        plan.shape.guards_data = seed % 4 >= 2;
-        if seed % 11 == 10 {
-            crate::mistakes::any(&mut plan);
-        } else if seed % 17 == 16 {
-            crate::disturbances::any(&mut plan);
-        } else {
-            plan.shape.tcp_backoff = !seed.is_multiple_of(3);
+        match SplitMix64::new(seed ^ 0x5ea2).below(20) {
+            0..6 => {
+                plan.shape.guards_data = seed % 4 >= 2;
+                plan.shape.tcp_backoff = !seed.is_multiple_of(3);
+            }
+            6..9 => {
+                plan.use_site_settings();
+                plan.leader_within = Some(7 * SECOND);
+            }
+            9..13 => crate::incidents::native(&mut plan),
+            13..16 => crate::incidents::mixed(&mut plan),
+            16..18 => crate::disturbances::blips_at_a_site(&mut plan),
+            _ => crate::mistakes::among_other_faults(&mut plan),
         }
         plan
     }

@@ -19,9 +19,10 @@ use std::sync::{Mutex, Once};
 pub fn run(plan: &Plan) -> Result<Summary, String> {
     install_quiet_panic_hook();
     QUIET.set(!plan.print);
-    let outcome = catch_unwind(AssertUnwindSafe(|| World::new(plan.clone()).run()));
+    let mut world = World::new(plan.clone());
+    let outcome = catch_unwind(AssertUnwindSafe(|| world.run()));
     QUIET.set(false);
-    outcome.map_err(|cause| panic_message(&*cause))
+    outcome.map_err(|cause| format!("{} (at {} ms)", panic_message(&*cause), world.elapsed_ms()))
 }
 
 thread_local! {
@@ -69,9 +70,6 @@ fn is_enough(s: &Summary) -> bool {
     s.simulated_ms >= 120_000 && s.acknowledged >= 300 && s.faults >= 5
 }
 
-/// The number of failures after which [`run_all`] starts no more seeds.
-const MAX_FAILURES: usize = 12;
-
 /// The number of seeds between two progress messages.
 const PROGRESS_INTERVAL: u64 = 1000;
 
@@ -83,7 +81,7 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds.end || failures.lock().is_ok_and(|f| f.len() >= MAX_FAILURES) {
+            if seed >= seeds.end {
                 return;
             }
             let begun = seed - seeds.start;
@@ -99,6 +97,7 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
                     let little =
                         |s: Summary| format!("the run was too short, or had too few writes or faults: {s:?}");
                     let what = outcome.map_or_else(|what| what, little);
+                    println!("seed {seed}: {}", what.lines().next().unwrap_or(""));
                     failures.lock().expect("no panic holds it").push((plan, what));
                 }
             }
@@ -115,6 +114,7 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
         format!("\nseed {}: {}", plan.seed, what.lines().next().unwrap_or(""))
     };
     let others: String = failures.iter().skip(1).map(line).collect();
+    println!("{} seeds failed; shortening the schedule of the first", failures.len());
     Err(format!("{}{others}", report(first, what)))
 }
 
@@ -139,13 +139,17 @@ fn replay() {
 /// A wiped member connects to voters whose last notifications to it date from the first election.
 #[test]
 fn old_votes_for_a_new_ensemble_do_not_make_voters_look_empty() {
-    run(&Plan::searched(15195)).unwrap_or_else(|what| panic!("{what}"));
+    let mut plan = Plan::of(15195);
+    plan.shape.guards_data = true;
+    run(&plan).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// After an outage, the leader's pings arrive a second before it hears its followers again.
 #[test]
 fn links_that_resume_in_one_direction_first_cause_no_election() {
-    run(&Plan::searched(13531)).unwrap_or_else(|what| panic!("{what}"));
+    let mut plan = Plan::of(13531);
+    crate::disturbances::blips(&mut plan);
+    run(&plan).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
@@ -164,7 +168,7 @@ fn an_ensemble_without_faults_serves() {
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     for seed in 0..6 {
-        let plan = Plan::of(seed);
+        let plan = Plan::searched(seed);
         assert_eq!(run(&plan), run(&plan), "seed {seed}");
     }
 }

@@ -6,6 +6,7 @@
 use super::{Check, Observation, View};
 use crate::book::id;
 use oxkeeper::txn::{decode, kind};
+use oxkeeper::types::ServerRole;
 
 pub struct SameDigest;
 
@@ -31,6 +32,8 @@ impl Check for SameDigest {
             }
             Observation::Appended { who, zxid, .. } => {
                 let entry = view.book.members[*who].log.last().filter(|entry| entry.zxid == *zxid);
+                // The other members log the same bytes (I1).
+                let entry = entry.filter(|_| view.book.members[*who].role == ServerRole::Leader);
                 let record = entry.and_then(|entry| decode(&entry.bytes).ok());
                 match record.filter(|record| !record.txn.parts_of_kind(kind::CREATE2).is_empty()) {
                     Some(record) => {

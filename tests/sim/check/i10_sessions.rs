@@ -99,15 +99,7 @@ impl Sessions {
     /// If the transaction that the leader has just logged expires a session, checks that the session was
     /// inactive for its whole timeout.
     fn check_expiry(&self, view: &View<'_>, who: MemberIndex, zxid: i64) -> Result<(), String> {
-        let Some(entry) = view.book.members[who].log.last().filter(|e| e.zxid == zxid) else { return Ok(()) };
-        let Ok(record) = decode(&entry.bytes) else { return Ok(()) };
-        // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
-        if !matches!(record.txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED_TIMEOUT })
-            || record.header.cxid != 0
-        {
-            return Ok(());
-        }
-        let session = record.header.client_id;
+        let Some(session) = expired_by(view, who, zxid) else { return Ok(()) };
         let Some(timeout) = view.history.sessions.get(&session) else { return Ok(()) };
         let heard = self.heard.get(&(who, session)).copied().unwrap_or(0);
         let since = heard.max(self.leader_since.get(&who).copied().unwrap_or(0));
@@ -183,4 +175,16 @@ pub fn sessions_in(packet: &Packet) -> Vec<i64> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the session that expires with the transaction `zxid`, which `who` has just logged.
+pub(super) fn expired_by(view: &View<'_>, who: MemberIndex, zxid: i64) -> Option<i64> {
+    let entry = view.book.members[who].log.last().filter(|e| e.zxid == zxid)?;
+    // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
+    let mut header = Reader::new(&entry.bytes);
+    let session = header.i64().ok()?;
+    header.i32().ok().filter(|cxid| *cxid == 0)?;
+    let txn = decode(&entry.bytes).ok()?.txn;
+    matches!(txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED_TIMEOUT })
+        .then_some(session)
 }

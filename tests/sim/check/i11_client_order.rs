@@ -114,7 +114,10 @@ impl Check for ClientOrder {
             {
                 // Local sessions are excluded. They can be resumed only at the same member, which keeps their
                 // requests in order.
-                if view.history.knows_session(*session) {
+                if view.shape.is_zookeeper(*who) {
+                    // A client of ZooKeeper needs a sync to see the outcome of its earlier writes.
+                    self.resumed.remove(session);
+                } else if view.history.knows_session(*session) {
                     let resumption = Resumption { last_xid: client.last_xid(), ..Default::default() };
                     self.resumed.insert(*session, resumption);
                 }

@@ -1,20 +1,30 @@
-//! I17: a majority of voters that can all reach each other has a working leader within a bound, whatever else is
-//! cut.
+//! I17: a majority of healthy voters that can all reach each other has a working leader within a bound, whatever
+//! else is cut.
 //!
-//! The bound is `Plan::leader_within`. The conditions are sampled once per tick, and the bound starts again whenever
-//! the network or the set of running members changes.
+//! The bound is `Plan::leader_within`. The conditions are sampled once per second, and the bound starts again whenever
+//! the network or the set of healthy members changes. After a reconfiguration, the members must be a majority of
+//! every configuration that may be in effect.
+//!
+//! ZooKeeper leaves a role only after `syncLimit` or `initLimit`, and so do its learners. If the majority needs a
+//! member in such a role, these limits are added to the bound.
 
-use super::{Check, Observation, View};
+use super::{Check, Observation, Survey, View};
+use crate::book::voters;
 use crate::heap::{SECOND, Time};
 use crate::net::{MemberIndex, Port};
 use oxkeeper::types::ServerRole;
 
+/// A set of members, with one bit for each index.
+type Members = u32;
+
 #[derive(Default)]
 pub struct LeaderInTime {
-    /// For each two voters, whether both are running and can connect to each other on both ports.
-    connected: Vec<Vec<bool>>,
+    /// For each healthy member, the healthy members to which it can connect on both ports.
+    connected: Vec<Members>,
     /// When `connected` last changed, or a leader last had a majority.
     since: Time,
+    /// When a majority last depended on ZooKeeper's timeouts.
+    delayed_until: Time,
 }
 
 impl Check for LeaderInTime {
@@ -23,26 +33,26 @@ impl Check for LeaderInTime {
     }
 
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
-        let &Observation::Network { net, voters, bound } = seen else { return Ok(()) };
-        let pages = &view.book.members[..voters];
-        let can_connect = |a: MemberIndex, b: MemberIndex| {
-            let is_open = net.connects(a, b, Port::Election) && net.accepts(a, b) && net.accepts(b, a);
-            pages[a].up && pages[b].up && (a == b || is_open)
+        let Observation::Survey(survey) = seen else { return Ok(()) };
+        let all = || 0..view.book.members.len();
+        let connected: Vec<Members> =
+            all().map(|a| set_of(all().filter(|b| can_connect(survey, a, *b)))).collect();
+        let has_changed = std::mem::replace(&mut self.connected, connected) != self.connected;
+        let Some(bound) = survey.leader_within.filter(|_| !has_changed && !has_working_leader(view, survey))
+        else {
+            self.since = view.now;
+            return Ok(());
         };
-        let connected: Vec<Vec<bool>> =
-            (0..voters).map(|a| (0..voters).map(|b| can_connect(a, b)).collect()).collect();
-        let works = |leader: MemberIndex| {
-            let follows = |who: &MemberIndex| {
-                let page = &pages[*who];
-                page.serving && page.epoch == pages[leader].epoch && net.connects(*who, leader, Port::Quorum)
-            };
-            pages[leader].role == ServerRole::Leader && (0..voters).filter(follows).count() * 2 > voters
-        };
-        if connected != self.connected || (0..voters).any(works) || !has_connected_majority(&connected) {
+        if !has_connected_majority(view, &self.connected, set_of(all())) {
             self.since = view.now;
         }
-        self.connected = connected;
-        if view.now - self.since > bound {
+        let prompt = set_of(all().filter(|who| !awaits_zookeeper(view, *who)));
+        if !has_connected_majority(view, &self.connected, prompt) {
+            self.delayed_until = view.now;
+        }
+        let ticks = view.shape.ticks;
+        let start = self.delayed_until.clamp(self.since, self.since + ticks.sync_time() + ticks.init_time());
+        if view.now > start + bound {
             return Err(format!(
                 "a connected majority has had no leader for {} s",
                 (view.now - self.since) / SECOND
@@ -52,10 +62,39 @@ impl Check for LeaderInTime {
     }
 }
 
-fn has_connected_majority(connected: &[Vec<bool>]) -> bool {
-    let voters = connected.len();
-    (0..1u32 << voters).filter(|set| set.count_ones() as usize * 2 > voters).any(|set| {
-        let members = || (0..voters).filter(move |who| set >> who & 1 == 1);
-        members().all(|a| members().all(|b| connected[a][b]))
+/// Returns whether a quorum serves under a leader that it can reach.
+pub(super) fn has_working_leader(view: &View<'_>, survey: &Survey<'_>) -> bool {
+    let pages = &view.book.members;
+    let Some(leader) = view.book.leader().filter(|leader| pages[*leader].resumes_at <= view.now) else {
+        return false;
+    };
+    let follows = |who: &MemberIndex| {
+        let page = &pages[*who];
+        page.serving && page.epoch == pages[leader].epoch && survey.net.connects(*who, leader, Port::Quorum)
+    };
+    view.book.is_quorum(&(0..pages.len()).filter(follows).collect())
+}
+
+fn can_connect(survey: &Survey<'_>, a: MemberIndex, b: MemberIndex) -> bool {
+    let net = survey.net;
+    let is_open = net.connects(a, b, Port::Election) && net.accepts(a, b) && net.accepts(b, a);
+    survey.healthy[a] && survey.healthy[b] && (a == b || is_open)
+}
+
+fn awaits_zookeeper(view: &View<'_>, who: MemberIndex) -> bool {
+    let page = &view.book.members[who];
+    page.role != ServerRole::Looking
+        && page.leader.into_iter().chain([who]).any(|member| view.shape.is_zookeeper(member))
+}
+
+fn set_of(members: impl IntoIterator<Item = MemberIndex>) -> Members {
+    members.into_iter().map(|who| 1 << who).sum()
+}
+
+fn has_connected_majority(view: &View<'_>, connected: &[Members], among: Members) -> bool {
+    let configurations: Vec<Members> = view.book.ensembles.iter().map(|e| set_of(voters(e))).collect();
+    (1..=among).filter(|set| set & among == *set).any(|set| {
+        configurations.iter().all(|voters| (set & voters).count_ones() * 2 > voters.count_ones())
+            && connected.iter().enumerate().all(|(who, peers)| set >> who & 1 == 0 || peers & set == set)
     })
 }

@@ -1,4 +1,4 @@
-//! The checkers for the invariants I1 to I18, with one file per invariant.
+//! The checkers for the invariants I1 to I21, with one file per invariant.
 //!
 //! The world reports each relevant step to every checker as an [`Observation`]. All checkers are enabled
 //! unless the plan disables some.
@@ -29,6 +29,9 @@ mod i15_recovers;
 mod i16_one_holder;
 mod i17_leader_in_time;
 mod i18_no_needless_election;
+mod i19_live_sessions_survive;
+mod i20_dead_sessions_end;
+mod i21_reads_continue;
 
 pub use i10_sessions::sessions_in;
 
@@ -154,8 +157,14 @@ pub enum Observation<'a> {
     },
     /// One second of virtual time has passed.
     Tick,
-    /// The current state of the network, in a run that limits the time without a leader to `bound`.
-    Network { net: &'a Net, voters: usize, bound: Time },
+    /// The conditions under which the ensemble runs, reported once per second.
+    Survey(&'a Survey<'a>),
+    /// A client's request to resume its session has arrived at a serving member.
+    Resuming { who: MemberIndex, session: i64 },
+    /// The client of this session has died.
+    Abandoned { session: i64 },
+    /// A client has timed out while a running member was holding back output for it.
+    Starved { who: MemberIndex, client: usize },
     /// From now on, no fault of the run justifies a change of role.
     Stable,
     /// A liveness requirement was not met, for example because the ensemble did not recover in time after the
@@ -164,6 +173,19 @@ pub enum Observation<'a> {
         /// A description of the failure.
         what: &'a str,
     },
+}
+
+/// See [`Observation::Survey`].
+pub struct Survey<'a> {
+    pub net: &'a Net,
+    pub clients: &'a [Client],
+    /// For each member, whether it is running with intact files of this ensemble.
+    pub healthy: Vec<bool>,
+    /// For each member, whether it is alone and turns read-only clients away in spite of `readonlymode.enabled`.
+    pub denies_readers: Vec<bool>,
+    pub is_flapping: bool,
+    /// `Plan::leader_within`, or `None` while a disk or a link is slow or a disk is failing.
+    pub leader_within: Option<Time>,
 }
 
 /// The state of the simulation that checkers can read.
@@ -192,20 +214,16 @@ pub trait Check {
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String>;
 }
 
-/// The set of all checkers.
+/// The enabled checkers.
 pub struct Checks {
     list: Vec<Box<dyn Check>>,
-    /// If set, only the checker with this number is enabled.
-    only: Option<u8>,
-    /// The numbers of the disabled checkers.
-    off: BTreeSet<u8>,
 }
 
 impl Checks {
     /// Creates all checkers. `only` and `off` restrict which of them run, for example to prove that no other
     /// checker detects a mutant.
     pub fn new(only: Option<u8>, off: BTreeSet<u8>) -> Checks {
-        let list: Vec<Box<dyn Check>> = vec![
+        let mut list: Vec<Box<dyn Check>> = vec![
             Box::new(i01_one_history::OneHistory),
             Box::new(i02_acked_writes_survive::AckedWritesSurvive),
             Box::new(i03_epochs::Epochs::default()),
@@ -225,19 +243,19 @@ impl Checks {
             Box::new(i16_one_holder::OneHolder::default()),
             Box::new(i17_leader_in_time::LeaderInTime::default()),
             Box::new(i18_no_needless_election::NoNeedlessElection::default()),
+            Box::new(i19_live_sessions_survive::LiveSessionsSurvive::default()),
+            Box::new(i20_dead_sessions_end::DeadSessionsEnd::default()),
+            Box::new(i21_reads_continue::ReadsContinue::default()),
         ];
-        Checks { list, only, off }
+        list.retain(|check| only.is_none_or(|n| n == check.number()) && !off.contains(&check.number()));
+        Checks { list }
     }
 
     /// Passes an observation to every enabled checker. Returns the first violation, prefixed with the
     /// invariant's number.
     pub fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         for check in &mut self.list {
-            let number = check.number();
-            if self.only.is_some_and(|n| n != number) || self.off.contains(&number) {
-                continue;
-            }
-            check.see(view, seen).map_err(|what| format!("I{number}: {what}"))?;
+            check.see(view, seen).map_err(|what| format!("I{}: {what}", check.number()))?;
         }
         Ok(())
     }

@@ -44,6 +44,8 @@ pub enum FaultKind {
     Damage { who: MemberIndex, number: usize },
     /// The current leader crashes.
     CrashLeader,
+    /// A machine loses power. Unlike after `Crash`, its peers see no connection close until it is back.
+    PowerOff { who: MemberIndex },
     /// All machines lose power at the same instant.
     PowerCut,
     /// All processes are killed, and restart at about the same time.
@@ -59,6 +61,8 @@ pub enum FaultKind {
     /// Traffic is blocked in the given directions, each written as (sender, receiver). If `port` is `None`,
     /// both ports are affected.
     Cut { directions: Vec<(MemberIndex, MemberIndex)>, port: Option<Port> },
+    /// The given directions alternate between being blocked for `down` and working for `up`.
+    Flap { directions: Vec<(MemberIndex, MemberIndex)>, down: Time, up: Time },
     /// A firewall drops new connections to a member's quorum port. The member can still connect to others.
     BlockQuorumPort { who: MemberIndex },
     /// A firewall forgets the existing election connections, and drops their packets. New ones pass.
@@ -101,6 +105,8 @@ pub enum FaultKind {
     /// A bit flips in a log file or, if `log` is false, in a snapshot. If `dies` is set, the process crashes
     /// at the same time. Otherwise it keeps running, and is restarted when the fault ends.
     Flip { who: MemberIndex, log: bool, dies: bool },
+    /// A client dies without closing its session, and a new one takes its place.
+    ClientDies { number: usize },
     /// All clients lose their connections.
     Disconnect,
     /// The leader is asked to transfer leadership, either to `to` or to a follower of its own choice.
@@ -117,6 +123,12 @@ pub enum FaultKind {
     FailPromotion { who: MemberIndex },
     /// A client sends a `reconfig` request that adds or removes a member.
     Reconfigure { joins: Option<MemberIndex>, leaves: Option<MemberIndex>, observer: bool },
+}
+
+impl Fault {
+    pub fn is_active(&self, now: Time) -> bool {
+        (self.at..self.at + self.lasts).contains(&now)
+    }
 }
 
 impl fmt::Display for Fault {

@@ -9,7 +9,7 @@ use super::World;
 use crate::heap::{SECOND, Time};
 use crate::world::Event;
 use oxkeeper::jute::Writer;
-use oxkeeper::proto::{AddWatchMode, ConnectRequest, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper::proto::{AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept, prepare};
 use oxkeeper::types::{Acl, ConnId, Id};
@@ -95,6 +95,27 @@ impl World {
 
     /// Opens a connection to a member and requests a new session, bypassing the simulated network.
     pub(super) fn connect_directly(&mut self, who: usize, number: usize, timeout: i32) -> Arc<Conn> {
+        self.request_session(who, number, timeout, None)
+    }
+
+    /// Returns whether a member grants a read-only session to a new client.
+    pub(super) fn admits_reader(&mut self, who: usize) -> bool {
+        let conn = self.request_session(who, self.heap.now() as usize, 10_000, Some(true));
+        let Some(process) = &self.machines[who].process else { return false };
+        let mut bytes = Vec::new();
+        conn.take_chunk(&mut bytes, || process.shared.may_send(&conn, self.now(who).mono));
+        self.send_input(who, MemberInput::Client(Input::Disconnected { conn }));
+        let response = bytes.get(4..).and_then(|frame| ConnectResponse::decode(frame).ok());
+        response.is_some_and(|response| response.session_id != 0 && response.read_only == Some(true))
+    }
+
+    fn request_session(
+        &mut self,
+        who: usize,
+        number: usize,
+        timeout: i32,
+        read_only: Option<bool>,
+    ) -> Arc<Conn> {
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
             protocol_version: 0,
@@ -102,7 +123,7 @@ impl World {
             timeout,
             session_id: 0,
             password: vec![0; 16],
-            read_only: None,
+            read_only,
         };
         let mut frame = Vec::new();
         request.encode(&mut frame);

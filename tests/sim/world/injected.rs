@@ -58,11 +58,13 @@ impl World {
                     self.pause(who, lasts);
                 }
             }
-            FaultKind::Cut { directions, port } => {
-                for (from, to) in directions {
-                    ports(port).for_each(|p| self.net.cut(from, to, p));
-                }
+            FaultKind::Cut { directions, port } => self.cut(&directions, port),
+            FaultKind::Flap { .. } => self.flap(n, true),
+            FaultKind::PowerOff { who } => {
+                self.net.dark.insert(who);
+                self.kill(who, true);
             }
+            FaultKind::ClientDies { number } => self.kill_client(number),
             FaultKind::BlockQuorumPort { who } => self.net.blocked_quorum_port = Some(who),
             FaultKind::ForgetConnections => self.net.forgotten_up_to = self.net.next_number(),
             FaultKind::DialsFail => self.net.do_dials_fail = true,
@@ -126,15 +128,9 @@ impl World {
                 }
                 self.start(who);
             }
-            FaultKind::Cut { directions, port } => {
-                for (from, to) in &directions {
-                    ports(port).for_each(|p| self.net.heal(*from, *to, p));
-                }
-                for (from, to) in directions {
-                    self.release(from, to);
-                    self.release(to, from);
-                }
-            }
+            FaultKind::Cut { directions, port } => self.reconnect(&directions, port),
+            FaultKind::Flap { directions, .. } => self.reconnect(&directions, None),
+            FaultKind::PowerOff { who } => self.restore_power(who),
             FaultKind::BlockQuorumPort { .. } => self.net.blocked_quorum_port = None,
             FaultKind::DialsFail => self.net.do_dials_fail = false,
             FaultKind::SlowHandshakes { .. } => self.net.handshake_delay = 0,
@@ -152,6 +148,45 @@ impl World {
             FaultKind::Stall { who, .. } => self.machines[who].stall = 0,
             _ => {}
         }
+    }
+
+    fn cut(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
+        for &(from, to) in directions {
+            ports(port).for_each(|p| self.net.cut(from, to, p));
+        }
+    }
+
+    fn reconnect(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
+        for &(from, to) in directions {
+            ports(port).for_each(|p| self.net.heal(from, to, p));
+        }
+        for &(from, to) in directions {
+            self.release(from, to);
+            self.release(to, from);
+        }
+    }
+
+    /// Begins the next phase of the flapping link with index `n` in the schedule.
+    pub(super) fn flap(&mut self, n: usize, is_down: bool) {
+        let FaultKind::Flap { directions, down, up } = self.fault_kind(n) else { return };
+        if !self.schedule[n].is_active(self.heap.now()) {
+            return;
+        }
+        self.trace(|| format!("fault {n}: the link is {}", if is_down { "down" } else { "up" }));
+        match is_down {
+            true => self.cut(&directions, None),
+            false => self.reconnect(&directions, None),
+        }
+        self.heap.after(if is_down { down } else { up }, Event::Flap { n, is_down: !is_down });
+    }
+
+    fn restore_power(&mut self, who: MemberIndex) {
+        self.net.dark.remove(&who);
+        for other in 0..self.machines.len() {
+            self.release(who, other);
+            self.release(other, who);
+        }
+        self.start(who);
     }
 
     fn crash(&mut self, who: MemberIndex, power: bool, lasts: Time) {
@@ -220,7 +255,7 @@ impl World {
 
     /// Flips a random bit in a random log file or snapshot. The disk reports no error for it.
     fn flip(&mut self, who: MemberIndex, log: bool, dies: bool) {
-        if !self.can_spare(who) {
+        if !self.can_spare(who) || self.mistake_on(who).is_some() {
             return;
         }
         if dies {

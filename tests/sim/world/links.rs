@@ -62,6 +62,7 @@ impl World {
 
     /// Sends a probe. Without dialling, one that cannot be sent is dropped, like a heartbeat.
     pub(super) fn probe(&mut self, from: MemberIndex, to: MemberIndex, probe: &Probe) {
+        assert!(!self.plan.shape.is_zookeeper(from), "a member that stands for ZooKeeper sends a probe");
         let mut bytes = Vec::new();
         probe.encode(&mut bytes);
         let now = self.now(from).mono;
@@ -97,12 +98,16 @@ impl World {
             return self.send_input(to, MemberInput::Heartbeat { from: id(from), heartbeat });
         }
         if let Some(probe) = Probe::decode(bytes) {
+            if !self.are_native(from, to) {
+                return;
+            }
             self.trace(|| format!("{} hears {}: {probe:?}", id(to), id(from)));
             let from = self.machines[from].clone_of.unwrap_or(from);
             return self.send_input(to, MemberInput::Probe { from: id(from), probe });
         }
         match Notification::decode(bytes) {
-            Ok(Some(note)) => {
+            Ok(Some(mut note)) => {
+                note.history.take_if(|_| !self.are_native(from, to));
                 self.trace(|| format!("{} hears {}: {note:?}", id(to), id(from)));
                 self.note_heard(from, to);
                 let from = self.machines[from].clone_of.unwrap_or(from);
@@ -339,12 +344,13 @@ impl World {
                     false => return,
                 }
             }
-            let packet = match Packet::decode(&mut l.inbox, PACKET_BYTES) {
+            let mut packet = match Packet::decode(&mut l.inbox, PACKET_BYTES) {
                 Ok(Some(packet)) => packet,
                 Ok(None) => return,
                 Err(e) => panic!("a packet of our own does not decode: {e:?}"),
             };
             let pipe = l.pipe;
+            let peer = l.peer;
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
             let one_of_many = batches && is_commit(&packet) && next().as_ref().is_some_and(is_commit);
@@ -352,6 +358,13 @@ impl World {
             if !std::mem::replace(&mut l.known, true) {
                 let from = format!("{}", id(l.peer));
                 self.send_input(who, MemberInput::LinkAccepted { link: LinkId(link), from });
+            }
+            self.book.members[who].last_packet[peer] = self.heap.now();
+            if packet.kind == PacketKind::Ping
+                && !self.are_native(who, peer)
+                && self.net.pipes.get(&pipe).is_some_and(|p| p.dialler.0 == who)
+            {
+                packet.data = None;
             }
             if packet.kind == PacketKind::Snap {
                 self.begin_receiving(who, link, packet.zxid);

@@ -8,11 +8,12 @@
 
 use super::{TICK, World};
 use crate::book::id;
-use crate::check::{Observation, View};
+use crate::check::{Observation, Survey, View};
 use crate::clients::Phase;
+use crate::faults::FaultKind;
 use crate::heap::{SECOND, Time};
 use crate::history::dump;
-use crate::net::MemberIndex;
+use crate::net::{MemberIndex, Port};
 use crate::plan::Expect;
 use oxkeeper::types::ServerRole;
 
@@ -77,19 +78,63 @@ impl World {
         }
     }
 
-    /// Gives I17 and I18 their observations, if the plan asks for these checks.
+    /// Gives I17 to I21 their periodic observations.
     pub(super) fn check_availability(&mut self) {
         let now = self.heap.now();
         if self.plan.stable_from.is_some_and(|from| now >= from) {
             self.see(&Observation::Stable);
         }
-        let Some(bound) = self.plan.leader_within else { return };
+        let denies_readers = (0..self.machines.len()).map(|who| self.denies_readers(who)).collect();
+        let active = || self.schedule.iter().filter(|fault| fault.is_active(now)).map(|fault| &fault.what);
+        let is_slow = active().any(|what| {
+            matches!(
+                what,
+                FaultKind::Slow { .. }
+                    | FaultKind::Stall { .. }
+                    | FaultKind::Freeze { .. }
+                    | FaultKind::DiskFull { .. }
+                    | FaultKind::DiskFails { .. }
+            )
+        });
+        let survey = Survey {
+            net: &self.net,
+            clients: &self.clients,
+            healthy: (0..self.machines.len()).map(|who| self.is_healthy(who)).collect(),
+            denies_readers,
+            is_flapping: active().any(|what| matches!(what, FaultKind::Flap { .. })),
+            leader_within: self.plan.leader_within.filter(|_| !is_slow),
+        };
         let view =
             View { book: &self.book, history: &self.history, now, shape: &self.plan.shape, image: None };
-        let seen = Observation::Network { net: &self.net, voters: self.plan.shape.voters, bound };
+        let seen = Observation::Survey(&survey);
         if let Err(what) = self.checks.see(&view, &seen) {
             panic!("{what}");
         }
+    }
+
+    /// Returns whether a member turns read-only clients away although it hears no other member.
+    fn denies_readers(&mut self, who: MemberIndex) -> bool {
+        let pages = &self.book.members;
+        let hears = |other: MemberIndex| {
+            other != who
+                && pages[other].up
+                && [Port::Election, Port::Quorum].iter().any(|port| self.net.reaches(other, who, *port))
+        };
+        let is_due = self.plan.shape.read_only
+            && self.plan.leader_within.is_some()
+            && self.is_healthy(who)
+            && !self.plan.shape.is_zookeeper(who)
+            && !(0..pages.len()).any(hears);
+        let listens = pages[who].serving || pages[who].serves_read_only;
+        is_due && !(listens && self.admits_reader(who))
+    }
+
+    /// Returns whether a member is running with intact files of this ensemble.
+    fn is_healthy(&self, who: MemberIndex) -> bool {
+        let page = &self.book.members[who];
+        let has_lost_data = page.wiped || page.damaged || page.doubtful_since.is_some();
+        let is_misplaced = self.mistake_on(who).is_some() || self.machines[who].clone_of.is_some();
+        page.up && page.resumes_at <= self.heap.now() && page.current > 0 && !has_lost_data && !is_misplaced
     }
 
     /// Runs the simulation up to the time of each of the plan's expectations, and checks that expectation.

@@ -167,11 +167,17 @@ const NEGLIGIBLE_STEP: Time = 10 * MS;
 /// Returns the reading of a clock at the virtual time `now`, if the clock runs `drift` parts per million
 /// fast.
 fn drifted(now: Time, drift: i64) -> Time {
+    if drift == 0 {
+        return now;
+    }
     (i128::from(now) * i128::from(1_000_000 + drift) / 1_000_000) as Time
 }
 
 /// The inverse of [`drifted`]: returns the earliest virtual time at which such a clock has reached `shown`.
 fn reached(shown: Time, drift: i64) -> Time {
+    if drift == 0 {
+        return shown;
+    }
     let rate = i128::from(1_000_000 + drift);
     Time::try_from((i128::from(shown) * 1_000_000 + rate - 1) / rate).unwrap_or(Time::MAX)
 }

@@ -27,6 +27,7 @@ mod roles;
 mod sites;
 mod stray;
 mod wires;
+mod zookeeper;
 
 use crate::book::{Bookkeeping, MemberRecord};
 use crate::check::{Checks, Observation, View};
@@ -49,7 +50,7 @@ use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
 use oxkeeper::txn::Txn;
 use oxkeeper::types::{LinkId, Zxid};
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -118,6 +119,8 @@ pub enum Event {
     Fault(usize),
     /// The fault with this index in the schedule ends.
     FaultEnds(usize),
+    /// The flapping link with index `n` in the schedule goes down or up.
+    Flap { n: usize, is_down: bool },
     /// The periodic checks run. This happens once per second.
     Tick,
 }
@@ -182,7 +185,7 @@ pub struct World {
     clients_active: bool,
     /// The number of ACK and ACKEPOCH packets sent so far, which is used to sample crash images.
     acks_sent: u64,
-    hash: DefaultHasher,
+    hash: foldhash::quality::FoldHasher<'static>,
     summary: Summary,
 }
 
@@ -253,7 +256,7 @@ impl World {
             highest_acked: 0,
             clients_active: true,
             acks_sent: 0,
-            hash: DefaultHasher::new(),
+            hash: foldhash::quality::FixedState::default().build_hasher(),
             summary: Summary::default(),
             plan,
             settings,
@@ -304,7 +307,7 @@ impl World {
 
     /// Runs the fault phase and then the liveness phase, and returns the statistics. Panics if an invariant
     /// is violated.
-    pub fn run(mut self) -> Summary {
+    pub fn run(&mut self) -> Summary {
         self.schedule_start();
         self.check_expectations();
         self.run_until(self.plan.length);
@@ -323,11 +326,15 @@ impl World {
         self.summary.exhausted_epochs =
             self.history.log.iter().filter(|e| self.exhausts_epoch(e)).count() as u64;
         self.summary.transactions = self.history.log.len() as u64;
-        self.summary.simulated_ms = self.heap.now() / MS;
+        self.summary.simulated_ms = self.elapsed_ms();
         self.summary.acknowledged = self.acknowledged();
         self.summary.leaders = self.book.leaders.len() as u64;
         self.summary.trace = self.hash.finish();
         self.summary
+    }
+
+    pub fn elapsed_ms(&self) -> u64 {
+        self.heap.now() / MS
     }
 
     /// Returns whether this transaction used the last zxid of an epoch that a leader established during the
@@ -393,6 +400,7 @@ impl World {
             }
             Event::Fault(n) => self.begin_fault(n),
             Event::FaultEnds(n) => self.end_fault(n),
+            Event::Flap { n, is_down } => self.flap(n, is_down),
             Event::Tick => {
                 self.see(&Observation::Tick);
                 let oldest = self.clients.iter().filter_map(|c| c.sent.front()).map(|s| s.at).min();

@@ -22,6 +22,7 @@ impl World {
             | FaultKind::Damage { who, .. }
             | FaultKind::CopyDisk { who }
             | FaultKind::Mistake { who, .. }
+            | FaultKind::PowerOff { who }
             | FaultKind::Pause { who }
             | FaultKind::BlockQuorumPort { who }
             | FaultKind::Reset { who }
@@ -35,7 +36,9 @@ impl World {
             | FaultKind::FlipOldRecord { who }
             | FaultKind::Flip { who, .. }
             | FaultKind::Transfer { to: Some(who) } => vec![who],
-            FaultKind::Cut { directions, .. } => directions.iter_mut().flat_map(|(a, b)| [a, b]).collect(),
+            FaultKind::Cut { directions, .. } | FaultKind::Flap { directions, .. } => {
+                directions.iter_mut().flat_map(|(a, b)| [a, b]).collect()
+            }
             FaultKind::Slow { from, to, .. } => vec![from, to],
             FaultKind::Reconfigure { joins, leaves, .. } => joins.iter_mut().chain(leaves).collect(),
             _ => Vec::new(),

@@ -35,6 +35,8 @@ pub struct ClientConnection {
     last_arrival: [Time; 2],
     /// Whether the client has dropped the connection.
     dropped_by_client: bool,
+    /// Whether the member has output for the client that its lease does not allow it to send.
+    is_withheld: bool,
 }
 
 /// Like `World::see`, for an observation that borrows from `self.clients`. This is a macro because the method
@@ -71,7 +73,10 @@ impl World {
         let depth = self.plan.shape.pipeline_depth;
         let c = &mut self.clients[number];
         let is_idle = self.plan.shape.idle_from.is_some_and(|from| (from..self.plan.length).contains(&now));
-        if is_idle && number > 0 {
+        let is_idler = number + self.plan.shape.idlers >= self.plan.shape.clients
+            && c.acknowledged >= 3
+            && now < self.plan.length;
+        if is_idler || (is_idle && number > 0) {
             c.next_request_at = now + 2 * POLL_INTERVAL;
         }
         let asking = self.clients_active && now >= c.next_request_at;
@@ -133,6 +138,7 @@ impl World {
             conn: None,
             last_arrival: [0; 2],
             dropped_by_client: false,
+            is_withheld: false,
         };
         self.wires.insert(wire, entry);
         self.send_client_frame(number, body);
@@ -159,7 +165,19 @@ impl World {
             id(client.at),
             client.sent.front()
         );
+        if is_running && self.wires[&client.wire].is_withheld {
+            self.see(&Observation::Starved { who: client.at, client: number });
+        }
         self.drop_connection(number);
+    }
+
+    /// Replaces a client with a new one, which leaves the old session to expire.
+    pub(super) fn kill_client(&mut self, number: usize) {
+        self.drop_connection(number);
+        if let Some((session, _)) = self.clients[number].session {
+            self.see(&Observation::Abandoned { session });
+        }
+        self.clients[number].lose_session();
     }
 
     /// Makes a client drop its connection. In one case out of four, the member never learns of this.
@@ -196,11 +214,17 @@ impl World {
     /// expiry is final as soon as it is decided, although its transaction may follow some steps later.
     /// Activity in between does not keep the session alive.
     pub(super) fn hear_session(&mut self, who: MemberIndex, session: i64) {
-        let Some(process) = &self.machines[who].process else { return };
-        let status = process.member.node().shared().with_sessions(|all| all.get(SessionId(session)));
-        if !status.is_some_and(|status| status.is_closing) {
+        if !self.is_closing(who, session) {
             self.see(&Observation::Heard { who, session });
         }
+    }
+
+    fn is_closing(&self, who: MemberIndex, session: i64) -> bool {
+        let Some(process) = &self.machines[who].process else { return true };
+        process
+            .shared
+            .with_sessions(|all| all.get(SessionId(session)))
+            .is_some_and(|status| status.is_closing)
     }
 
     /// Handles the connect request of a new connection. The connection is closed unless the member is
@@ -212,6 +236,13 @@ impl World {
         let serves = self.machines[who].process.is_some() && (page.serving || page.serves_read_only);
         if !serves {
             return self.close_wire(wire);
+        }
+        let client = &self.clients[w.client];
+        if let Some((session, _)) = client.session
+            && !client.wants_read_only
+            && !self.is_closing(who, session)
+        {
+            self.see(&Observation::Resuming { who, session });
         }
         let peer = "10.1.0.1:5000".parse().expect("an address");
         let now = self.now(who);
@@ -280,10 +311,15 @@ impl World {
         let now = self.now(who).mono;
         let life = self.machines[who].life;
         let mut out = Vec::new();
-        for (number, w) in &self.wires {
+        let has_lease = !self.plan.shape.is_zookeeper(who);
+        for (number, w) in &mut self.wires {
             let Some(conn) = w.conn.as_ref().filter(|_| w.who == who && w.life == life) else { continue };
             let mut bytes = Vec::new();
-            let close = match conn.take_chunk(&mut bytes, || shared.may_send(conn, now)) {
+            let may_send = || {
+                w.is_withheld = has_lease && !shared.may_send(conn, now);
+                !w.is_withheld
+            };
+            let close = match conn.take_chunk(&mut bytes, may_send) {
                 Some(taken) if taken.more => conn.take_outgoing(&mut bytes).close_after,
                 taken => taken.is_some_and(|taken| taken.close_after),
             };
@@ -350,7 +386,9 @@ impl World {
         if close {
             self.wires.remove(&wire);
         }
-        self.see(&Observation::Believes { client: number, belief: self.clients[number].belief() });
+        let client = &self.clients[number];
+        let belief = client.belief().filter(|_| self.protects_clients(client.at));
+        self.see(&Observation::Believes { client: number, belief });
     }
 
     fn incoming(&mut self, number: usize, who: MemberIndex, frame: &[u8], last: i64) {
