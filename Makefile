@@ -8,6 +8,8 @@ PROFILE ?= quick
 OX      = $(OUT)/$(PROFILE)/oxkeeper
 # Tests that wait for servers share the build of the unit tests: optimising them costs more than it saves.
 PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked
+# The feature also counts how often each protective rule triggers.
+SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
 .PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process faults mixed upgrade sim-long bench fuzz fips fmt clean-run
 
@@ -89,11 +91,11 @@ upgrade:    ## build the previous release from git history; test its data direct
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
 	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
 
-sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others), its scenarios and crash images of a member
-	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture
-	OXKEEPER_SIM_IMAGES=30 $(CARGO) test --release --locked --test sim images -- --nocapture
-	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(CARGO) test --release --locked --test sim sites:: -- --nocapture
-	OXKEEPER_SIM_SCRIPTED=10 OXKEEPER_SIM_LAGGING=20 $(CARGO) test --release --locked --test sim -- --skip no_seed --skip images:: --skip acl::
+sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others), 200 of each scenario, and crash images of a member
+	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(SIM) no_seed -- --nocapture
+	OXKEEPER_SIM_IMAGES=30 $(SIM) images -- --nocapture
+	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(SIM) sites:: -- --nocapture
+	OXKEEPER_SIM_SCRIPTED=$${OXKEEPER_SIM_SCRIPTED:-200} OXKEEPER_SIM_LAGGING=200 $(SIM) -- --skip no_seed --skip images:: --skip acl:: --skip mutant
 
 bench:      ## compare speed and memory with Java ZooKeeper and etcd; a full run writes docs/benchmarks.md
 	@packaging/setup.sh bench

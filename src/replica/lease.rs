@@ -24,7 +24,7 @@
 
 use super::conn::Conn;
 use super::observe::{Event, Observe};
-use crate::types::{ConnId, Instant, mutant};
+use crate::types::{ConnId, Instant, Rule, mutant};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -174,6 +174,7 @@ impl Lease {
         // The observer may take other locks, which is not allowed while `waiting` is held.
         drop(waiting);
         if is_new {
+            Rule::OutputHeld.mark();
             observer.note(&Event::OutputHeld { unconfirmed_for: now.since(self.confirmed()) });
         }
         false

@@ -6,7 +6,7 @@
 //! A timeout therefore starts at that moment at the latest. A live client does not reach this limit, because its
 //! attempts to reconnect count as activity even if they are refused.
 
-use crate::types::{Instant, mutant};
+use crate::types::{Instant, Rule, mutant};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
@@ -50,6 +50,7 @@ impl Outages {
                 closed_by_zookeeper = outage.end;
             }
         }
+        Rule::ExtensionOfSessionLimited.mark_if(start > closed_by_zookeeper);
         if mutant::on("flapping-keeps-sessions") { start } else { start.min(closed_by_zookeeper) }
     }
 }

@@ -14,7 +14,7 @@
 //! so this rule applies to all global sessions.
 
 use crate::limits::LEADER_LINKS;
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -80,6 +80,7 @@ impl LearnerReports {
         // A learner that was lost before `heard` has no effect, because the start is never earlier than
         // `heard`.
         let start = missing.map(|report| report.answered).fold(heard, Instant::max);
+        Rule::SilentLearnerExtendsSession.mark_if(start > heard);
         // Limit the delay to one timeout, so that a learner that keeps rejoining without ever reporting
         // cannot keep sessions alive indefinitely.
         start.min(heard + timeout)

@@ -18,7 +18,7 @@
 //!   their bucket becomes due.
 
 use super::{LearnerReport, LearnerReports, Outages, SessionSilence};
-use crate::types::{Instant, ServerId, SessionId, mutant};
+use crate::types::{Instant, Rule, ServerId, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -311,11 +311,13 @@ impl SessionTracker {
         }
         let timeout = Duration::from_millis(session.timeout_ms.into());
         let mut start = self.outages.timeout_start(session.heard, timeout, now);
+        Rule::OutageExtendsSession.mark_if(start > session.heard);
         if !mutant::on("silent-learner-unawaited") {
             start = start.max(self.reports.timeout_start(session.heard, timeout));
         }
         // After a pause of this server, the status does not show whether the client was active before it.
         let may_be_stranded = session.heard <= self.term_start.max(self.resumed);
+        Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);
         if may_be_stranded { start.max(self.stranded_until) } else { start }
     }
 
@@ -392,6 +394,7 @@ impl SessionTracker {
         let late = now.millis().saturating_sub(due.millis());
         self.last_check = now;
         if late > self.tick_ms && !mutant::on("pause-expires") {
+            Rule::PauseRestartsTimeouts.mark();
             // Setting `resumed` restarts all timeouts at once, without visiting the sessions (see `status`).
             self.resumed = now;
             return Vec::new();

@@ -14,6 +14,7 @@ pub(crate) mod ids;
 pub(crate) mod invariant;
 pub mod java;
 pub(crate) mod load;
+mod mark;
 pub(crate) mod mode;
 pub mod mutant;
 pub mod path;
@@ -35,6 +36,9 @@ pub use acl::{Acl, Id};
 pub use generation::Generation;
 pub use ids::{ConnId, LinkId, ServerId, SessionId};
 pub(crate) use invariant::invariant;
+pub(crate) use mark::Rule;
+#[cfg(feature = "mutants")]
+pub use mark::take_marks;
 pub use mode::CreateMode;
 pub(crate) use mode::Owner;
 pub(crate) use rate_limit::{Frequency, IntervalLimiter, Rate, TokenBucket};

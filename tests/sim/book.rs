@@ -151,8 +151,9 @@ impl Bookkeeping {
     /// effect.
     pub fn is_quorum(&self, who: &BTreeSet<MemberIndex>) -> bool {
         self.ensembles.iter().any(|e| {
-            let votes = voters(e);
-            votes.intersection(who).count() * 2 > votes.len()
+            let votes = e.members.iter().filter(|(_, member)| member.role == Part::Participant);
+            votes.clone().filter(|(id, _)| who.contains(&(**id as MemberIndex - 1))).count() * 2
+                > votes.count()
         })
     }
 

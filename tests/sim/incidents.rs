@@ -75,8 +75,8 @@ fn add_setting(plan: &mut Plan, rng: &mut SplitMix64, from: Time, lasts: Time) {
     let who = rng.below(voters as u64 - 1) as MemberIndex;
     let lasts = lasts + rng.below(30 * SECOND);
     match rng.below(8) {
-        0 | 1 => add(plan, from, lasts, FaultKind::Crash { who, op: None }),
-        2 => add(plan, from, lasts, FaultKind::PowerOff { who }),
+        0 => add(plan, from, lasts, FaultKind::Crash { who, op: None }),
+        1 | 2 => add(plan, from, lasts, FaultKind::PowerOff { who }),
         3 | 4 if plan.shape.observers > 0 => {
             // The main fault hits some step of the reconfiguration.
             let lead = rng.below(3 * (plan.shape.network_delay + plan.shape.sync_time) + 2 * MS);
@@ -100,6 +100,10 @@ fn main_fault(plan: &Plan, rng: &mut SplitMix64) -> FaultKind {
     let members = plan.shape.members();
     let leader = plan.shape.voters - 1;
     let who = if rng.below(2) == 0 { leader } else { rng.below(members as u64) as MemberIndex };
+    // Earlier releases answer no probes either, and drop their link after any blip.
+    if plan.shape.zookeepers != 0 && rng.below(4) == 0 {
+        return FaultKind::Reset { who: rng.below(leader as u64) as MemberIndex };
+    }
     match rng.below(11) {
         0 | 1 => FaultKind::PowerOff { who },
         2 => FaultKind::Crash { who, op: None },

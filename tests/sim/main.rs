@@ -16,6 +16,7 @@ mod acl;
 mod book;
 mod check;
 mod clients;
+mod coverage;
 mod crowds;
 mod cut_off;
 mod damaged;
@@ -34,6 +35,7 @@ mod model;
 #[cfg(feature = "mutants")]
 mod mutant_search;
 mod net;
+mod outages;
 mod outcome;
 mod plan;
 #[cfg(feature = "mutants")]

@@ -110,6 +110,8 @@ pub enum Expect {
     NotServing(MemberIndex),
     /// This member is serving clients as a follower.
     Follows(MemberIndex),
+    /// This member closes a new connection without a response, whether or not it still has its role.
+    RefusesClients(MemberIndex),
     /// No client is connected to this member.
     NoClients(MemberIndex),
     /// Every client that has a session is connected, except for at most one, whose session may be closing.
@@ -360,7 +362,7 @@ impl Plan {
     }
 
     /// Returns the plan that the search over many seeds runs. Unlike [`Plan::of`], on which scripted scenarios
-    /// build, it has a site's settings in seven seeds out of ten.
+    /// build, it has a server's default settings in seven seeds out of ten.
     pub fn searched(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
         match SplitMix64::new(seed ^ 0x5ea2).below(20) {

@@ -6,6 +6,7 @@
 use crate::cut_off::cut_off_voters;
 use crate::disturbances::{follower_blip, forgotten_connections};
 use crate::heap::SECOND;
+use crate::outages;
 use crate::plan::{Disruption, Plan};
 use crate::scenarios::{calm, clients_move_to_a_lagging_member, slow_disks, snapshots};
 
@@ -76,4 +77,7 @@ pub const ALL: &[Proof] = &[
     proof(16, "cut-off-member-answers", 0, cut_off_voters),
     proof(17, "silent-connection-kept", 0, forgotten_connections_with_a_bound),
     proof(18, "suspicion-ends-role", 0, follower_blip_with_disconnects),
+    proof(19, "stranded-learner-unawaited", 0, outages::stranded_observer),
+    proof(20, "flapping-keeps-sessions", 0, outages::flapping_during_maintenance),
+    proof(21, "read-only-awaits-election", 0, outages::cut_off_with_read_only_mode),
 ];

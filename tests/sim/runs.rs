@@ -5,6 +5,7 @@
 //! * The seed alone is enough to reproduce a run of the default plan.
 
 use crate::clients::Mix;
+use crate::coverage::Coverage;
 use crate::faults::{Fault, shrink};
 use crate::heap::SECOND;
 use crate::outcome::{Summary, env_number, invariant, panic_message};
@@ -74,7 +75,7 @@ fn is_enough(s: &Summary) -> bool {
 const PROGRESS_INTERVAL: u64 = 1000;
 
 /// Runs a range of seeds, using all cores. Returns the sum of their statistics, or a report of the failures.
-pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
+pub fn run_all(seeds: std::ops::Range<u64>, coverage: &Mutex<Coverage>) -> Result<Summary, String> {
     let next = AtomicU64::new(seeds.start);
     let total = Mutex::new(Summary::default());
     let failures: Mutex<Vec<(Plan, String)>> = Mutex::new(Vec::new());
@@ -89,7 +90,9 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
                 println!("{begun} of {} seeds", seeds.end - seeds.start);
             }
             let plan = Plan::searched(seed);
-            match run(&plan) {
+            let outcome = run(&plan);
+            coverage.lock().expect("no panic holds it").add_run();
+            match outcome {
                 Ok(summary) if is_enough(&summary) => {
                     total.lock().expect("no panic holds it").add(&summary);
                 }
@@ -118,6 +121,13 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
     Err(format!("{}{others}", report(first, what)))
 }
 
+fn enable_requested_mutant() {
+    #[cfg(feature = "mutants")]
+    if let Ok(defect) = std::env::var("OXKEEPER_SIM_MUTANT") {
+        oxkeeper::types::mutant::everywhere(defect);
+    }
+}
+
 /// `OXKEEPER_SIM_SEED=n` replays one seed and prints its trace. With the `mutants` feature,
 /// `OXKEEPER_SIM_MUTANT` enables a mutant for that run.
 #[test]
@@ -125,10 +135,7 @@ fn replay() {
     let asked = env_number("OXKEEPER_SIM_SEED");
     let seed = asked.unwrap_or(1) as u64;
     let plan = Plan { print: asked.is_some(), ..Plan::searched(seed) };
-    #[cfg(feature = "mutants")]
-    if let Ok(defect) = std::env::var("OXKEEPER_SIM_MUTANT") {
-        oxkeeper::types::mutant::everywhere(defect);
-    }
+    enable_requested_mutant();
     println!("{:?}", plan.shape);
     plan.schedule().iter().for_each(|f| println!("{f}"));
     let summary = run(&plan).unwrap_or_else(|what| panic!("{what}"));
@@ -178,14 +185,26 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 fn no_seed_breaks_an_invariant() {
     const DEFAULT_SEEDS: u64 = 300;
+    const LONG_RUN: u64 = 5000;
     let seeds = env_number("OXKEEPER_SIM_SEEDS").map_or(DEFAULT_SEEDS, |n| n as u64);
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
+    enable_requested_mutant();
     let begun = std::time::Instant::now();
-    let total = run_all(from..from + seeds).unwrap_or_else(|report| panic!("{report}"));
+    let coverage = Mutex::default();
+    let outcome = run_all(from..from + seeds, &coverage);
+    let mut coverage = coverage.into_inner().expect("no panic holds it");
+    coverage.add_scripted_runs();
+    coverage.print();
+    let total = outcome.unwrap_or_else(|report| panic!("{report}"));
     let spent = begun.elapsed().as_secs_f64();
     let hours = total.simulated_ms as f64 / 3_600_000.0;
     println!("{seeds} seeds: {total:?}");
     println!("{hours:.1} simulated hours in {spent:.0} s: {:.0} times real time", hours * 3600.0 / spent);
+    let untriggered = coverage.untriggered();
+    assert!(
+        seeds < LONG_RUN || untriggered.is_empty(),
+        "these protective rules never triggered: {untriggered:?}"
+    );
     if seeds >= DEFAULT_SEEDS {
         let rare = [
             total.flips,

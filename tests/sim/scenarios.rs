@@ -23,6 +23,7 @@ use crate::holding::{
 };
 use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::mistakes::{self, Mistake};
+use crate::outages;
 use crate::plan::Plan;
 use crate::silence;
 use crate::sites::{failed_promotion, frozen_survivor, lone_survivor, two_sites};
@@ -548,6 +549,23 @@ pub const ALL: &[Scenario] = &[
     row("the members around the hub of a star never join it", "isolated-member-never-joins", &["I15"], 0)
         .shaped(disturbances::star),
     // Sessions, clients, watches.
+    row("an outage between members expires live sessions", "outage-counts-against-sessions", &["I19"], 0)
+        .shaped(outages::outage_during_maintenance),
+    row(
+        "the clients of a stranded ZooKeeper member lose their sessions",
+        "stranded-learner-unawaited",
+        &["I19"],
+        0,
+    )
+    .shaped(outages::stranded_observer),
+    row("a flapping link keeps a dead client's locks", "flapping-keeps-sessions", &["I20"], 0)
+        .shaped(outages::flapping_during_maintenance),
+    row("a ZooKeeper member that is down keeps a dead client's locks", "absent-learner-awaited", &["I20"], 0)
+        .shaped(outages::absent_observer),
+    row("read-only mode begins only after syncLimit", "read-only-awaits-election", &["I21"], 0)
+        .shaped(outages::cut_off_with_read_only_mode),
+    row("reads stop when a ZooKeeper leader loses power", "zookeeper-leader-stops-reads", &["I21"], 0)
+        .shaped(outages::lost_zookeeper_leader),
     row("sessions that are heard of elsewhere expire", "touches-unheard", &["I10"], 0),
     row("ZOOKEEPER-1208: a local session's ephemerals outlive it", "upgrade-untold", &["I10"], 0)
         .shaped(local_sessions),

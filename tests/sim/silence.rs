@@ -42,11 +42,15 @@ pub fn isolate(who: MemberIndex, voters: usize) -> FaultKind {
 /// `syncLimit` or for its vote, and the leader must join them when it is back.
 pub fn isolated_leader(plan: &mut Plan) {
     let leader = healthy(plan);
+    plan.shape.local_sessions = false;
+    plan.shape.read_only = false;
     add(plan, AT, 4 * SECOND, isolate(leader, plan.shape.voters));
     plan.expectations = vec![
         (AT, Expect::Leaders(1)),
         (AT + 1090 * MS, Expect::Leaders(2)),
-        (AT + 4500 * MS, Expect::Follows(leader)),
+        (AT + 2 * SECOND, Expect::RefusesClients(leader)),
+        // The next SYN after the partition can take a second.
+        (AT + 5500 * MS, Expect::Follows(leader)),
         (plan.length, Expect::Leaders(2)),
     ];
 }
@@ -70,12 +74,18 @@ fn silence_detection_off(plan: &mut Plan) {
 /// One follower cannot hear the leader. In even seeds the leader cannot hear it either.
 pub fn deaf_follower(plan: &mut Plan) {
     let leader = healthy(plan);
+    plan.shape.local_sessions = false;
+    plan.shape.read_only = false;
     let mut directions = vec![(leader, 0)];
     if plan.seed.is_multiple_of(2) {
         directions.push((0, leader));
     }
     add(plan, AT, 8 * SECOND, FaultKind::Cut { directions, port: None });
-    plan.expectations = vec![(AT + 7 * SECOND, Expect::NotServing(0)), (plan.length, Expect::Leaders(1))];
+    plan.expectations = vec![
+        (AT + 2 * SECOND, Expect::RefusesClients(0)),
+        (AT + 7 * SECOND, Expect::NotServing(0)),
+        (plan.length, Expect::Leaders(1)),
+    ];
 }
 
 /// The leader receives nothing on its quorum port, while the election port still works in both directions.
@@ -110,6 +120,8 @@ pub fn common_pause(plan: &mut Plan) {
 /// must take over, and the first one joins when its disk recovers.
 pub fn frozen_winner(plan: &mut Plan) {
     let winner = healthy(plan);
+    // All members start with the same data, because empty ones would wait for every voter.
+    plan.shape.zxids_left = Some(1000);
     add(plan, 0, 12 * SECOND, FaultKind::Freeze { who: winner });
     plan.expectations = vec![
         (2 * SECOND, Expect::Leaders(1)),

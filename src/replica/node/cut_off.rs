@@ -8,7 +8,7 @@ use super::Node;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::lease::Connectivity;
 use crate::replica::session::connect::CUT_OFF;
-use crate::types::{Instant, mutant};
+use crate::types::{Instant, Rule, mutant};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +43,7 @@ impl Node {
         };
         let mut overdue: Vec<Arc<Conn>> = self.sessions.conns().filter(is_overdue).cloned().collect();
         overdue.sort_unstable_by_key(|conn| conn.id);
+        Rule::WaitingClientsReleased.mark_if(!overdue.is_empty());
         self.drop_held(&overdue, CUT_OFF);
     }
 

@@ -38,7 +38,7 @@ use crate::replica::request::Request;
 use crate::replica::role::{LearnerState, QueuedRequest, RoleState};
 use crate::replica::session;
 use crate::replica::work::Budget;
-use crate::types::{Instant, Now, Zxid, mutant};
+use crate::types::{Instant, Now, Rule, Zxid, mutant};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,6 +127,7 @@ impl Node {
         let deadline = |conn: &Arc<Conn>| {
             let session = conn.session()?;
             let timeout = Duration::from_millis(session.timeout_ms().into());
+            Rule::ClientHeld.mark();
             let mut at = (now + longest).min(self.reconnect_deadline(timeout));
             // The next leader's history shows whether a global session has moved or expired. Nothing records
             // that the client of a local session has given up, so only time can rule that out. The time
@@ -326,6 +327,7 @@ impl Node {
         // leader's queue. Resubmitting it could apply it twice, so its connection is closed instead. In a
         // later epoch a write cannot be applied twice, because the history of the old epoch is final.
         if epoch <= hold.epoch && !mutant::on("resubmitted-in-same-epoch") {
+            Rule::DoubtfulWriteNotResubmitted.mark_if(!unanswered.is_empty());
             let writers = unanswered.iter().filter_map(QueuedRequest::writer);
             self.drop_held(writers, "it is not known whether the leader has received its write");
         }

@@ -26,7 +26,7 @@ use crate::replica::request::{Origin, TxnSource};
 use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
 use crate::replica::shared::Shared;
 use crate::session::Session;
-use crate::types::{SessionId, Zxid, mutant};
+use crate::types::{Rule, SessionId, Zxid, mutant};
 use std::sync::Arc;
 
 pub(crate) const TOO_STALE: &str =
@@ -83,6 +83,7 @@ fn record_refused_resume(cx: &mut Context<'_>, request: &ConnectRequest, timeout
     if !cx.shared.store().sessions.contains_key(&id.0) || mutant::on("refused-client-is-silent") {
         return;
     }
+    Rule::RefusedClientCountsAsActive.mark();
     if let Some(learner) = cx.role.learner_mut() {
         return learner.report_activity(id, timeout_ms);
     }
@@ -114,6 +115,7 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
     } else if cx.role.learner().is_some_and(LearnerState::is_stale) {
         Some(TOO_STALE)
     } else if request.last_zxid_seen > reached.0 && !mutant::on("lagging-server-taken") {
+        Rule::ClientFromLaterZxidRefused.mark();
         Some("the client has seen a later zxid than this server has; the client must try another server")
     } else if !cx.role.is_read_only() {
         None

@@ -19,7 +19,7 @@ use super::request::{PendingTxn, TxnSource};
 use super::store::Store;
 use crate::session::EXPIRED_TIMEOUT;
 use crate::txn::Txn;
-use crate::types::{SessionId, Zxid, mutant};
+use crate::types::{Rule, SessionId, Zxid, mutant};
 use crate::watch::Watches;
 
 /// Removes a connection whose socket has closed. Returns its session id if the caller must end that session
@@ -153,6 +153,7 @@ pub(crate) fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &P
         Txn::Error { .. } if moves::is_move(&pending.record) => {
             let zxid = pending.record.header.zxid;
             if cx.sessions.is_held_since_before(id, zxid) && !mutant::on("move-ignored") {
+                Rule::MovedSessionDisconnected.mark();
                 disconnect(cx, id, "its session was resumed on another connection");
             }
             if let Some(learner) = cx.role.learner_mut() {

@@ -7,7 +7,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tracing::warn;
 
@@ -18,14 +17,10 @@ use super::state_machine::EnsembleMember;
 use super::status::EnsembleStatus;
 use super::store::MemberStore;
 use crate::config::Settings;
-use crate::config::quorum::MemberKind;
 use crate::config::settings;
 use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
-use crate::limits::{
-    APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES,
-    LINK_OUTBOX_BYTES, STALLED_BACKLOG_BYTES,
-};
+use crate::limits::LINK_OUTBOX_BYTES;
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use crate::net::peering::{PeerAuth, PortError};
@@ -43,8 +38,6 @@ use crate::server::runtime::start::{Handles, Starting};
 use crate::storage::{Dirs, StorageRules};
 use crate::types::ServerId;
 use crate::types::capacity::buffer_within;
-use crate::zab::leader::LagLimits;
-use crate::zab::quorum::Quorum;
 
 /// Maximum number of packets from another member that a link's receiving thread processes itself if the core
 /// is idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
@@ -94,69 +87,7 @@ fn fallback_config(settings: &Settings) -> FallbackConfig<RealDisk> {
 
 /// Derives the configuration of the member's state machine from the settings.
 pub(crate) fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> MemberConfig {
-    let quorum = &settings.quorum;
-    let millis = |ms: u32| Duration::from_millis(u64::from(ms));
-    let silence = quorum.peer_silence.map(millis);
-    // Add `flushDelay`, because it delays writes even on a healthy disk.
-    let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
-        + Duration::from_millis(settings.storage.flush_delay);
-    let limit = memory::limit().bytes;
-    let buffer = |full| buffer_within(limit, full, settings.limits.jute_maxbuffer);
-    let share = usize::try_from(limit / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
-    let apply_backlog = share.clamp(*APPLY_BACKLOG_BYTES.start(), *APPLY_BACKLOG_BYTES.end());
-    let replica = ReplicaConfig { apply_backlog, held_history: buffer(replica.held_history), ..replica };
-    MemberConfig {
-        stalled_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
-        slow_backlog_bytes: buffer(STALLED_BACKLOG_BYTES),
-        pace: LagLimits {
-            queue: buffer(LEARNER_QUEUE_BYTES),
-            gap: buffer(LEARNER_GAP_BYTES as usize) as u64,
-            ..LagLimits::default()
-        },
-        peer_silence: silence,
-        disk_stall_timeout: disk_patience,
-        last_seen: quorum.last_seen.clone(),
-        second_site: quorum.second_site.clone(),
-        init_limit: quorum.init_limit,
-        sync_limit: quorum.sync_limit,
-        connect_limit: quorum.connect_to_learner_master_limit,
-        min_notification: millis(quorum.min_notification_interval),
-        max_notification: millis(quorum.max_notification_interval),
-        dial_retry: millis(quorum.leader_connect_delay_ms),
-        window: settings.storage.commit_log_count as usize,
-        snapshot_size_factor: quorum.snapshot_size_factor.unwrap_or(-1.0),
-        force_snapshot: quorum.force_snapshot_sync,
-        max_snap_syncs: quorum.max_concurrent_snap_syncs as usize,
-        max_diff_syncs: quorum.max_concurrent_diff_syncs as usize,
-        leader_serves: quorum.leader_serves,
-        max_epoch_wait: quorum.max_time_to_wait_for_epoch.map(millis),
-        relays: quorum.observer_master_port.is_some(),
-        reconnect_delay: Duration::from_millis(quorum.observer_reconnect_delay_ms),
-        observer_delay: Duration::from_millis(quorum.observer_election_delay_ms),
-        observer: quorum.peer_type == MemberKind::Observer,
-        multi_address: quorum.multi_address_enabled,
-        standalone_enabled: quorum.standalone_enabled,
-        self_repair: can_self_repair(settings, me),
-        election_hold: millis(quorum.election_hold_ms),
-        empty_wait: quorum.empty_member_wait.map_or(replica.tick * quorum.init_limit, millis),
-        record_commits: true,
-        ..MemberConfig::new(me, quorum.ensemble.clone(), replica, entropy::seed())
-    }
-}
-
-/// Returns whether this member may discard damaged or incomplete data and resynchronize from a leader.
-///
-/// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
-/// others cannot establish which transactions were committed.
-pub(crate) fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
-    let settings::QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
-    // For a member of the second site, use the voters that the ensemble has once that site is promoted.
-    let quorum = match second_site.contains(&me.0.cast_unsigned()) {
-        true => Quorum::new(&ensemble.promoted(second_site)),
-        false => Quorum::new(ensemble),
-    };
-    let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
-    settings.storage.self_repair && quorum.contains_quorum(&others)
+    MemberConfig::resolve(settings, me, replica, memory::limit().bytes, entropy::seed())
 }
 
 /// Returns the files in which the member saves configurations, or `None` if reconfiguration is disabled or

@@ -47,7 +47,7 @@ use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
 use crate::os::{clock, entropy};
-use crate::replica::member::MemberStart;
+use crate::replica::member::{MemberConfig, MemberStart};
 use crate::replica::{Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
@@ -309,7 +309,7 @@ impl Starting {
         let tree = self.replica.tree;
         let member = self.settings.quorum.is_distributed();
         rules.self_repair = ensemble::setup::own_server_id(&self.settings.quorum)
-            .is_ok_and(|me| ensemble::setup::can_self_repair(&self.settings, me));
+            .is_ok_and(|me| MemberConfig::can_self_repair(&self.settings, me));
         let window = self.settings.storage.commit_log_count as usize;
         let metrics = Arc::clone(&self.metrics);
         info!(data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering");

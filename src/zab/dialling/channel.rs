@@ -18,7 +18,7 @@
 //! * Only the newest notification is sent. A notification that is replaced while it is queued is dropped.
 
 use crate::peer::PeerState;
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, Rule, ServerId, mutant};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -180,6 +180,7 @@ impl Channel {
         if self.dial != Dial::Idle || !(is_overdue || self.connection == ConnectionState::Down) {
             return;
         }
+        Rule::SilentConnectionRenewed.mark_if(is_overdue);
         // A renewal replaces a connection, which may only be slow. The pause therefore doubles, until it is long
         // enough for a handshake and an answer.
         let pause = match self.renewal {

@@ -18,7 +18,7 @@ use super::reasons::{HandOverFailure, HandOverRefusal, StepDownReason, Successor
 use super::{Leader, LeaderOutput, LeaderStage, ToLearner};
 use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
-use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
+use crate::types::{Instant, LinkId, Rule, ServerId, Zxid, mutant};
 
 /// A hand-over in progress.
 #[derive(Clone, Debug)]
@@ -165,6 +165,7 @@ impl Leader {
         if now >= h.deadline {
             self.hand_over_failed(SuccessorFault::TooSlow);
         } else if self.is_successor_stuck(h, now) && !mutant::on("frozen-successor-awaited") {
+            Rule::StuckSuccessorAbandoned.mark();
             self.hand_over_failed(SuccessorFault::Stuck);
         }
     }

@@ -6,7 +6,7 @@
 
 use super::{INQUIRY_STRIKES, PreVote, Viewpoint};
 use crate::peer::{HistoryPosition, Stance, Trust};
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, Rule, ServerId, mutant};
 use crate::zab::{ElectionClaim, Vote};
 use std::collections::BTreeSet;
 
@@ -61,6 +61,8 @@ impl PreVote {
         if !is_isolated && self.offers_to_lead(view.now) {
             return None;
         }
+        Rule::IsolatedCandidateYields.mark_if(is_isolated);
+        Rule::FailedLeaderYields.mark_if(!is_isolated);
         match best.filter(|best| *best >= own || mutant::on("yields-to-older-history")) {
             Some(HistoryPosition { epoch, last }) => Some(ElectionClaim::For(Vote {
                 leader,

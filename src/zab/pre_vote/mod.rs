@@ -29,7 +29,7 @@ use super::ElectionClaim;
 use super::quorum::Quorums;
 use super::silence::{STRIKES, SilenceTimer};
 use crate::peer::{Opinion, Probe, Stance, Trust};
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -302,6 +302,7 @@ impl PreVote {
         let Some(extra_strikes) = self.timer.strikes().checked_sub(self.tolerated_strikes()) else {
             return false;
         };
+        Rule::RetransmissionAwaited.mark_if(patience >= self.limit);
         // The patience is rounded down to whole intervals, so that a fast network adds nothing.
         self.limit / STRIKES * extra_strikes.saturating_add(1) > patience || mutant::on("backoff-unawaited")
     }

@@ -2,7 +2,7 @@
 
 use super::{MAX_DOUBLINGS, PreVote, STRIKES, Viewpoint, serves};
 use crate::peer::{Stance, Trust};
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many times the limit a learner keeps dialing a leader that serves others. TCP sends three SYNs in this
@@ -35,6 +35,19 @@ pub(crate) enum Fallback {
     Redial,
     /// It is an observer of this relay, and can choose another.
     OtherRelay(ServerId),
+}
+
+impl Verdict {
+    fn rule(self) -> Rule {
+        match self {
+            Verdict::Superseded(_) => Rule::RoleSuperseded,
+            Verdict::QuorumAgrees => Rule::QuorumAgreesToElect,
+            Verdict::LeaderResigned(_) => Rule::ResignedLeaderLeft,
+            Verdict::OthersServe(_) => Rule::LearnerRedials,
+            Verdict::VotersWaiting => Rule::LeaderYieldsToWaitingVoters,
+            Verdict::FollowersGone => Rule::LeaderWithoutLinksStepsDown,
+        }
+    }
 }
 
 impl PreVote {
@@ -146,11 +159,13 @@ impl PreVote {
 
     /// Records that the member acts on a verdict, and gives up its role under `leader`.
     pub(crate) fn abandon(&mut self, leader: ServerId, verdict: Verdict, view: &Viewpoint) {
+        verdict.rule().mark();
         if matches!(verdict, Verdict::OthersServe(_)) {
             return;
         }
         self.abandoned = Some((leader, view.now + self.limit));
         if !view.is_serving() {
+            Rule::JoinLimitDoubled.mark();
             self.failed_attempts = MAX_DOUBLINGS.min(self.failed_attempts + 1);
         }
     }

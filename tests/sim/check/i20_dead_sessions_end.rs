@@ -4,7 +4,8 @@
 //! quorum. A new leader starts the timeout again. The checker follows that clock, with these refinements:
 //!
 //! * ZooKeeper sits out a flapping link, so only the first election during one starts the timeout again.
-//! * ZooKeeper replaces a silent leader only after `syncLimit`. A mixed ensemble is granted that time.
+//! * ZooKeeper replaces a silent leader only after `syncLimit`. An ensemble is granted that time if one of its
+//!   ZooKeeper members was running when the leader fell silent.
 //! * The extra timeout starts again after an outage that was long enough to disconnect a live client (I19).
 
 use super::{Check, Observation, Survey, View};
@@ -29,6 +30,8 @@ pub struct DeadSessionsEnd {
     /// When ZooKeeper would have established that leader.
     elected_at: Time,
     has_flap_elected: bool,
+    /// When a ZooKeeper member was last running.
+    mixed_at: Option<Time>,
     /// The end of the history at the previous sample.
     committed: i64,
 }
@@ -50,6 +53,15 @@ impl Check for DeadSessionsEnd {
                 self.dead.retain(|session, _| {
                     view.history.sessions.get(session).is_some_and(|timeout| *timeout > 0)
                 });
+                if view
+                    .book
+                    .members
+                    .iter()
+                    .enumerate()
+                    .any(|(who, page)| page.up && view.shape.is_zookeeper(who))
+                {
+                    self.mixed_at = Some(view.now);
+                }
                 let Some(leader) = view.book.leader() else { return Ok(()) };
                 self.follow_elections(view, survey, leader);
                 return self.advance(view, leader);
@@ -70,8 +82,9 @@ impl DeadSessionsEnd {
             return;
         }
         let were_links_closed = !view.book.members[old].up && survey.net.connects(old, leader, Port::Quorum);
-        let delay =
-            if were_links_closed || view.shape.zookeepers == 0 { 0 } else { view.shape.ticks.sync_time() };
+        let fell_silent = view.book.members[leader].last_packet[old];
+        let was_mixed = self.mixed_at.is_some_and(|at| at + 2 * view.shape.ticks.tick >= fell_silent);
+        let delay = if were_links_closed || !was_mixed { 0 } else { view.shape.ticks.sync_time() };
         self.elected_at = self.elected_at.max(view.now + delay);
         self.dead.values_mut().for_each(|state| *state = Reference::CountingSince(view.now));
     }

@@ -98,6 +98,15 @@ impl World {
         self.request_session(who, number, timeout, None)
     }
 
+    /// Returns whether a member closes the connection of a new client without a response.
+    pub(super) fn refuses_client(&mut self, who: usize) -> bool {
+        let conn = self.connect_directly(who, self.heap.now() as usize, 10_000);
+        let mut bytes = Vec::new();
+        let is_closed = conn.take_outgoing(&mut bytes).close_after;
+        self.send_input(who, MemberInput::Client(Input::Disconnected { conn }));
+        is_closed && bytes.is_empty()
+    }
+
     /// Returns whether a member grants a read-only session to a new client.
     pub(super) fn admits_reader(&mut self, who: usize) -> bool {
         let conn = self.request_session(who, self.heap.now() as usize, 10_000, Some(true));

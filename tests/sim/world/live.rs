@@ -145,6 +145,8 @@ impl World {
             if matches!(expected, Expect::Writes) {
                 self.run_until(at + 2 * SECOND);
             }
+            let is_refused =
+                matches!(expected, Expect::RefusesClients(who) if self.refuses_client(self.roles[who]));
             let pages = &self.book.members;
             let leaders = &self.book.leaders;
             let is_met = match expected {
@@ -160,6 +162,7 @@ impl World {
                 Expect::Follows(who) => {
                     pages[self.roles[who]].serving && pages[self.roles[who]].role == ServerRole::Follower
                 }
+                Expect::RefusesClients(_) => is_refused,
                 Expect::Resumed => {
                     self.clients.iter().filter(|c| c.session.is_some() && c.phase != Phase::Connected).count()
                         <= 1

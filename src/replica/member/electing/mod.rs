@@ -26,7 +26,7 @@ pub(super) use early_learners::EarlyLearners;
 use super::config::MemberConfig;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
-use super::last_copy::{Eligibility, HistoryState};
+use super::last_copy::{Eligibility, HistoryState, LastCopyWarning};
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::{MustNotLead, position};
@@ -34,7 +34,7 @@ use crate::disk::Durable;
 use crate::limits::HEARTBEAT_MS;
 use crate::peer::Stance;
 use crate::replica::{DiskOp, TreeSource};
-use crate::types::{Instant, Now, ServerId, ServerRole, Zxid, mutant};
+use crate::types::{Instant, Now, Rule, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::Verdict;
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::time::Duration;
@@ -510,6 +510,7 @@ fn update_survey(cx: &mut MemberContext, now: Now) {
     if let Some(survey) = cx.history.survey()
         && let Some(warning) = survey.decide(cx.config.me, &cx.membership.quorums(), now.mono)
     {
+        Rule::BestCopyElected.mark_if(matches!(warning, LastCopyWarning::BestCopy(_)));
         cx.outbox.push(MemberOutput::Warning(warning));
     }
 }

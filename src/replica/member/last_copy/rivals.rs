@@ -19,7 +19,7 @@
 
 use crate::lineage::{Conflict, ConflictKind, HistorySummary};
 use crate::peer::{Notification, PeerState};
-use crate::types::{Instant, ServerId, Zxid, mutant};
+use crate::types::{Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
@@ -191,8 +191,10 @@ impl VoterHistories {
         self.eligibility = if self.refusal().is_some() && !self.is_refusal_resolved(me, own, quorums) {
             Eligibility::Refusing
         } else if is_outnumbered && !mutant::on("outnumbered-member-votes") {
+            Rule::OutnumberedMemberAbstains.mark();
             Eligibility::Outnumbered
         } else if is_in_doubt || is_on_probation {
+            Rule::UnconfirmedMemberAbstains.mark();
             Eligibility::Unconfirmed
         } else {
             Eligibility::Eligible

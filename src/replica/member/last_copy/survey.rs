@@ -23,7 +23,7 @@
 
 use super::warning::LastCopyWarning;
 use crate::peer::{Notification, PeerState};
-use crate::types::{Instant, ServerId, Zxid, mutant};
+use crate::types::{Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -185,6 +185,7 @@ impl VoterSurvey {
                 || self.outcome == SurveyOutcome::Founding
                 || mutant::on("empty-members-elect");
             let is_new = heard_all || (has_waited && !self.knows_of_data);
+            Rule::EmptyMemberWaits.mark_if(!is_new);
             return if is_new { SurveyOutcome::Founding } else { SurveyOutcome::Waiting };
         }
         // Rule 3. If the voters with data form a quorum, they can elect a leader by themselves, and a vote

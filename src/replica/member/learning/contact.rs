@@ -10,7 +10,7 @@ use crate::peer::Trust;
 use crate::replica::Contact;
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::role_end::RoleEnd;
-use crate::types::{Instant, Now, ServerId, mutant};
+use crate::types::{Instant, Now, Rule, ServerId, mutant};
 use crate::zab::pre_vote::{Fallback, Viewpoint};
 use std::time::Duration;
 
@@ -86,6 +86,7 @@ impl Learning {
             .absent
             .extend(view.quorums.voters().into_iter().filter(|voter| cx.pre_vote.has_voted(*voter)));
         if !cx.pre_vote.may_others_serve(&self.evidence.absent, view) {
+            Rule::ReadsOutliveZooKeeperLeader.mark();
             self.evidence.no_quorum_at = view.now;
         }
     }

@@ -16,7 +16,7 @@ use crate::replica::member::last_copy::{
     HistoryState, LastCopyWarning, LeaderRefusal, LeaderVerdict, SyncOffer,
 };
 use crate::replica::member::role_end::RoleEnd;
-use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
+use crate::types::{Instant, LinkId, Rule, ServerId, Zxid, mutant};
 use crate::zab::CommitWindow;
 use std::time::Duration;
 
@@ -119,6 +119,7 @@ fn grace_period(cx: &MemberContext) -> Duration {
 fn refuse(refusal: LeaderRefusal, theirs: HistorySummary, cx: &mut MemberContext) -> RoleEnd {
     // The member finds the same leader again once per tick, and reports it only the first time.
     if cx.voters.refusal().is_none_or(|known| known.other.epoch != refusal.epoch) {
+        Rule::LeaderRefused.mark();
         cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
         cx.record_conflict(Some(Conflict {
             kind: ConflictKind::RefusedLeader,

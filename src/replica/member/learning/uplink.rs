@@ -9,7 +9,7 @@ use super::masters::MasterChoice;
 use crate::limits::{DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::MemberOutbox;
-use crate::types::{Instant, LinkId, ServerId, mutant};
+use crate::types::{Instant, LinkId, Rule, ServerId, mutant};
 use std::time::Duration;
 
 /// If a leader keeps a connection open for this many milliseconds and then closes it without having sent a
@@ -154,6 +154,7 @@ impl Uplink {
         // has stepped down, or has lost the election.
         let has_resigned = !self.is_relayed
             && matches!(self.state, UplinkState::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
+        Rule::WrongLeaderLeft.mark_if(is_wrong_leader && !self.has_received);
         let is_overdue = at >= self.connect_deadline || is_wrong_leader || has_resigned;
         // Once a packet has arrived, the ZAB handshake has started, and it cannot be resumed on a new
         // connection.

@@ -8,7 +8,7 @@
 use super::{LeaseWatch, Member};
 use crate::replica::Connectivity;
 use crate::replica::member::electing::{may_serve_reads, read_only_delay};
-use crate::types::{Instant, mutant};
+use crate::types::{Instant, Rule, mutant};
 use crate::zab::pre_vote::Viewpoint;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,6 +39,8 @@ impl Member {
             && !mutant::on("read-only-awaits-election");
         self.lease_watch.connectivity =
             if is_read_only { Connectivity::CutOffReadOnly } else { Connectivity::CutOff };
+        Rule::CutOff.mark();
+        Rule::ReadOnlyWhileCutOff.mark_if(is_read_only);
         cx.node.set_connectivity(self.lease_watch.connectivity, view.now);
         if cx.pre_vote.may_others_serve(&BTreeSet::new(), view) && !mutant::on("cut-off-clients-kept") {
             cx.node.release_waiting_clients(view.now);

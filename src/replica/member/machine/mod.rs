@@ -13,7 +13,7 @@ mod suspicion;
 mod transitions;
 mod votes;
 
-use super::config::{MemberConfig, MemberStart};
+use super::config::{Integrity, MemberConfig, MemberStart};
 use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
@@ -31,7 +31,7 @@ use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
 use crate::peer::Packet;
 use crate::replica::{Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
-use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
+use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
 use crate::zab::election::ElectionOutput;
@@ -97,6 +97,9 @@ impl Member {
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
         let MemberStart { recovered, integrity, committed, divergence, lineage, conflict, promises, window } =
             start;
+        Rule::DoubtfulLogDistrusted.mark_if(integrity == Integrity::Doubtful);
+        Rule::WrongTreeDistrusted.mark_if(integrity == Integrity::Diverged);
+        Rule::DamagedFilesReplaced.mark_if(integrity == Integrity::Damaged);
         let end = *promises.last_zxid.get();
         let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();

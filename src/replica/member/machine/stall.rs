@@ -7,7 +7,7 @@
 use super::{Member, MemberPhase};
 use crate::replica::member::leading::Leading;
 use crate::replica::member::role_end::RoleEnd;
-use crate::types::{Now, mutant};
+use crate::types::{Now, Rule, mutant};
 
 /// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. A leader then steps
 /// down if a learner needs its log, and any member stops counting on taking part in an election.
@@ -34,6 +34,7 @@ impl Member {
             return;
         }
         if self.is_disk_stuck() && !mutant::on("stalled-member-holds") {
+            Rule::StuckDiskEndsHold.mark();
             self.cx.node.release_held_clients(
                 "this server's disk is not responding, so it cannot join a leader",
                 now,
@@ -44,14 +45,17 @@ impl Member {
         if self.disk_watchdog.backlog() > self.cx.config.stalled_backlog_bytes
             && !mutant::on("stalled-backlog-unbounded")
         {
+            Rule::StalledBacklogEndsRole.mark();
             self.end_role(RoleEnd::DiskBacklog, now);
         } else if matches!(&self.phase, MemberPhase::Leading(leading) if self.should_step_down(leading, now))
         {
+            Rule::StalledLeaderStepsDown.mark();
             self.end_role(RoleEnd::DiskStalled, now);
         } else if self.is_disk_stuck()
             && let MemberPhase::Leading(leading) = &mut self.phase
             && !mutant::on("frozen-log-searched")
         {
+            Rule::LogSearchAbandoned.mark_if(leading.is_log_awaited());
             // The learner that is waiting may be the one that a quorum lacks.
             leading.abandon_log_searches(now);
         }

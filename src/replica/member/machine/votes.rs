@@ -6,11 +6,12 @@ use crate::peer::{Notification, PeerState};
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::{CommittedBound, HistoryState, LastCopyWarning, LeaderRefusal};
-use crate::types::{Now, ServerId, Zxid, mutant};
+use crate::types::{Now, Rule, ServerId, Zxid, mutant};
 
 /// Restores at startup what the member knew about conflicts with its history.
 pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext) {
     if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
+        Rule::StandaloneTailDoubted.mark();
         cx.voters.set_doubt(cx.config.tick * cx.config.init_limit);
     }
     let Some(conflict) = recorded else { return };
@@ -28,6 +29,7 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
     cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
     // The bound's own file is not synced, and may have lost the commits on which the refusal rests.
     cx.committed = CommittedBound::new(conflict.local.committed, cx.lineage.lineage());
+    Rule::RefusalResumed.mark();
     cx.voters.set_conflict(Some(conflict));
 }
 
@@ -81,6 +83,7 @@ impl Member {
         if !is_ignored {
             self.cx.election.handle(from, note, now.mono);
             if note.state == PeerState::Leading && note.leader == from && self.may_join_alone(from, now) {
+                Rule::LeaderJoinedAlone.mark();
                 self.cx.election.join(note);
             }
         } else if note.state == PeerState::Looking {
@@ -155,6 +158,8 @@ impl Member {
         // it but never establish it.
         let is_futile = matches!(cx.history, HistoryState::Diverged)
             && cx.voters.connected_non_native().contains(&note.leader);
+        Rule::VoteForRivalIgnored.mark_if(is_for_rival);
+        Rule::VoteForUnreachableIgnored.mark_if(is_for_unreachable);
         ((is_for_rival || is_too_short) && !mutant::on("rival-votes-counted"))
             || is_for_unreachable
             || is_futile

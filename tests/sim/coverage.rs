@@ -1,0 +1,53 @@
+//! Counts the runs in which each protective rule of `src/types/mark.rs` triggers. Without the feature `mutants`, there
+//! are no marks and the table is empty.
+
+use crate::plan::Plan;
+use crate::runs::run;
+use crate::{last_copy, silence};
+use std::collections::BTreeMap;
+
+/// The scenarios for the faults that no random seed has: frozen disks, and the loss of most disks.
+const SCRIPTED: [fn(&mut Plan); 5] = [
+    silence::frozen_successor,
+    silence::frozen_leader_with_joiner,
+    silence::frozen_leader_with_needed_joiner,
+    silence::frozen_observer,
+    last_copy::emptied_majority,
+];
+
+/// For each rule, the number of runs in which it has triggered, and how often in total.
+#[derive(Default)]
+pub struct Coverage(BTreeMap<&'static str, (u64, u64)>);
+
+impl Coverage {
+    /// Adds the run that this thread has just finished.
+    pub fn add_run(&mut self) {
+        #[cfg(feature = "mutants")]
+        for (rule, count) in oxkeeper::types::take_marks() {
+            let (runs, total) = self.0.entry(rule).or_default();
+            *runs += u64::from(count > 0);
+            *total += count;
+        }
+    }
+
+    pub fn add_scripted_runs(&mut self) {
+        for seed in 0..2 {
+            for shape in SCRIPTED {
+                let mut plan = Plan::of(seed);
+                shape(&mut plan);
+                run(&plan).unwrap_or_else(|what| panic!("scripted seed {seed}: {what}"));
+                self.add_run();
+            }
+        }
+    }
+
+    pub fn print(&self) {
+        for (rule, (runs, total)) in &self.0 {
+            println!("{rule:32} {runs:6} runs {total:10} times");
+        }
+    }
+
+    pub fn untriggered(&self) -> Vec<&'static str> {
+        self.0.iter().filter(|(_, (runs, _))| *runs == 0).map(|(rule, _)| *rule).collect()
+    }
+}
