@@ -72,11 +72,6 @@ impl<E> EventQueue<E> {
         self.at(self.now + wait, event);
     }
 
-    /// Removes the events for which `is_cancelled` returns true.
-    pub fn cancel(&mut self, is_cancelled: impl Fn(&E) -> bool) {
-        self.slots.retain(|slot| !is_cancelled(&slot.event));
-    }
-
     /// Removes the next event and advances the clock to its time. If no event is due by `until`, advances the
     /// clock to `until` and returns `None`.
     pub fn next(&mut self, until: Time) -> Option<E> {

@@ -114,11 +114,11 @@ pub enum FaultKind {
     /// An operator requests a planned switch to the standby site, and repeats the request until that site is
     /// serving.
     SwitchSites,
-    /// The active site loses its connection to the standby site, and then its power. An operator promotes the
-    /// standby site. The old site then restarts, and stays cut off for the duration of the fault.
-    LoseSite,
-    /// Like `LoseSite`, but one follower of the old site keeps running.
-    LoseSiteButOne,
+    /// The active site loses its connection to the standby site, and then goes down. An operator promotes the
+    /// standby site. The old site then recovers, and stays cut off for the duration of the fault.
+    LoseSite(crate::sites::Loss),
+    /// All election and quorum connections between members are reset.
+    ResetAll,
     /// An operator asks this member for a promotion that is expected to fail, and does not try again.
     FailPromotion { who: MemberIndex },
     /// A client sends a `reconfig` request that adds or removes a member.

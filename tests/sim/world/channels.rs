@@ -171,6 +171,13 @@ impl World {
         }
     }
 
+    /// Sends a reset to the other end of an election connection.
+    pub(super) fn reset_channel(&mut self, who: MemberIndex, other: MemberIndex) {
+        if let Some(connection) = self.peer(who, other).and_then(|peer| peer.connection) {
+            self.transmit(who, other, connection, Payload::Close);
+        }
+    }
+
     fn connection_ended(&mut self, who: MemberIndex, other: MemberIndex, connection: u64) {
         let Some(peer) = self.peer(who, other).filter(|peer| peer.connection == Some(connection)) else {
             return;

@@ -106,8 +106,8 @@ impl World {
                 }
             }
             FaultKind::SwitchSites => self.begin_promotion(None),
-            FaultKind::LoseSite => self.begin_promotion(Some(lasts)),
-            FaultKind::LoseSiteButOne => self.lose_site_but_one(lasts),
+            FaultKind::LoseSite(loss) => self.begin_promotion(Some((loss, lasts))),
+            FaultKind::ResetAll => self.reset_all(),
             FaultKind::FailPromotion { who } => self.ask_once(who),
             FaultKind::Reconfigure { joins, leaves, observer } => self.reconfigure(joins, leaves, observer),
         }
@@ -240,7 +240,9 @@ impl World {
         holders.remove(&who);
         let newest = self.book.ensembles.first().map(voters).unwrap_or_default();
         let enough = newest.intersection(&holders).count() * 2 > newest.len();
-        enough && !self.book.members.iter().any(|p| p.wiped || p.damaged || p.doubtful_since.is_some())
+        enough
+            && self.sites_can_spare(&holders)
+            && !self.book.members.iter().any(|p| p.wiped || p.damaged || p.doubtful_since.is_some())
     }
 
     /// Replaces a member's disk with an empty one.

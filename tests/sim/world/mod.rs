@@ -512,6 +512,7 @@ impl World {
         if last == page.delivered {
             return;
         }
+        self.check_not_replaced(who, last);
         self.see(&Observation::Delivering { who, upto: last });
         let from = crate::history::count_up_to(&self.book.members[who].log, self.history.last());
         let to = crate::history::count_up_to(&self.book.members[who].log, last);

@@ -6,42 +6,51 @@
 //! * A planned switch must not lose anything, so all checkers continue with the same history.
 //! * After the loss of a site, the history is truncated once, to the part that the promoted leader has. That
 //!   part must include everything that a majority of the promoted site had.
+//! * A lost site stays down until the promoted one has a leader, and commits nothing afterwards (I3).
 
 use super::injected::ports;
-use super::{Event, SYNC_LIMIT, TICK, World};
+use super::{Event, World};
 use crate::book::id;
 use crate::check::Checks;
 use crate::faults::FaultKind;
 use crate::heap::{MS, SECOND, Time};
 use crate::history::{self, History};
 use crate::net::MemberIndex;
+use crate::sites::{Fate, Loss, both_ways, pairs};
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::types::Generation;
 use oxkeeper::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
+use std::collections::BTreeSet;
 use std::ops::Range;
+
+/// The time between two steps of the operator.
+const STEP: Time = 500 * MS;
 
 /// A promotion that is in progress.
 pub struct Promoting {
     generation: Generation,
-    /// How long the old site stays cut off after it has restarted, or `None` for a planned switch.
-    outage: Option<Time>,
+    /// How the old site is lost, and how long it stays cut off after it has recovered. It is `None` for a planned
+    /// switch.
+    outage: Option<(Loss, Time)>,
     stage: Stage,
     /// Whether a member has refused the promotion in a way that requires `--force`.
     force: bool,
-    /// The member of the old site that keeps running.
-    survivor: Option<MemberIndex>,
+    /// The members of the old site that are frozen.
+    frozen: Vec<MemberIndex>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Stage {
-    /// The link between the sites is down, and the old site is about to lose power.
+    /// The link between the sites delays the messages to the old site, and is about to fail.
+    Congested,
+    /// The link between the sites is down, and the old site is about to go down.
     CutOff,
     /// The operator repeats the promotion request until it succeeds. `held` is the number of transactions of
     /// the history that a majority of the standby site had.
     Asking { held: usize },
     /// The promoted site has established a leader.
     Promoted,
-    /// The old site has restarted, but is still cut off.
+    /// The old site has recovered, but is still cut off.
     Returned,
 }
 
@@ -53,43 +62,67 @@ impl World {
         if generation.is_of_second_site() { (second, first) } else { (first, second) }
     }
 
+    fn active_generation(&self) -> Option<Generation> {
+        self.book.leaders.keys().next_back().map(|epoch| Generation::of(*epoch))
+    }
+
     /// Begins a planned switch or, if `outage` is set, the loss of the active site. Does nothing while
-    /// another promotion is in progress, or if the standby site has not synchronized with a leader since the
-    /// last promotion.
-    pub(super) fn begin_promotion(&mut self, outage: Option<Time>) {
-        let Some(epoch) = self.book.leaders.keys().next_back() else { return };
-        let active = Generation::of(*epoch);
-        let ready = self.sites(active).1.all(|who| self.book.members[who].current > active.first_epoch());
+    /// another promotion is in progress, or unless the standby site has intact data of the current generation.
+    pub(super) fn begin_promotion(&mut self, outage: Option<(Loss, Time)>) {
+        let Some(active) = self.active_generation() else { return };
+        let (old, new) = self.sites(active);
+        let ready = self.book.members[new.clone()]
+            .iter()
+            .all(|page| page.current > active.first_epoch() && !page.damaged);
         let Some(generation) = active.next().filter(|_| ready && self.promotion.is_none()) else { return };
-        let stage = if outage.is_some() { Stage::CutOff } else { Stage::Asking { held: 0 } };
-        self.promotion = Some(Promoting { generation, outage, stage, force: false, survivor: None });
-        if outage.is_some() {
-            self.between_sites(|world, from, to| ports(None).for_each(|port| world.net.cut(from, to, port)));
+        let stage = if outage.is_some() { Stage::Congested } else { Stage::Asking { held: 0 } };
+        self.promotion = Some(Promoting { generation, outage, stage, force: false, frozen: Vec::new() });
+        if let Some((loss, _)) = outage {
+            pairs(new, old).for_each(|(from, to)| self.net.slow(from, to, loss.delay));
         }
         let wait = self.rng.below(SECOND);
         self.heap.after(wait, Event::Operator);
     }
 
-    pub(super) fn lose_site_but_one(&mut self, outage: Time) {
-        self.begin_promotion(Some(outage));
-        let Some(generation) = self.promotion.as_ref().map(|promotion| promotion.generation) else { return };
-        let survivor = self.sites(generation).1.find(|who| Some(*who) != self.book.leader());
-        self.promotion.iter_mut().for_each(|promotion| promotion.survivor = survivor);
+    /// Returns whether the `holders` of the whole history are enough for both sites, if there are two.
+    pub(super) fn sites_can_spare(&self, holders: &BTreeSet<MemberIndex>) -> bool {
+        let second = self.sites(Generation::FIRST).1;
+        !self.plan.shape.second_site
+            || (self.promotion.is_none() && holders.range(second.clone()).count() * 2 > second.len())
+    }
+
+    pub(super) fn reset_all(&mut self) {
+        let all = 0..self.machines.len();
+        all.clone().for_each(|who| self.reset(who));
+        pairs(all.clone(), all).for_each(|(who, other)| self.reset_channel(who, other));
     }
 
     pub(super) fn ask_once(&mut self, who: MemberIndex) {
         self.send_input(who, MemberInput::Promote(Promotion::default()));
     }
 
-    fn between_sites(&mut self, mut each: impl FnMut(&mut World, MemberIndex, MemberIndex)) {
-        let (first, second) = self.sites(Generation::FIRST);
-        for (a, b) in first.flat_map(|a| second.clone().map(move |b| (a, b))) {
-            each(self, a, b);
-            each(self, b, a);
+    /// Cuts the links between two groups, and takes them out of the scheduled cuts, whose ends would heal them.
+    fn separate(&mut self, some: Range<MemberIndex>, others: Range<MemberIndex>) {
+        for (from, to) in both_ways(some, others) {
+            ports(None).for_each(|port| self.net.cut(from, to, port));
+            for fault in &mut self.schedule {
+                if let FaultKind::Cut { directions, .. } = &mut fault.what {
+                    directions.retain(|direction| *direction != (from, to));
+                }
+            }
         }
     }
 
-    /// Returns whether the member's site is currently without power.
+    fn reconnect(&mut self, some: Range<MemberIndex>, others: Range<MemberIndex>) {
+        let directions = both_ways(some, others);
+        for (from, to) in directions.iter().copied() {
+            ports(None).for_each(|port| self.net.heal(from, to, port));
+            self.net.slow(from, to, 0);
+        }
+        directions.into_iter().for_each(|(from, to)| self.release(from, to));
+    }
+
+    /// Returns whether the member's site is currently down.
     pub(super) fn is_lost(&self, who: MemberIndex) -> bool {
         let lost = |p: &Promoting| p.outage.is_some() && matches!(p.stage, Stage::Asking { .. });
         self.promotion.as_ref().is_some_and(|p| lost(p) && self.sites(p.generation).1.contains(&who))
@@ -97,17 +130,17 @@ impl World {
 
     /// Performs the operator's next step in the current promotion, and schedules the step after it.
     pub(super) fn operate(&mut self) {
-        let Some(Promoting { generation, outage, stage, force, survivor }) = self.promotion else { return };
+        let Some(Promoting { generation, outage, stage, force, .. }) = self.promotion else { return };
         let (new, old) = self.sites(generation);
-        let mut wait = 500 * MS;
+        let mut wait = STEP;
         match (stage, outage) {
-            (Stage::CutOff, _) => {
-                old.filter(|who| Some(*who) != survivor).for_each(|who| self.power_off(who));
-                // The operator has to make sure that the old site no longer serves clients, so wait until the
-                // survivor has timed out.
-                if survivor.is_some() {
-                    wait = 2 * Time::from(SYNC_LIMIT) * TICK;
-                }
+            (Stage::Congested, Some((loss, _))) => {
+                self.separate(old, new);
+                self.set_stage(Stage::CutOff);
+                wait = loss.alone_for;
+            }
+            (Stage::CutOff, Some((loss, _))) => {
+                old.clone().zip(loss.fates).for_each(|(who, fate)| self.take_down(who, fate, old.clone()));
                 let mut held: Vec<usize> = new.map(|who| self.held_by(who)).collect();
                 held.sort_unstable();
                 self.set_stage(Stage::Asking { held: held[held.len() / 2] });
@@ -120,37 +153,50 @@ impl World {
                     self.send_input(who, MemberInput::Promote(asked));
                 }
             }),
-            (Stage::Promoted, Some(outage)) => {
+            (Stage::Promoted, Some((_, outage))) => {
                 self.set_stage(Stage::Returned);
+                self.reconnect(old.clone(), old.clone());
                 old.for_each(|who| self.start(who));
                 wait = outage;
             }
-            (Stage::Promoted, None) => self.promotion = None,
-            (Stage::Returned, _) => {
-                self.between_sites(|world, from, to| {
-                    ports(None).for_each(|port| world.net.heal(from, to, port))
-                });
-                self.between_sites(World::release);
+            (Stage::Returned, Some(_)) => {
+                self.reconnect(old, new);
                 self.promotion = None;
             }
+            (_, None) => self.promotion = None,
         }
-        if self.promotion.is_some() {
-            self.heap.after(wait, Event::Operator);
+        let Some(promotion) = &self.promotion else { return };
+        if promotion.stage != Stage::Returned {
+            // Each pause is extended just before it ends, so that the events that wait for it keep their order.
+            let until = self.heap.now() + wait + 1;
+            for who in &promotion.frozen {
+                self.machines[*who].paused_until = until;
+                self.book.members[*who].resumes_at = until;
+            }
+        }
+        self.heap.after(wait, Event::Operator);
+    }
+
+    fn take_down(&mut self, who: MemberIndex, fate: Fate, site: Range<MemberIndex>) {
+        match fate {
+            Fate::Running => {}
+            Fate::Isolated => self.separate(who..who + 1, site),
+            Fate::Frozen if self.machines[who].paused_until <= self.heap.now() => {
+                self.promotion.iter_mut().for_each(|promotion| promotion.frozen.push(who));
+            }
+            // The pause of another fault cannot be extended.
+            Fate::Frozen | Fate::Off => self.kill(who, true),
         }
     }
 
-    /// Cuts the power of a host in the lost site, and discards the contents of its socket buffers.
-    ///
-    /// After other crashes, the simulator still delivers that data, which ZAB must tolerate. A promotion, in
-    /// contrast, relies on the operator's word that these hosts are down.
-    fn power_off(&mut self, who: MemberIndex) {
-        self.kill(who, true);
-        for pipe in self.net.pipes.values_mut().filter(|pipe| pipe.at(pipe.end(who)).0 == who) {
-            // The end of the stream stands for the reset that the restarted host sends.
-            let end = pipe.end(who);
-            pipe.held[end].retain(Option::is_none);
-        }
-        self.heap.cancel(|event| matches!(event, Event::Segment { to, .. } if *to == who));
+    /// Checks that a member which applies `zxid` for its clients does not belong to a replaced site.
+    pub(super) fn check_not_replaced(&self, who: MemberIndex, zxid: i64) {
+        let page = &self.book.members[who];
+        assert!(
+            !page.serving || page.epoch >= page.min_epoch,
+            "I3: {} commits {zxid:#x} after the other site was promoted",
+            id(who)
+        );
     }
 
     fn set_stage(&mut self, stage: Stage) {
@@ -230,7 +276,7 @@ impl World {
 
     /// Runs the simulation until the current promotion is complete, so that the liveness phase can begin.
     pub(super) fn finish_promotion(&mut self) {
-        let limit = self.heap.now() + 120 * SECOND;
+        let limit = self.heap.now() + 300 * SECOND;
         while self.promotion.is_some() && self.heap.now() < limit {
             self.run_until(self.heap.now() + SECOND);
         }
