@@ -64,7 +64,7 @@ const OUTCOME_UNKNOWN: &str = "The promotion may be recorded. Before the other s
 /// how many writes may be missing from that data. It then waits until this site is serving.
 ///
 /// Unless you use --planned, first make sure that the other site is really down, and not just unreachable
-/// from here.
+/// from here. It must stay down until the command has finished, which takes about 20 seconds.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper promote --planned --config /etc/oxkeeper/zoo.cfg
@@ -142,10 +142,11 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), ExitStatus>
 
 /// Polls the member until its site is serving.
 ///
-/// While the request is pending, this keeps waiting even after `--timeout`, so that the command can report
+/// The time for which the request is pending does not count towards `--timeout`, so that the command can report
 /// whether anything has changed.
 fn wait_until_serving(args: &PromoteArgs) -> Result<String, ExitStatus> {
     let begun = Instant::now();
+    let mut last_pending = begun;
     loop {
         sleep(POLL_INTERVAL);
         let report = send_request(args, Promotion { planned: args.planned, force: false, dry_run: true })
@@ -163,7 +164,10 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, ExitStatus> {
                     .to_owned()
             }
         };
-        let is_late = begun.elapsed().as_secs() >= u64::from(args.timeout);
+        if report.site == Some(SiteState::Pending) {
+            last_pending = Instant::now();
+        }
+        let is_late = last_pending.elapsed().as_secs() >= u64::from(args.timeout);
         let remains = match report.site {
             // The site is still on standby with no request pending, so the request has expired without
             // effect.

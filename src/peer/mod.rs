@@ -21,7 +21,7 @@ mod ping;
 mod probe;
 
 pub use error::BadPacket;
-pub(crate) use heartbeat::ReplicationLag;
+pub(crate) use heartbeat::{Evidence, OtherSite, ReplicationLag, Stamp};
 pub use heartbeat::{Heartbeat, HistoryPosition};
 pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};

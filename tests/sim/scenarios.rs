@@ -26,7 +26,9 @@ use crate::mistakes::{self, Mistake};
 use crate::outages;
 use crate::plan::Plan;
 use crate::silence;
-use crate::sites::{failed_promotion, frozen_survivor, lone_survivor, two_sites};
+use crate::sites::{
+    after_disaster, failed_promotion, frozen_site, frozen_survivor, lone_survivor, standby_away, two_sites,
+};
 
 /// The number of seeds that are tried before a mutant counts as missed.
 pub const SEEDS: u64 = 400;
@@ -629,14 +631,20 @@ pub const ALL: &[Scenario] = &[
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
     row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 0).shaped(small_steps),
-    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
+    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 1).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
     row("a frozen survivor lets its lost site vote again", "backlog-confirms", &["I3"], 0)
         .shaped(frozen_survivor),
+    row("a frozen site carries on after it was replaced", "lapsed-role-kept", &["I3"], 0).shaped(frozen_site),
+    row("a promotion does not outlast the old site's confirmation", "promotion-at-once", &["I3"], 0)
+        .shaped(frozen_site),
+    row("reset connections stop a site whose standby is away", "reset-unconfirms", &["I15"], 1)
+        .shaped(standby_away),
+    row("a promoted site waits for the lost one", "promoted-site-asks", &["I15"], 2).shaped(after_disaster),
     row("a promotion that failed takes effect later", "failed-promotion-lingers", &["I3"], 0)
         .shaped(failed_promotion),
-    row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
+    row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 8)
         .shaped(two_sites),
     row("a commit overtakes the answer to an earlier sync", "sync-after-later-commits", &["I11"], 0)
         .shaped(pipelined),

@@ -82,6 +82,11 @@ pub enum RoleEnd {
     SteppedDown(StepDownReason),
     #[error(transparent)]
     CannotPropose(CannotPropose),
+    #[error(
+        "this member has not reached a majority of either site for so long that the other site may have \
+         been promoted"
+    )]
+    SiteUnconfirmed,
 }
 
 impl RoleEnd {
@@ -125,6 +130,7 @@ impl RoleEnd {
             | RoleEnd::Diverged(_)
             | RoleEnd::BadProposal(_)
             | RoleEnd::Refused(_)
+            | RoleEnd::SiteUnconfirmed
             | RoleEnd::CannotPropose(CannotPropose::Diverged) => false,
         }
     }

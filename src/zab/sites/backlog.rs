@@ -1,8 +1,7 @@
-//! Recognizes the heartbeats that were queued while this process was not running.
+//! Recognizes heartbeats from releases up to 0.2.0 that were queued while this process was not running.
 //!
-//! The kernel keeps receiving for a process that is stopped or swapped out. A heartbeat does not say when it
-//! was sent, so after a long stall the queued ones would look like proof that their senders are still in
-//! contact, and that no promotion has happened.
+//! The kernel keeps receiving for a process that is stopped or swapped out. These releases echo no stamps, so
+//! after a long stall their queued heartbeats would look like proof that no promotion has happened.
 //!
 //! A backlog can be told apart by its rate: it is read much faster than a member sends. After a stall, each
 //! sender is therefore distrusted until its heartbeats have slowed down.
@@ -49,10 +48,6 @@ impl Backlog {
         let Some(until) = self.distrusted.get_mut(&from) else { return false };
         *until = (*until + Duration::from_millis(EXTENSION_MS)).min(now + DISTRUST);
         true
-    }
-
-    pub(super) fn is_drained(&self) -> bool {
-        self.distrusted.is_empty()
     }
 }
 

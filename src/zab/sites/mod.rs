@@ -14,31 +14,26 @@
 //!
 //! * The generation never decreases. If two operators promote at the same time, both start the same
 //!   generation.
-//! * A member votes only in a confirmed generation. The confirmation comes from an operator, from a member of
-//!   the active site that is already confirmed, or from a majority of the standby site. Such a majority is
-//!   sufficient because a later generation could not have started without one of its members.
-//! * A confirmation is valid only while the active site stays alive. It is not persisted, and a voter drops
-//!   it as soon as the voter can reach neither a majority of the active site nor a majority of the standby
-//!   site. From then on the active site looks lost to an operator, who may promote the standby site. Suppose
-//!   that the last running voter of the old site kept its confirmation after such a promotion. It would pass
-//!   the confirmation to the other old voters when they restart, and both sites would serve.
-//! * For the same reason, a voter takes no confirmation from heartbeats that were queued while its process
-//!   was stalled.
+//! * A member votes and leads only in a confirmed generation. A voter's confirmation runs out unless it is
+//!   renewed (see `confirmation`), and an unplanned promotion waits for longer than that (see `promotion`).
 //! * The first leader of a generation has every transaction up to the floor. In a planned switch, the old
 //!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
 //!   lost.
 
 mod backlog;
+mod confirmation;
 mod lag;
 mod promotion;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use promotion::SiteState;
 pub use promotion::{Promotion, PromotionReport, PromotionVerdict};
 
 use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
-use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, SWITCH_HEARTBEAT_MS};
-use crate::peer::{Heartbeat, HistoryPosition, ReplicationLag};
+use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, STANDBY_ANSWER_WAIT_MS, SWITCH_HEARTBEAT_MS};
+use crate::peer::{Evidence, Heartbeat, HistoryPosition, OtherSite, ReplicationLag, Stamp};
 use crate::types::{Generation, Instant, ServerId, Zxid, invariant, mutant};
 use backlog::Backlog;
 use lag::LagTracker;
@@ -47,19 +42,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
+const STANDBY_ANSWER_WAIT: Duration = Duration::from_millis(STANDBY_ANSWER_WAIT_MS);
+
+/// A heartbeat, and what is known about its age.
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    heartbeat: Heartbeat,
+    arrived: Instant,
+    /// A time after which the heartbeat was sent, or `None` if it can be of any age.
+    sent_after: Option<Instant>,
+}
+
+impl Report {
+    fn stamp(&self) -> Option<Stamp> {
+        self.heartbeat.evidence.map(|evidence| evidence.stamp)
+    }
+}
 
 /// One member's view of both sites.
 #[derive(Debug)]
 pub(crate) struct Sites {
     me: ServerId,
+    /// See [`Stamp::run`].
+    run: u64,
     /// The configuration in which the first site votes, and the one in which the second site votes.
     quorums: [Quorum; 2],
     generation: Generation,
     /// The zxid that the first leader of this generation must have. It is `None` until the generation is
-    /// confirmed.
+    /// first confirmed.
     floor: Option<Zxid>,
-    /// The last heartbeat of each reachable member, including this one, and when it arrived.
-    members: BTreeMap<ServerId, (Heartbeat, Instant)>,
+    /// When the confirmation of a voter runs out, or `None` if it has none.
+    confirmed_until: Option<Instant>,
+    other_site: OtherSite,
+    /// Until when a voter may rely on the stamps that this member has echoed.
+    relied_on_until: Instant,
+    /// The last heartbeat of each reachable member, including this one.
+    members: BTreeMap<ServerId, Report>,
     backlog: Backlog,
     lag: LagTracker,
     /// When this member started, or entered the current generation.
@@ -67,7 +85,7 @@ pub(crate) struct Sites {
     next_heartbeat: Instant,
     /// If an operator has requested a planned switch on this member, the time at which the request expires.
     switch_until: Option<Instant>,
-    /// An unplanned promotion that is waiting for fresh heartbeats from the members of this site.
+    /// An unplanned promotion that has not taken effect yet.
     take_over: Option<TakeOver>,
 }
 
@@ -87,19 +105,25 @@ pub(crate) struct SiteStatus {
 
 impl Sites {
     /// Creates the view of member `me`. `ensemble` is the configuration as it appears in the configuration
-    /// file, and `second` lists the observers in it that form the second site.
+    /// file, and `second` lists the observers in it that form the second site. `run` must differ at each start.
     pub(crate) fn new(
         me: ServerId,
         ensemble: &Ensemble,
         second: &BTreeSet<u64>,
         generation: Generation,
+        run: u64,
         now: Instant,
     ) -> Sites {
         Sites {
             me,
+            run,
             quorums: [Quorum::new(ensemble), Quorum::new(&ensemble.promoted(second))],
             generation,
             floor: mutant::on("old-site-wins").then_some(Zxid::ZERO),
+            confirmed_until: None,
+            other_site: OtherSite::Unknown,
+            // The previous process may have answered a voter just before it ended.
+            relied_on_until: now + STANDBY_ANSWER_WAIT,
             members: BTreeMap::new(),
             backlog: Backlog::default(),
             lag: LagTracker::new(now),
@@ -130,17 +154,15 @@ impl Sites {
         self.standby().is_voter(self.me)
     }
 
-    /// Whether the current generation is known to be the newest.
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.floor.is_some()
-    }
-
     /// Whether a member whose history ends at `position` may become leader.
     pub(crate) fn may_lead(&self, position: HistoryPosition) -> bool {
         // A member that has adopted an epoch of this generation got its history from a leader that already
         // met the floor.
         let adopted = Generation::of(position.epoch) == self.generation;
-        self.floor.is_some_and(|floor| adopted || position.last >= floor || mutant::on("switch-loses-writes"))
+        self.is_confirmed()
+            && self
+                .floor
+                .is_some_and(|floor| adopted || position.last >= floor || mutant::on("switch-loses-writes"))
     }
 
     /// Moves to a later generation, which starts out unconfirmed.
@@ -150,14 +172,13 @@ impl Sites {
             "generation {generation} is not later than the current generation {}",
             self.generation
         );
+        // A member that has lost its data may have been in this generation before.
+        let has_data = self.members.get(&self.me).is_some_and(|own| own.heartbeat.position.is_some());
+        self.other_site = if has_data { OtherSite::Unmet } else { OtherSite::Unknown };
+        self.confirmed_until = None;
         (self.generation, self.floor, self.switch_until) = (generation, None, None);
         self.take_over = None;
         (self.lag, self.entered) = (LagTracker::new(now), now);
-    }
-
-    /// Confirms the generation. Each confirmation is sufficient by itself, so the lowest floor applies.
-    fn confirm(&mut self, floor: Zxid) {
-        self.floor = Some(self.floor.map_or(floor, |known| known.min(floor)));
     }
 
     /// Handles a heartbeat from another member. Senders that belong to neither site are ignored.
@@ -165,98 +186,122 @@ impl Sites {
         if !self.quorums.iter().any(|site| site.is_voter(from)) {
             return;
         }
-        // If this process was paused, the loss of contact has to be noticed before fresh heartbeats hide it.
-        self.expire(now);
         if heartbeat.generation > self.generation {
             self.enter(heartbeat.generation, now);
         }
-        // A member of the standby site keeps old heartbeats. Without them, it would consider the active site
-        // lost.
-        let may_be_old = self.backlog.count(from, now) && !mutant::on("backlog-confirms");
-        if may_be_old && self.active().is_voter(self.me) {
-            return;
+        let report = Report { heartbeat, arrived: now, sent_after: self.date(from, &heartbeat, now) };
+        let run = |report: Report| report.stamp().map(|stamp| stamp.run);
+        if self.members.insert(from, report).and_then(run) != run(report) {
+            // The sender has just started or returned, and may be unable to vote until it gets an echo.
+            self.next_heartbeat = now;
         }
-        self.members.insert(from, (heartbeat, now));
+        if self.active().is_voter(from) {
+            self.relied_on_until = now + STANDBY_ANSWER_WAIT;
+        }
         if heartbeat.generation < self.generation {
             return;
         }
-        // A voter takes its confirmation from another voter or from a majority of the standby site. Any other
-        // member uses the leader's heartbeats to measure its lag.
-        if self.active().is_voter(self.me) {
-            let floor = if self.active().is_voter(from) { heartbeat.floor } else { self.floor_by_standby() };
-            floor.into_iter().for_each(|floor| self.confirm(floor));
-        } else if let Some(position) = heartbeat.position.filter(|_| heartbeat.leads) {
-            self.lag.leader_is_at(position.last, now);
+        if !self.active().is_voter(self.me) {
+            if let Some(position) = heartbeat.position.filter(|_| heartbeat.leads) {
+                self.lag.leader_is_at(position.last, now);
+            }
+        } else if self.active().is_voter(from) {
+            if heartbeat.other_site() == OtherSite::Met {
+                self.other_site = OtherSite::Met;
+            }
+            self.confirm_by_voter(&report, now);
+        } else {
+            self.meet(from);
+            self.confirm_by_standby(now);
         }
-        self.complete_take_over(now);
     }
 
-    /// Returns the floor if a majority of the standby site is in this generation.
-    ///
-    /// Members without data count only in the first generation. After that, they may have lost the record of
-    /// a newer generation together with their disks.
-    fn floor_by_standby(&self) -> Option<Zxid> {
-        let counts =
-            |heartbeat: &Heartbeat| heartbeat.position.is_some() || self.generation == Generation::FIRST;
-        let best = self.most_advanced(self.standby()).map_or(Zxid::ZERO, |(position, _)| position.last);
-        self.majority(self.standby(), counts).then_some(best)
+    /// Determines [`Report::sent_after`] for a heartbeat that has just arrived.
+    fn date(&mut self, from: ServerId, heartbeat: &Heartbeat, now: Instant) -> Option<Instant> {
+        match heartbeat.evidence {
+            _ if mutant::on("backlog-confirms") => Some(now),
+            Some(evidence) => {
+                evidence.echo.filter(|echo| echo.run == self.run && echo.at <= now).map(|echo| echo.at)
+            }
+            None => (!self.backlog.count(from, now)).then_some(now),
+        }
     }
 
     /// Reports that the election connection to `peer` has closed.
-    pub(crate) fn lost(&mut self, peer: ServerId, now: Instant) {
+    pub(crate) fn lost(&mut self, peer: ServerId) {
         self.members.remove(&peer);
-        self.expire(now);
+        if mutant::on("reset-unconfirms") && !self.majority(self.active(), |_| true) {
+            self.confirmed_until = None;
+        }
     }
 
-    /// Forgets silent members and expired requests, and drops a confirmation that no majority supports any
-    /// more.
+    /// Forgets silent members, expired requests and a confirmation that has run out. Must be called before
+    /// each input, which would otherwise hide a pause of this process.
     pub(crate) fn expire(&mut self, now: Instant) {
         let me = self.me;
         self.backlog.running(self.quorums.iter().flat_map(Quorum::voters).copied(), now);
-        self.members.retain(|id, (_, heard)| *id == me || now.since(*heard) < HEARTBEAT_TIMEOUT);
+        self.members.retain(|id, report| *id == me || now.since(report.arrived) < HEARTBEAT_TIMEOUT);
         self.switch_until.take_if(|until| now >= *until);
         self.take_over.take_if(|take_over| take_over.has_expired(now));
-        // A member that has not learned of the new generation yet still counts as alive.
-        let heard: BTreeSet<ServerId> = self.members.keys().copied().chain([me]).collect();
-        let is_backed = self.active().contains_quorum(&heard) || self.floor_by_standby().is_some();
-        let is_kept = mutant::on("survivor-confirms") || mutant::on("old-site-wins");
-        if self.active().is_voter(me) && !is_backed && !is_kept {
-            self.floor = None;
+        if self.has_lapsed(now) {
+            self.confirmed_until = None;
         }
+    }
+
+    /// Renews the confirmation and continues a pending promotion. Must be called after each input.
+    pub(crate) fn advance(&mut self, now: Instant) {
+        self.confirm_by_own_site(now);
+        self.advance_take_over(now);
     }
 
     /// Records this member's own state, and fills in the fields of `own` that this type maintains. Returns
     /// the heartbeat if it should be sent now.
     pub(crate) fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
-        self.expire(now);
-        // A member that serves clients has an established leader, which confirms the generation. However, a
-        // voter keeps serving for `syncLimit` after the rest of its site has failed. For a voter, this
-        // confirmation therefore applies only when it starts to serve, or while a majority of its site serves
-        // too. After a stall, the packet that lets it start to serve may itself be old.
-        let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
-        let starts = !served && self.backlog.is_drained();
-        let site_serves = self.majority(self.active(), |member| member.serves);
-        if own.serves && (starts || site_serves || !self.active().is_voter(self.me)) {
-            self.confirm(Zxid::new(self.generation.first_epoch(), 0));
-        }
         if let Some(position) =
             own.position.filter(|position| Generation::of(position.epoch) == self.generation)
         {
             self.lag.own_log_is_at(position.last);
         }
-        (own.generation, own.floor, own.lag) = (self.generation, self.floor, self.lag.at_last_contact());
+        own.generation = self.generation;
+        own.floor = self.floor.filter(|_| self.is_confirmed());
+        own.lag = self.lag.at_last_contact();
         own.hears_active = own.serves || self.members_of(self.active()).next().is_some();
         own.wants_switch = self.switch_until.is_some();
-        let before = self.members.insert(self.me, (own, now));
-        // Other members wait for changes of state, so those are sent immediately. Position and lag change all
-        // the time, and wait for the next regular heartbeat.
-        let state = |h: Heartbeat| (h.position.is_some(), Heartbeat { position: None, lag: None, ..h });
-        let changed = before.is_none_or(|(before, _)| state(before) != state(own));
+        own.evidence = Some(self.evidence(now));
+        let before =
+            self.members.insert(self.me, Report { heartbeat: own, arrived: now, sent_after: Some(now) });
+        // Other members wait for changes of state, so those are sent immediately. Position, lag and times change
+        // constantly, and wait for the next regular heartbeat.
+        let state = |h: Heartbeat| {
+            (
+                h.position.is_some(),
+                h.other_site(),
+                Heartbeat { position: None, lag: None, evidence: None, ..h },
+            )
+        };
+        let changed = before.is_none_or(|before| state(before.heartbeat) != state(own));
         let interval = if self.wants_switch() { SWITCH_HEARTBEAT_MS } else { HEARTBEAT_MS };
         let due = changed || now >= self.next_heartbeat;
         let next = now + Duration::from_millis(interval);
         self.next_heartbeat = if due { next } else { next.min(self.next_heartbeat) };
         due.then_some(own)
+    }
+
+    fn evidence(&self, now: Instant) -> Evidence {
+        let valid_until =
+            if self.is_standby() { self.relied_on_until } else { self.confirmed_until.unwrap_or(now) };
+        Evidence {
+            stamp: Stamp { run: self.run, at: now },
+            echo: None,
+            valid_for: valid_until.since(now),
+            other_site: self.other_site,
+        }
+    }
+
+    /// Returns this member's heartbeat with the echo for the recipient `to`.
+    pub(crate) fn with_echo(&self, own: Heartbeat, to: ServerId) -> Heartbeat {
+        let echo = self.members.get(&to).and_then(Report::stamp);
+        Heartbeat { evidence: own.evidence.map(|evidence| Evidence { echo, ..evidence }), ..own }
     }
 
     /// When [`Sites::update`] has to be called next.
@@ -287,12 +332,12 @@ impl Sites {
     /// member of the active site may lead and the standby site has a more recent history.
     ///
     /// This happens when the old voters missed a planned switch and elected another leader.
-    pub(crate) fn fallback_generation(&self) -> Option<Generation> {
+    pub(crate) fn fallback_generation(&self, now: Instant) -> Option<Generation> {
         let ((own, _), (other, _)) =
             self.most_advanced(self.active()).zip(self.most_advanced(self.standby()))?;
-        self.generation
-            .next()
-            .filter(|_| !self.may_lead(own) && other > own && self.floor_by_standby().is_some())
+        self.generation.next().filter(|_| {
+            self.is_confirmed() && !self.may_lead(own) && other > own && self.standby_answered(now).is_some()
+        })
     }
 
     /// Whether a member reports that it is the established leader in this generation.
@@ -315,7 +360,7 @@ impl Sites {
 
     /// The state of the sites as of the last call to [`Sites::update`].
     pub(crate) fn status(&self) -> SiteStatus {
-        let now = self.members.get(&self.me).map_or(self.entered, |(_, at)| *at);
+        let now = self.members.get(&self.me).map_or(self.entered, |own| own.arrived);
         let serving = self.members_of(self.standby()).filter(|(_, heartbeat)| heartbeat.serves).count();
         SiteStatus {
             generation: self.generation,
@@ -329,7 +374,7 @@ impl Sites {
 
     /// The reachable members of `site` that are in the current generation, with their last heartbeats.
     fn members_of<'a>(&'a self, site: &'a Quorum) -> impl Iterator<Item = (ServerId, &'a Heartbeat)> {
-        let all = self.members.iter().map(|(id, (heartbeat, _))| (*id, heartbeat));
+        let all = self.members.iter().map(|(id, report)| (*id, &report.heartbeat));
         all.filter(|(id, heartbeat)| site.is_voter(*id) && heartbeat.generation == self.generation)
     }
 

@@ -4,15 +4,18 @@
 //! # Invariants
 //!
 //! * A dry run or a refusal changes nothing.
-//! * An unplanned promotion changes nothing until a majority of the site has sent a heartbeat *after* the
-//!   request. Older heartbeats may come from members that have died since. If this member relied on them, the
-//!   promotion could appear to fail and yet take effect later, whenever this member becomes reachable again.
+//! * An unplanned promotion is due only when the confirmations of the old site have run out, or when a majority
+//!   of that site answers and will therefore learn of it.
+//! * It changes nothing until a majority of this site has sent a heartbeat *after* it became due. Older
+//!   heartbeats may come from members that have died since. If this member relied on them, the promotion could
+//!   appear to fail and yet take effect later, whenever this member becomes reachable again.
 //! * A site is never promoted unless a majority of its members is reachable and has data, because it could
 //!   not elect a leader.
 //! * Repeating a request is harmless.
 
+use super::confirmation::CONFIRMATION;
 use super::{HEARTBEAT_TIMEOUT, Sites};
-use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
+use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, PROMOTION_WAIT_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
 use crate::peer::{Heartbeat, HistoryPosition};
 use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
@@ -54,7 +57,7 @@ pub enum PromotionVerdict {
 pub enum SiteState {
     /// It is the standby site, and no request is pending.
     Standby,
-    /// A request is pending. Within seconds it either takes effect or expires.
+    /// A request is pending. Within 20 seconds it either takes effect or expires.
     Pending,
     /// It is the active site. This state is on disk, whether or not the site is serving yet.
     Active,
@@ -64,6 +67,8 @@ pub enum SiteState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TakeOver {
     asked_at: Instant,
+    /// The time from which the promotion may take effect.
+    due: Instant,
     force: bool,
     /// The last zxid of the most advanced copy, as reported to the operator.
     floor: Zxid,
@@ -71,7 +76,7 @@ pub(super) struct TakeOver {
 
 impl TakeOver {
     pub(super) fn has_expired(&self, now: Instant) -> bool {
-        now.since(self.asked_at) >= Duration::from_millis(TAKE_OVER_MS)
+        now.since(self.due) >= Duration::from_millis(TAKE_OVER_MS)
     }
 }
 
@@ -200,10 +205,17 @@ impl Sites {
         let verdict = match best {
             _ if !self.is_standby() && self.has_leader() => Ok(PromotionVerdict::Serving),
             None => Err(PromotionRefusal::NoMajority),
-            Some((best, _)) if !self.is_standby() => self.resume(asked, best),
+            Some((best, _)) if !self.is_standby() => self.resume(asked, best, now),
             Some(_) if asked.planned => self.ask_for_switch(asked, now),
             Some((best, _)) => self.take_over(asked, best, now),
         };
+        if let Some(pending) = self.take_over {
+            findings.push(format!(
+                "waiting up to {:.0} s until the other site can no longer resume by itself; interrupting \
+                 this command does not cancel the promotion",
+                pending.due.since(now).as_secs_f64()
+            ));
+        }
         let verdict = verdict.unwrap_or_else(|why| PromotionVerdict::Refused(why.to_string()));
         PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
     }
@@ -216,7 +228,7 @@ impl Sites {
         if asked.planned || asked.force || !self.is_standby() {
             return None;
         }
-        let last_heard = self.members_of(self.active()).map(|(id, _)| self.members[&id].1).max();
+        let last_heard = self.members_of(self.active()).map(|(id, _)| self.members[&id].arrived).max();
         if let Some(heard) = last_heard {
             return (now.since(heard) >= Duration::from_millis(HEARTBEAT_OVERDUE_MS))
                 .then_some(WaitReason::Overdue);
@@ -249,17 +261,19 @@ impl Sites {
         &mut self,
         asked: Promotion,
         best: HistoryPosition,
+        now: Instant,
     ) -> Result<PromotionVerdict, PromotionRefusal> {
         if self.may_lead(best) {
             return Ok(PromotionVerdict::UnderWay);
         }
         if !asked.force {
-            return Err(match self.floor {
-                None => PromotionRefusal::MayBeSuperseded,
-                Some(_) => PromotionRefusal::NewestUnreachable,
+            return Err(if self.is_confirmed() {
+                PromotionRefusal::NewestUnreachable
+            } else {
+                PromotionRefusal::MayBeSuperseded
             });
         }
-        Ok(unless_dry(asked, || self.confirm(best.last)))
+        Ok(unless_dry(asked, || self.confirm(best.last, now + CONFIRMATION, now)))
     }
 
     /// Requests a planned switch. The request reaches the leader in this member's heartbeats.
@@ -284,7 +298,7 @@ impl Sites {
         Ok(unless_dry(asked, || self.switch_until = Some(now + Duration::from_millis(SWITCH_TIMEOUT_MS))))
     }
 
-    /// Starts an unplanned promotion, which `complete_take_over` finishes.
+    /// Starts an unplanned promotion, which `advance_take_over` finishes.
     fn take_over(
         &mut self,
         asked: Promotion,
@@ -293,40 +307,51 @@ impl Sites {
     ) -> Result<PromotionVerdict, PromotionRefusal> {
         self.next_generation()?;
         let objections = [
-            (
-                self.members_of(self.standby()).any(|(_, member)| member.hears_active),
-                PromotionRefusal::ActiveSiteAnswers,
-            ),
+            (self.is_active_site_heard(), PromotionRefusal::ActiveSiteAnswers),
             (Generation::of(best.epoch) < self.generation, PromotionRefusal::NeverSynchronized),
         ];
         if let Some((_, why)) = objections.into_iter().find(|(applies, _)| *applies && !asked.force) {
             return Err(why);
         }
         Ok(unless_dry(asked, || {
-            let pending = TakeOver { asked_at: now, force: asked.force, floor: best.last };
+            let wait = if mutant::on("promotion-at-once") { 0 } else { PROMOTION_WAIT_MS };
+            let due = now + Duration::from_millis(wait);
+            let pending = TakeOver { asked_at: now, due, force: asked.force, floor: best.last };
             self.take_over.get_or_insert(pending).force |= asked.force;
-            self.complete_take_over(now);
         }))
     }
 
-    /// Completes a pending unplanned promotion once a majority of this site has sent a heartbeat since the
-    /// request.
-    pub(super) fn complete_take_over(&mut self, now: Instant) {
-        let Some((asked, next)) = self.take_over.zip(self.generation.next()) else { return };
-        let is_fresh = |id: &ServerId| {
-            *id == self.me
-                || self.members.get(id).is_some_and(|(_, heard)| *heard > asked.asked_at)
-                || mutant::on("failed-promotion-lingers")
-        };
-        let with_data = self.members_of(self.standby()).filter(|(_, member)| member.position.is_some());
-        let answered = with_data.map(|(id, _)| id).filter(is_fresh).collect();
-        let active_answers = self.members_of(self.standby()).any(|(_, member)| member.hears_active);
-        if self.standby().contains_quorum(&answered) && (asked.force || !active_answers) {
+    fn is_active_site_heard(&self) -> bool {
+        self.members_of(self.standby()).any(|(_, member)| member.hears_active)
+    }
+
+    /// Cancels a pending unplanned promotion if the active site is back, or completes it once a majority of this
+    /// site has sent a heartbeat since it became due.
+    pub(super) fn advance_take_over(&mut self, now: Instant) {
+        let Some((mut asked, next)) = self.take_over.zip(self.generation.next()) else { return };
+        if !asked.force && (self.is_active_site_heard() || self.members_of(self.active()).next().is_some()) {
+            self.take_over = None;
+            return;
+        }
+        // A site that has a majority renews its confirmation, so waiting would achieve nothing.
+        if asked.force && self.majority_answered(self.active(), now, |_| true) > Some(asked.asked_at) {
+            asked.due = asked.due.min(now);
+            self.take_over = Some(asked);
+        }
+        let answered = self.majority_answered(self.standby(), now, |member| {
+            let is_relied_on = member.evidence.is_some_and(|evidence| !evidence.valid_for.is_zero());
+            member.generation == self.generation
+                && member.position.is_some()
+                && (asked.force || !is_relied_on)
+        });
+        if answered
+            .is_some_and(|at| at >= asked.due || (now >= asked.due && mutant::on("failed-promotion-lingers")))
+        {
             let best = self.most_advanced(self.standby()).map_or(Zxid::ZERO, |(position, _)| position.last);
             self.enter(next, now);
             // The first leader must have at least the copy that was reported to the operator, even if the
             // member with that copy has failed since.
-            self.confirm(best.max(asked.floor));
+            self.confirm(best.max(asked.floor), now + CONFIRMATION, now);
         }
     }
 
@@ -363,7 +388,7 @@ impl Sites {
                 "no writes will be lost: the leader pauses writes until this site has all of them".to_owned(),
             ];
         }
-        let lag = self.members.get(&holder).and_then(|(heartbeat, _)| heartbeat.lag);
+        let lag = self.members.get(&holder).and_then(|report| report.heartbeat.lag);
         let mut lines = vec![match lag {
             Some(lag) => {
                 // The leader may have continued for up to one interval after its last heartbeat.

@@ -359,3 +359,25 @@ fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
     assert!(code == Some(0) && said.contains("this site is serving"), "{said}\n{}", group.logs());
     println!("{said}");
 }
+
+#[test]
+fn ensemble_a_frozen_site_does_not_resume_after_a_promotion() {
+    need!("ensemble: promote", skip::root());
+    let _turn = run_exclusively();
+    // The roles would outlast the freeze.
+    let (mut group, wan) = start(Security::PLAIN, &["syncLimit=300"]);
+    create(&session(&mut group, 4), "/both", 1);
+    site_members(0).for_each(|id| group.member(id).signal(Signal::STOP));
+    wan.cut(true);
+    promote_when_possible(&mut group, 4, &[]);
+    site_members(0).for_each(|id| group.member(id).signal(Signal::CONT));
+    wait_until(&mut group, "the old site stops and asks", |group| {
+        site_members(0).all(|id| {
+            group.member(id).ask("srvr").is_ok_and(|answer| answer.contains("not currently serving"))
+                && promote(group, id, &["--dry-run"]).1.contains("may have been promoted")
+        })
+    });
+    wan.cut(false);
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    create(&session(&mut group, 1), "/rejoined", 1);
+}

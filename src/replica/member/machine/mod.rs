@@ -161,6 +161,7 @@ impl Member {
 
     /// Handles one input.
     pub fn handle(&mut self, input: MemberInput, now: Now) {
+        self.check_confirmation(now);
         match input {
             MemberInput::Client(input) => match &mut self.phase {
                 MemberPhase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
@@ -184,6 +185,7 @@ impl Member {
     /// Handles a COMMIT packet that is directly followed by another one. A follower that is serving clients
     /// applies the whole batch together, when the last COMMIT arrives through [`Member::handle`].
     pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
+        self.check_confirmation(now);
         let input = MemberInput::Packet { link, packet };
         match &self.phase {
             // Unlike `handle`, this leaves the outputs unprocessed, so the commits accumulate.
@@ -194,6 +196,7 @@ impl Member {
 
     /// Runs the timers that are due, and continues any unfinished work.
     pub fn timeout(&mut self, now: Now) {
+        self.check_confirmation(now);
         self.cx.node.close_overdue(now);
         self.check_disk_stall(now);
         if self.watch_due().is_some_and(|due| now.mono >= due) {

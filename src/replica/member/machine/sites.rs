@@ -10,6 +10,7 @@
 //!   log writes have completed, and before the next election. Until then, heartbeats contain no position. A
 //!   reported position therefore covers every transaction that this member acknowledged in earlier
 //!   generations.
+//! * A voter whose confirmation has run out gives up its role before it handles anything else.
 
 use super::{Member, MemberPhase};
 use crate::peer::Heartbeat;
@@ -17,10 +18,33 @@ use crate::replica::member::io::MemberOutput;
 use crate::replica::member::reasons::TransferError;
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::member::second_site::position;
-use crate::types::{Generation, Now};
+use crate::types::{Generation, Now, ServerId, mutant};
 use crate::zab::sites::{Promotion, PromotionReport, Sites};
 
 impl Member {
+    /// Stops serving and voting if the confirmation of the generation has run out. This precedes each input and
+    /// timer, because the packets that were queued during a freeze would let the old role carry on.
+    pub(super) fn check_confirmation(&mut self, now: Now) {
+        let Some(sites) = self.cx.second_site.get_mut().filter(|sites| sites.has_lapsed(now.mono)) else {
+            return;
+        };
+        sites.expire(now.mono);
+        match &mut self.phase {
+            MemberPhase::Electing(electing) => {
+                electing.restart_election(RoleEnd::SiteUnconfirmed, &mut self.cx, now)
+            }
+            _ if mutant::on("lapsed-role-kept") => {}
+            _ => self.end_role(RoleEnd::SiteUnconfirmed, now),
+        }
+    }
+
+    /// Records that `from` has sent a notification, whose answer may direct it to the leader.
+    pub(super) fn record_site_contact(&mut self, from: ServerId) {
+        if let Some(sites) = self.cx.second_site.get_mut() {
+            sites.meet(from);
+        }
+    }
+
     /// Handles an operator's request to make this member's site the active one.
     pub(super) fn promote(&mut self, promotion: Promotion, now: Now) {
         // The decision must be based on this member's current state, not on the state in its last heartbeat.
@@ -56,7 +80,7 @@ impl Member {
     /// site is allowed to lead.
     pub(super) fn return_votes_if_outdated(&mut self, now: Now) {
         self.update_sites(now, |sites| {
-            if let Some(generation) = sites.fallback_generation() {
+            if let Some(generation) = sites.fallback_generation(now.mono) {
                 sites.enter(generation, now.mono);
             }
         });
@@ -65,15 +89,17 @@ impl Member {
     /// Applies `change` to the site state, and then updates the role, the election and the heartbeat to
     /// match. Returns `None` if there is no second site.
     pub(super) fn update_sites<T>(&mut self, now: Now, change: impl FnOnce(&mut Sites) -> T) -> Option<T> {
+        let contact = self.serving_under().map(|_| self.cx.node.confirmed());
         let sites = self.cx.second_site.get_mut()?;
         let generation = sites.generation();
         let was_confirmed = sites.is_confirmed();
         let had_leader = sites.has_leader();
-        let result = change(sites);
-        // `Sites::update` also expires old state, but it is not called until `send_heartbeat`, at the end of
-        // this function. If the confirmation of the generation has lapsed, the code below must see that in
-        // order to withdraw this member's vote.
         sites.expire(now.mono);
+        if let Some(contact) = contact {
+            sites.confirm_by_leader(contact, now.mono);
+        }
+        let result = change(sites);
+        sites.advance(now.mono);
         let affects_election = sites.is_confirmed() != was_confirmed || (sites.has_leader() && !had_leader);
         if sites.generation() != generation {
             self.enter_generation(now);
@@ -124,7 +150,7 @@ impl Member {
         // A member that has withdrawn sends no heartbeats, so that the other members count it as absent.
         if let Some(heartbeat) = sites.update(own, now.mono).filter(|_| !has_withdrawn) {
             for to in sites.others() {
-                cx.outbox.push(MemberOutput::Heartbeat { to, heartbeat });
+                cx.outbox.push(MemberOutput::Heartbeat { to, heartbeat: sites.with_echo(heartbeat, to) });
             }
         }
     }

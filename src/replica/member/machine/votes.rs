@@ -48,6 +48,7 @@ impl Member {
     }
 
     pub(super) fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
+        self.record_site_contact(from);
         match &mut self.phase {
             MemberPhase::Leading(leading) if note.state == PeerState::Looking => {
                 leading.voter_is_looking(from, &self.cx, now)
@@ -208,7 +209,7 @@ impl Member {
     }
 
     pub(super) fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
-        self.update_sites(now, |sites| sites.lost(peer, now.mono));
+        self.update_sites(now, |sites| sites.lost(peer));
         if let Some(survey) = self.cx.history.survey() {
             survey.peer_lost(peer);
         }

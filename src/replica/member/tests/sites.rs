@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::disk::Disk as _;
+use crate::limits::{CONFIRMATION_MS, PROMOTION_WAIT_MS, TAKE_OVER_MS};
 use crate::zab::sites::{Promotion, PromotionVerdict, SiteState};
 
 const FIRST: [i64; 3] = [1, 2, 3];
@@ -53,6 +54,24 @@ fn promoted(cluster: &mut Cluster, at: i64, asked: Promotion) {
     assert_eq!(promote(cluster, at, asked), PromotionVerdict::UnderWay);
     cluster.advance(3000);
     assert_eq!(promote(cluster, at, PLAIN), PromotionVerdict::Serving);
+}
+
+/// Promotes a site whose counterpart has no majority that answers.
+#[track_caller]
+fn taken_over(cluster: &mut Cluster, at: i64, asked: Promotion) {
+    let before = generation(cluster, at);
+    assert_eq!(promote(cluster, at, asked), PromotionVerdict::UnderWay);
+    cluster.advance(PROMOTION_WAIT_MS - 1);
+    assert_eq!(generation(cluster, at), before);
+    promoted(cluster, at, asked);
+}
+
+/// Runs `meanwhile` while the given members neither run nor receive anything.
+fn freeze(cluster: &mut Cluster, ids: &[i64], meanwhile: impl FnOnce(&mut Cluster)) {
+    let frozen: Vec<_> = ids.iter().filter_map(|id| cluster.servers.remove_entry(id)).collect();
+    meanwhile(cluster);
+    cluster.servers.extend(frozen);
+    cluster.advance(5000);
 }
 
 fn has_served(cluster: &Cluster, ids: &[i64]) -> bool {
@@ -133,7 +152,7 @@ fn a_majority_is_needed_and_its_most_advanced_copy_leads() {
     refused(&mut cluster, 4, FORCED, "no majority");
     start(&mut cluster, &[6]);
     refused(&mut cluster, 6, PLANNED, "no leader");
-    promoted(&mut cluster, 6, PLAIN);
+    taken_over(&mut cluster, 6, PLAIN);
     assert!(cluster.elect() == 4 && cluster.exists(6, "/late"));
 }
 
@@ -174,7 +193,7 @@ fn a_promotion_waits_for_a_silent_site_and_does_not_report_it_as_reachable() {
     refused(&mut cluster, 4, PLAIN, "connection to server.5, server.6 has not timed out");
     assert!(cluster.reports.last().unwrap().is_temporary);
     cluster.advance(4000);
-    promoted(&mut cluster, 4, PLAIN);
+    taken_over(&mut cluster, 4, PLAIN);
 }
 
 #[test]
@@ -192,7 +211,7 @@ fn a_site_that_was_only_cut_off_steps_down_and_keeps_its_writes_aside() {
     cluster.cut_off(&FIRST);
     refused(&mut cluster, 4, PLAIN, "still answers");
     cluster.advance(4000);
-    promoted(&mut cluster, 4, PLAIN);
+    taken_over(&mut cluster, 4, PLAIN);
     write(&mut cluster, 1, "/old");
     write(&mut cluster, 4, "/new");
     cluster.cut_off(&[]);
@@ -207,7 +226,7 @@ fn a_site_that_was_only_cut_off_steps_down_and_keeps_its_writes_aside() {
 fn a_site_that_starts_again_serves_nothing_before_it_has_heard_the_other() {
     let mut cluster = two_sites();
     kill(&mut cluster, &FIRST);
-    promoted(&mut cluster, 4, PLAIN);
+    taken_over(&mut cluster, 4, PLAIN);
     cluster.cut_off(&FIRST);
     start(&mut cluster, &FIRST);
     cluster.advance(120_000);
@@ -239,7 +258,7 @@ fn a_lone_survivor_does_not_bring_a_replaced_site_back() {
     cluster.cut_off(&FIRST);
     kill(&mut cluster, &[2, 3]);
     cluster.advance(4000);
-    promoted(&mut cluster, 4, PLAIN);
+    taken_over(&mut cluster, 4, PLAIN);
     cluster.servers.get_mut(&1).unwrap().roles.clear();
     start(&mut cluster, &[2, 3]);
     cluster.advance(60_000);
@@ -253,7 +272,7 @@ fn a_promotion_that_its_own_site_does_not_answer_changes_nothing() {
     cluster.cut_off(&[4]);
     assert_eq!(promote(&mut cluster, 4, PLAIN), PromotionVerdict::UnderWay);
     assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Pending));
-    cluster.advance(1500);
+    cluster.advance(PROMOTION_WAIT_MS + TAKE_OVER_MS);
     promote(&mut cluster, 4, Promotion { dry_run: true, ..PLAIN });
     assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Standby));
     start(&mut cluster, &FIRST);
@@ -265,9 +284,54 @@ fn a_promotion_that_its_own_site_does_not_answer_changes_nothing() {
 fn a_recorded_promotion_is_withdrawn_by_promoting_the_old_site() {
     let mut cluster = two_sites();
     kill(&mut cluster, &FIRST);
-    promoted(&mut cluster, 4, PLAIN);
+    taken_over(&mut cluster, 4, PLAIN);
     kill(&mut cluster, &[5, 6]);
     start(&mut cluster, &FIRST);
-    promoted(&mut cluster, 1, FORCED);
+    taken_over(&mut cluster, 1, FORCED);
     assert!(FIRST.contains(&cluster.elect()) && cluster.exists(1, "/both"));
+}
+
+#[test]
+fn a_promotion_is_cancelled_if_the_active_site_answers_during_the_wait() {
+    let mut cluster = two_sites();
+    kill(&mut cluster, &FIRST);
+    assert_eq!(promote(&mut cluster, 4, PLAIN), PromotionVerdict::UnderWay);
+    start(&mut cluster, &FIRST);
+    cluster.cut_off(&FIRST);
+    cluster.advance(2 * PROMOTION_WAIT_MS);
+    assert_eq!(generation(&cluster, 4), 0);
+}
+
+#[test]
+fn a_frozen_site_asks_only_if_it_may_have_been_replaced() {
+    let mut cluster = two_sites();
+    kill(&mut cluster, &SECOND);
+    freeze(&mut cluster, &FIRST, |cluster| cluster.advance(CONFIRMATION_MS - 1000));
+    write(&mut cluster, 1, "/short");
+    freeze(&mut cluster, &FIRST, |cluster| cluster.advance(CONFIRMATION_MS));
+    assert_eq!(cluster.leader(), None);
+    refused(&mut cluster, 1, PLAIN, "may have been promoted");
+    start(&mut cluster, &SECOND);
+    write(&mut cluster, 1, "/asked");
+}
+
+#[test]
+fn a_promoted_site_does_not_ask_until_it_has_met_the_lost_one() {
+    let mut cluster = two_sites();
+    kill(&mut cluster, &FIRST);
+    taken_over(&mut cluster, 4, PLAIN);
+    for id in SECOND {
+        kill(&mut cluster, &[id]);
+        start(&mut cluster, &[id]);
+    }
+    freeze(&mut cluster, &SECOND, |cluster| cluster.advance(600_000));
+    write(&mut cluster, 4, "/alone");
+    // Member 4 misses the visit, but is no majority.
+    cluster.cut_off(&[4]);
+    start(&mut cluster, &FIRST);
+    kill(&mut cluster, &[1, 2, 3, 5, 6]);
+    cluster.advance(CONFIRMATION_MS);
+    cluster.cut_off(&[]);
+    start(&mut cluster, &[5, 6]);
+    refused(&mut cluster, 4, PLAIN, "may have been promoted");
 }
