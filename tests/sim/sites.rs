@@ -190,6 +190,10 @@ fn searched(seed: u64) -> Plan {
     if rng.below(8) != 0 {
         plan.use_site_settings();
     }
+    if !plan.expectations.is_empty() {
+        // With long sessions, all clients may still be waiting for a dead host when a write is expected.
+        plan.shape.session_timeouts = [8000, 10_000, 12_000];
+    }
     plan
 }
 

@@ -33,6 +33,8 @@ fn kill(cluster: &mut Cluster, ids: &[i64]) {
 }
 
 fn start(cluster: &mut Cluster, ids: &[i64]) {
+    // Unlike the harness, a server writes no configuration file for a promotion.
+    cluster.files.retain(|id, _| !ids.contains(id));
     ids.iter().for_each(|id| cluster.start(*id));
     cluster.advance(4000);
 }
