@@ -28,5 +28,5 @@ pub use notification::{Notification, PeerState};
 pub use packet::{
     Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, SessionMove, Touch,
 };
-pub(crate) use ping::{KEEP_ALIVE, LeaderReport, Ping, PingRound, Pong};
+pub(crate) use ping::{KEEP_ALIVE, LeaderReport, Ping, PingRound, Pong, SILENCE_REPORT};
 pub use probe::{Opinion, Probe, Stance, Trust};

@@ -138,6 +138,11 @@ impl LeaderReport {
 /// known to be an Oxkeeper server.
 pub(crate) const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
 
+/// The zxid of a pong in which the leader of the previous epoch lists silent sessions instead of active ones. Each
+/// entry has the length of the silence in milliseconds in place of the timeout. It is sent only to a leader that
+/// lists its learners, because an earlier release would renew these sessions.
+pub(crate) const SILENCE_REPORT: Zxid = Zxid(NATIVE | ROUND_MASK);
+
 /// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Pong {

@@ -2,7 +2,7 @@
 //!
 //! [`SessionTracker`] decides when a session expires. On a leader, [`LearnerReports`] delays the expiry if
 //! the client may be connected to a learner that has stopped reporting, and [`Outages`] does so while the
-//! leader is cut off. [`SessionSilence`] lets a re-elected leader continue the timeouts from its previous term.
+//! leader is cut off. [`SessionSilence`] lets a new leader continue the timeouts of the previous term.
 //!
 //! # Invariants
 //!

@@ -1,20 +1,21 @@
 //! Remembers how long each session had been silent when a leader's term ended.
 //!
-//! A new leader normally cannot know how long a session has been silent, because the previous leader does not
-//! pass that on. It therefore gives every session a full timeout, as ZooKeeper does. However, if the same
-//! member leads two consecutive epochs, it has received all session reports itself and can continue counting.
-//! Otherwise, frequent elections would keep the sessions of long-gone clients alive.
+//! A new leader does not know how long a session has been silent, and gives every session a full timeout, as
+//! ZooKeeper does. But Oxkeeper also holds elections after outages that ZooKeeper sits out, and a series of them
+//! would keep the sessions of dead clients alive. The leader of the next epoch therefore continues its predecessor's
+//! count: at once if it is the same member, and otherwise when that member joins it as a follower.
 //!
 //! # Invariants
 //!
 //! * Time during which a client's activity could not have reached the leader does not count as silence. This
 //!   includes the time between the two terms, and the time after any learner stopped reporting.
-//! * Silence is carried over only if it is so long that the client would already have given up on its server.
+//! * Silence is carried over only if the client has no connection on which it could still rely: either it has been
+//!   silent for so long that it has given up on its server, or the leader did not hear of it in its whole term.
 //! * A timeout that was extended because a learner stopped reporting ([`super::LearnerReports`]) stays
 //!   extended.
 
 use super::SessionTracker;
-use crate::types::{Instant, SessionId};
+use crate::types::{Instant, SessionId, mutant};
 use std::time::Duration;
 
 /// The session state of a leader at the end of its term.
@@ -24,6 +25,8 @@ pub(crate) struct SessionSilence {
     sessions: SessionTracker,
     /// Up to this time, the activity of every client would have reached the leader.
     heard_until: Instant,
+    /// The last time at which the leader is known to have had a quorum.
+    confirmed: Instant,
 }
 
 impl SessionSilence {
@@ -33,9 +36,10 @@ impl SessionSilence {
         epoch: u32,
         sessions: SessionTracker,
         reports: impl Iterator<Item = Instant>,
+        confirmed: Instant,
     ) -> SessionSilence {
         let heard_until = reports.fold(sessions.last_check(), Instant::min);
-        SessionSilence { epoch, sessions, heard_until }
+        SessionSilence { epoch, sessions, heard_until, confirmed }
     }
 
     /// Returns whether `epoch` directly follows the epoch of this state. If there was another epoch in
@@ -49,11 +53,26 @@ impl SessionSilence {
         self.sessions.len()
     }
 
+    /// Returns the global sessions that do not get a full timeout, sorted by id, each with its silence.
+    pub(crate) fn silent_sessions(&self) -> Vec<(SessionId, Duration)> {
+        let global =
+            self.sessions.ids().filter(|id| self.sessions.get(*id).is_some_and(|session| !session.is_local));
+        let mut silent: Vec<_> =
+            global.map(|id| (id, self.silent_for(id))).filter(|(_, silence)| !silence.is_zero()).collect();
+        silent.sort_unstable();
+        silent
+    }
+
     /// Returns how much of the session's timeout has already elapsed, or zero if the session gets a full
     /// timeout.
     pub(crate) fn silent_for(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
-        let silent = self.heard_until.since(self.sessions.timeout_start(session, self.heard_until));
+        let silent_until = |end: Instant| end.since(self.sessions.timeout_start(id, session, end));
+        // Such a client has to resume its session, which the leader would have seen without any learner's report.
+        if self.sessions.is_unheard(id) && !mutant::on("short-terms-keep-sessions") {
+            return silent_until(self.confirmed);
+        }
+        let silent = silent_until(self.heard_until);
         // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that
         // has been silent for less than that may still be connected.
         let given_up = silent >= Duration::from_millis(session.timeout_ms.into()) * 2 / 3;

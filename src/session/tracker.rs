@@ -40,6 +40,8 @@ pub(crate) struct Session {
     closing: AtomicBool,
     /// Whether this is a local session, which only this server knows about.
     local: AtomicBool,
+    /// Whether the leader has inherited the session, and has had no sign of its client since.
+    unheard: AtomicBool,
 }
 
 impl Session {
@@ -57,6 +59,7 @@ impl Session {
             bucket_ms: AtomicU64::new(0),
             closing: AtomicBool::new(false),
             local: AtomicBool::new(local),
+            unheard: AtomicBool::new(false),
         }
     }
 
@@ -207,7 +210,8 @@ impl SessionTracker {
     fn insert_if_inherited(&mut self, id: SessionId) {
         if let Some(status) = self.inherited_status(id) {
             self.inherited.timeouts.remove(&id.0);
-            self.insert(Session::new(id, status.timeout_ms, false, status.heard));
+            let session = Session::new(id, status.timeout_ms, false, status.heard);
+            self.insert(Session { unheard: AtomicBool::new(true), ..session });
         }
     }
 
@@ -234,6 +238,7 @@ impl SessionTracker {
         self.insert_if_inherited(id);
         if let Some(known) = self.sessions.get(&id) {
             known.touch(now);
+            known.unheard.store(false, Ordering::Relaxed);
             return known.clone();
         }
         self.insert(Session::new(id, timeout_ms, local, now))
@@ -265,6 +270,7 @@ impl SessionTracker {
             .clone();
         let before = session.timeout_ms.swap(timeout_ms, Ordering::Relaxed);
         session.touch(now);
+        session.unheard.store(false, Ordering::Relaxed);
         // A shorter timeout may need an earlier bucket, so the session is moved now. With a longer timeout,
         // it is moved when its current bucket becomes due.
         if timeout_ms < before {
@@ -287,6 +293,27 @@ impl SessionTracker {
         }
     }
 
+    /// Returns whether this leader has inherited the session, and has had no sign of its client since.
+    pub(super) fn is_unheard(&self, id: SessionId) -> bool {
+        self.sessions.get(&id).is_none_or(|session| session.unheard.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = SessionId> {
+        self.sessions.keys().copied().chain(self.inherited.timeouts.keys().copied().map(SessionId))
+    }
+
+    /// Counts the silence that the previous leader has measured towards the session's timeout, unless its client
+    /// has been active since.
+    pub(crate) fn inherit_silence(&mut self, id: SessionId, silent_ms: u32) {
+        self.insert_if_inherited(id);
+        let Some(session) = self.sessions.get(&id).filter(|_| self.is_unheard(id)).cloned() else { return };
+        Rule::SilenceHandedOver.mark();
+        session
+            .heard_ms
+            .fetch_min(self.term_start.millis().saturating_sub(silent_ms.into()), Ordering::Relaxed);
+        self.move_to_bucket(&session, self.expiry_bucket(self.status(&session)));
+    }
+
     /// On a leader, records a reply from a learner.
     pub(crate) fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
         self.reports.record(learner, report);
@@ -304,7 +331,7 @@ impl SessionTracker {
 
     /// Returns the time at which the session's timeout starts, as seen at `now`. This is later than its last known
     /// activity if later activity might not have reached the leader.
-    pub(super) fn timeout_start(&self, session: SessionStatus, now: Instant) -> Instant {
+    pub(super) fn timeout_start(&self, id: SessionId, session: SessionStatus, now: Instant) -> Instant {
         // The client of a local session can only be connected to this server, so the other members do not matter.
         if session.is_local {
             return session.heard;
@@ -315,8 +342,7 @@ impl SessionTracker {
         if !mutant::on("silent-learner-unawaited") {
             start = start.max(self.reports.timeout_start(session.heard, timeout));
         }
-        // After a pause of this server, the status does not show whether the client was active before it.
-        let may_be_stranded = session.heard <= self.term_start.max(self.resumed);
+        let may_be_stranded = self.is_unheard(id);
         Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);
         if may_be_stranded { start.max(self.stranded_until) } else { start }
     }
@@ -439,7 +465,7 @@ impl SessionTracker {
             // report can arrive at any time and end the extension, so the session is checked again at every
             // tick.
             let extended =
-                self.expiry_bucket(SessionStatus { heard: self.timeout_start(status, now), ..status });
+                self.expiry_bucket(SessionStatus { heard: self.timeout_start(id, status, now), ..status });
             bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
         }
         if bucket > now.millis() {
@@ -594,7 +620,7 @@ mod tests {
         let mut t = with_a_silent_learner();
         run_to(&mut t, 6000);
         assert_eq!(
-            SessionSilence::new(1, t, std::iter::empty()).silent_for(SessionId(1)),
+            SessionSilence::new(1, t, std::iter::empty(), at(6000)).silent_for(SessionId(1)),
             Duration::from_secs(4)
         );
     }
@@ -619,9 +645,11 @@ mod tests {
     fn silence_is_carried_through_a_term_that_ended_before_its_sessions_were_inserted() {
         let mut first = inheriting(1, None, at(0));
         run_to(&mut first, 5000);
-        let mut second = inheriting(1, Some(SessionSilence::new(1, first, std::iter::empty())), at(20_000));
+        let mut second =
+            inheriting(1, Some(SessionSilence::new(1, first, std::iter::empty(), at(5000))), at(20_000));
         assert!(second.take_unused_silence().is_none());
-        let mut third = inheriting(1, Some(SessionSilence::new(2, second, std::iter::empty())), at(30_000));
+        let mut third =
+            inheriting(1, Some(SessionSilence::new(2, second, std::iter::empty(), at(20_000))), at(30_000));
         assert_eq!(run_to(&mut third, 60_000), vec![(32_000, SessionId(1))]);
         assert!(third.take_unused_silence().is_some());
     }

@@ -57,6 +57,7 @@ rules! {
     RefusedClientCountsAsActive,
     ClientFromLaterZxidRefused,
     MovedSessionDisconnected,
+    SilenceHandedOver,
     OutageExtendsSession,
     SilentLearnerExtendsSession,
     StrandedLearnerExtendsSession,

@@ -131,6 +131,14 @@ impl Node {
         }
     }
 
+    /// Continues the timeouts of the sessions in a [report](crate::peer::SILENCE_REPORT) of the previous leader.
+    pub(crate) fn inherit_silence(&mut self, report: &[Touch]) {
+        let mut sessions = self.shared.sessions.lock();
+        for entry in report {
+            sessions.inherit_silence(entry.session, entry.timeout.max(0).unsigned_abs());
+        }
+    }
+
     /// See [`SessionTracker::set_stranded_until`](crate::session::SessionTracker::set_stranded_until).
     pub(crate) fn set_stranded_until(&mut self, until: Instant) {
         self.shared.sessions.lock().set_stranded_until(until);

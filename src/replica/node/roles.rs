@@ -16,9 +16,10 @@ use crate::replica::role::{LeaderState, LearnerState, RoleState};
 use crate::replica::session::Expirer;
 use crate::replica::store::Store;
 use crate::replica::work::Budget;
-use crate::session::SessionTracker;
+use crate::session::{SessionSilence, SessionTracker};
 use crate::tree::CONFIG_PATH;
 use crate::types::{Now, SessionId, Zxid};
+use std::time::Duration;
 
 /// The reason why a leader must step down even though it still has a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -35,7 +36,7 @@ impl Node {
     ///
     /// Every session gets a full timeout, because its client had no server to talk to during the election.
     /// The exception is a session that this node already knew to be inactive when it led the previous epoch
-    /// ([`crate::session::SessionSilence`]).
+    /// ([`SessionSilence`]).
     pub(crate) fn lead(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch, now);
         if held.is_none() {
@@ -79,6 +80,13 @@ impl Node {
         }
         self.begin_role(now);
         self.role = RoleState::Learning(Box::new(LearnerState::new(now.mono)));
+    }
+
+    /// Returns the sessions that were silent when this node led the epoch before `epoch`, if it did so. This must be
+    /// called before [`Node::serve`].
+    pub(crate) fn silent_sessions_before(&self, epoch: u32) -> Vec<(SessionId, Duration)> {
+        let silence = self.silence.as_ref().filter(|silence| silence.directly_precedes(epoch));
+        silence.map(SessionSilence::silent_sessions).unwrap_or_default()
     }
 
     /// Starts to serve clients, after the leader of `epoch` has declared this learner up to date.
@@ -148,10 +156,10 @@ impl Node {
         self.expiry = Expirer::new(&self.shared, now.mono);
         let empty = SessionTracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
-        // A leader keeps its tracker in case it is elected again. Any other tracker is freed on another
+        // A leader keeps its tracker for the leader of the next epoch. Any other tracker is freed on another
         // thread, because freeing a large one here would delay the election.
         if let Some(leader) = self.role.leader() {
-            self.silence = Some(leader.silence(sessions));
+            self.silence = Some(leader.silence(sessions, self.confirmed()));
         } else {
             self.shared.discard(sessions.len(), sessions);
         }

@@ -78,10 +78,10 @@ impl LeaderState {
         self.epoch
     }
 
-    /// Converts the tracker into a record of how long each session has been inactive. The node uses that
-    /// record if it also leads the next epoch.
-    pub(crate) fn silence(&self, sessions: SessionTracker) -> SessionSilence {
-        SessionSilence::new(self.epoch, sessions, self.reported.values().copied())
+    /// Converts the tracker into a record of how long each session has been inactive. The leader of the
+    /// next epoch uses that record.
+    pub(crate) fn silence(&self, sessions: SessionTracker, confirmed: Instant) -> SessionSilence {
+        SessionSilence::new(self.epoch, sessions, self.reported.values().copied(), confirmed)
     }
 
     pub(crate) fn membership_mut(&mut self) -> Option<&mut ReconfigState> {

@@ -14,7 +14,7 @@ use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage, Outstanding};
 use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, Touch};
+use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, SILENCE_REPORT, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
 use crate::zab::learner::{MOVED_MARK, MOVED_OP};
@@ -109,6 +109,9 @@ impl Leader {
             }
             // The answer to a ping lists the sessions that were active on the learner, which keeps them from
             // expiring.
+            PacketKind::Ping if packet.zxid == SILENCE_REPORT => {
+                self.silence_reports.push(Touch::decode_list(&data)?)
+            }
             PacketKind::Ping => {
                 let mut touches = Touch::decode_list(&data)?;
                 let round = Pong::from_zxid(packet.zxid).round;

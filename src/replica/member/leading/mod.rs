@@ -386,9 +386,14 @@ impl Leading {
         }
     }
 
-    /// Renews a limited number of the sessions that learners have reported as active.
+    /// Processes a limited number of the sessions that learners have reported as active or as silent.
     pub(crate) fn renew_sessions(&mut self, cx: &mut MemberContext, now: Now) {
         self.touches.step(&mut cx.node, now);
+        if matches!(self.stage, LeadingStage::Serving)
+            && let Some(report) = self.leader.pop_silence_report()
+        {
+            cx.node.inherit_silence(&report);
+        }
     }
 
     /// Reports the set of synchronized followers to the node if it has changed. The node accepts a

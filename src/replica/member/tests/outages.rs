@@ -88,6 +88,29 @@ fn a_client_that_is_always_refused_keeps_its_session_while_a_link_flaps() {
 }
 
 #[test]
+fn repeated_elections_keep_only_the_sessions_of_live_clients() {
+    mutant::assert_detects(&["short-terms-keep-sessions", "silence-ends-with-leader"], || {
+        let mut cluster = mixed(3, 0, &[]);
+        let mut live: Vec<_> =
+            (1..=3).map(|server| cluster.open(server, SessionId::NONE, TIMEOUT_MS as i32)).collect();
+        let dead = cluster.abandoned_session(1);
+        for election in 1..=10 {
+            let leader = cluster.leader().unwrap();
+            cluster.silence(&[leader]);
+            cluster.advance(1500);
+            cluster.silence(&[]);
+            cluster.advance(3000);
+            assert_ne!(cluster.leader(), Some(leader));
+            assert_eq!(cluster.has_session(1, dead), election < 4, "after election {election}");
+            for client in &mut live {
+                let read = Asked::Exists { path: "/".into(), watch: false };
+                assert_eq!(cluster.request(client, OpCode::Exists, &read), Some(0));
+            }
+        }
+    });
+}
+
+#[test]
 fn a_new_leader_waits_for_a_zookeeper_learner_that_stayed_with_the_old_one() {
     mutant::assert_detects(&["stranded-learner-unawaited"], || {
         for (voters, observers, zookeeper) in [(3, 1, 4), (5, 0, 1)] {
