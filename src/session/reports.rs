@@ -66,17 +66,15 @@ impl LearnerReports {
     }
 
     /// Returns the time at which the timeout of a global session starts, if its last known activity was at
-    /// `heard`.
-    pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
-        // If a learner's reports are complete up to this time, they would have included any live client of
-        // that learner. `None` is less than any `Some`, so the report of a learner that has just joined
-        // counts as missing.
-        let proves_silence = Some(heard + timeout / 2);
+    /// `heard`. Reports that are complete up to `conclusive_at` would have included the session if its client were
+    /// alive.
+    pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration, conclusive_at: Instant) -> Instant {
+        // `None` is less than any `Some`, so the report of a learner that has just joined counts as missing.
         let missing = self
             .learners
             .values()
             .chain(&self.interrupted)
-            .filter(|report| report.complete_until < proves_silence);
+            .filter(|report| report.complete_until < Some(conclusive_at));
         // A learner that was lost before `heard` has no effect, because the start is never earlier than
         // `heard`.
         let start = missing.map(|report| report.answered).fold(heard, Instant::max);
@@ -104,7 +102,7 @@ mod tests {
             let report = LearnerReport { complete_until: complete_until.map(at), answered: at(answered) };
             all.record(ServerId(learner), report);
         }
-        all.timeout_start(at(10_000), TIMEOUT).millis()
+        all.timeout_start(at(10_000), TIMEOUT, at(13_000)).millis()
     }
 
     #[test]

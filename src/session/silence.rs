@@ -70,7 +70,7 @@ impl SessionSilence {
         let silent_until = |end: Instant| end.since(self.sessions.timeout_start(id, session, end));
         // Such a client has to resume its session, which the leader would have seen without any learner's report.
         if self.sessions.is_unheard(id) && !mutant::on("short-terms-keep-sessions") {
-            return silent_until(self.confirmed);
+            return silent_until(self.confirmed.max(self.heard_until));
         }
         let silent = silent_until(self.heard_until);
         // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that

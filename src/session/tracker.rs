@@ -339,12 +339,14 @@ impl SessionTracker {
         let timeout = Duration::from_millis(session.timeout_ms.into());
         let mut start = self.outages.timeout_start(session.heard, timeout, now);
         Rule::OutageExtendsSession.mark_if(start > session.heard);
+        let is_unheard = self.is_unheard(id);
         if !mutant::on("silent-learner-unawaited") {
-            start = start.max(self.reports.timeout_start(session.heard, timeout));
+            // A learner's first report lists the clients that it has kept connected through the election.
+            let conclusive_at = if is_unheard { self.term_start } else { session.heard + timeout / 2 };
+            start = start.max(self.reports.timeout_start(session.heard, timeout, conclusive_at));
         }
-        let may_be_stranded = self.is_unheard(id);
-        Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);
-        if may_be_stranded { start.max(self.stranded_until) } else { start }
+        Rule::StrandedLearnerExtendsSession.mark_if(is_unheard && self.stranded_until > start);
+        if is_unheard { start.max(self.stranded_until) } else { start }
     }
 
     /// Marks a session as closing. From now on, every check of the session fails.
