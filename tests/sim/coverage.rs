@@ -3,11 +3,13 @@
 
 use crate::plan::Plan;
 use crate::runs::run;
-use crate::{last_copy, silence};
+use crate::{last_copy, outages, silence};
 use std::collections::BTreeMap;
 
-/// The scenarios for the faults that no random seed has: frozen disks, and the loss of most disks.
-const SCRIPTED: [fn(&mut Plan); 5] = [
+/// The scenarios for what random seeds have rarely or never: a link that is almost always down, frozen disks, and the
+/// loss of most disks.
+const SCRIPTED: [fn(&mut Plan); 6] = [
+    outages::flapping_during_maintenance,
     silence::frozen_successor,
     silence::frozen_leader_with_joiner,
     silence::frozen_leader_with_needed_joiner,

@@ -75,6 +75,9 @@ impl LiveSessionsSurvive {
             view.book.quorum_silences(*leader, view.now).any(|silence| silence < NOTICED_AFTER)
         };
         let leader = view.book.leader().filter(hears);
+        self.sessions.retain(|id, _| {
+            survey.clients.iter().filter_map(|client| client.session.as_ref()).any(|(held, _)| held == id)
+        });
         for client in survey.clients {
             let Some((session, _)) = client.session else { continue };
             // The session was opened at some time before the client learned of it.

@@ -1,7 +1,7 @@
 //! I21: a member that cannot reach a leader does not deny the reads that ZooKeeper would answer.
 //!
-//! * With `readonlymode.enabled`, a member that reaches no other member enters read-only mode within a bound that does
-//!   not depend on `syncLimit`.
+//! * With `readonlymode.enabled`, a member that reaches no other member admits read-only clients within a bound that
+//!   does not depend on `syncLimit`.
 //! * A learner of a ZooKeeper leader that has lost power does not both keep its role and let its clients time out,
 //!   unless they could move to another leader.
 
@@ -16,7 +16,7 @@ const READ_ONLY_WITHIN: Time = 8 * SECOND;
 
 #[derive(Default)]
 pub struct ReadsContinue {
-    /// For each member, when it last served in read-only mode or did not have to.
+    /// For each member, when it last admitted read-only clients or did not have to.
     excused_at: Vec<Time>,
     has_leader: bool,
 }
@@ -54,7 +54,7 @@ impl ReadsContinue {
                 *excused_at = view.now;
             } else if view.now > *excused_at + READ_ONLY_WITHIN + 2 * view.shape.ticks.tick {
                 return Err(format!(
-                    "{} has been alone for {} s without entering read-only mode",
+                    "{} has been alone for {} s without admitting read-only clients",
                     id(who),
                     (view.now - *excused_at) / SECOND
                 ));

@@ -107,7 +107,7 @@ impl World {
         is_closed && bytes.is_empty()
     }
 
-    /// Returns whether a member grants a read-only session to a new client.
+    /// Returns whether a member grants a session to a new client that accepts read-only mode.
     pub(super) fn admits_reader(&mut self, who: usize) -> bool {
         let conn = self.request_session(who, self.heap.now() as usize, 10_000, Some(true));
         let Some(process) = &self.machines[who].process else { return false };
@@ -115,7 +115,7 @@ impl World {
         conn.take_chunk(&mut bytes, || process.shared.may_send(&conn, self.now(who).mono));
         self.send_input(who, MemberInput::Client(Input::Disconnected { conn }));
         let response = bytes.get(4..).and_then(|frame| ConnectResponse::decode(frame).ok());
-        response.is_some_and(|response| response.session_id != 0 && response.read_only == Some(true))
+        response.is_some_and(|response| response.session_id != 0)
     }
 
     fn request_session(

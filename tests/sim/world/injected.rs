@@ -237,7 +237,7 @@ impl World {
     pub(super) fn can_spare(&self, who: MemberIndex) -> bool {
         let Some(last) = self.history.log.last() else { return false };
         let mut holders = self.book.holders(last.zxid, last.chain);
-        holders.remove(&who);
+        holders.retain(|other| *other != who && self.machines[*other].clone_of.is_none());
         let newest = self.book.ensembles.first().map(voters).unwrap_or_default();
         let enough = newest.intersection(&holders).count() * 2 > newest.len();
         enough
