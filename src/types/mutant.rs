@@ -66,6 +66,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("promoted-observer-uncounted", "an observer that is becoming a voter cannot help to establish a leader"),
     ("promoted-observer-unwilling", "an observer that is becoming a voter does not count in the pre-vote"),
     ("waiting-zookeeper-ignored", "a leader without a quorum ignores the vote of a ZooKeeper server"),
+    ("failed-leaders-all-abstain", "members that have failed to lead each count on the votes of the others"),
     ("deserted-winner-waits", "a winner whose supporters have another leader waits for initLimit"),
     ("frozen-leader-leaves", "a leader with a frozen disk steps down although it holds nothing up"),
     ("frozen-log-searched", "a follower that a quorum needs waits for the frozen disk of its leader"),

@@ -107,6 +107,24 @@ pub fn deposed_leader(plan: &mut Plan) {
     plan.length = 22 * SECOND;
 }
 
+/// Plays `scenario` with the seed's own pings and silence limits, and without dialling. By default, a member that is cut
+/// off closes its connections in time, which would hide a defect of the lease.
+pub fn varied(plan: &mut Plan, scenario: fn(&mut Plan)) {
+    let drawn = plan.shape.liveness;
+    scenario(plan);
+    plan.shape.liveness = drawn;
+    plan.shape.dials = false;
+}
+
+#[test]
+fn the_lease_protects_clients_with_any_silence_limit() {
+    run_each(&[
+        |plan| varied(plan, restarts_beside_idle_clients),
+        |plan| varied(plan, cut_off_voters),
+        |plan| varied(plan, cut_off_observers),
+    ]);
+}
+
 #[test]
 fn clients_of_a_member_that_is_cut_off_give_up_before_their_sessions_expire() {
     run_each(&[

@@ -20,6 +20,11 @@ fn fast(plan: &mut Plan, faults: Vec<Fault>) {
     plan.min_writes = 100;
 }
 
+/// The pre-vote ends a futile dial within a second, which would hide a defect of the dialling itself.
+fn without_pre_vote_in_even_seeds(plan: &mut Plan) {
+    plan.shape.liveness.silence = plan.seed.is_multiple_of(2).then_some([None; 2]);
+}
+
 /// Two disks are replaced, and the member that still has the data starts first. When the two empty members
 /// start, it is in its redial back-off or, if their machines were powered off, waiting to retransmit a SYN.
 fn last_copy_sleeps(plan: &mut Plan) {
@@ -49,6 +54,7 @@ pub fn silent_address(plan: &mut Plan) {
 pub fn silent_address_and_late_leader(plan: &mut Plan) {
     silent_address(plan);
     plan.shape.guards_data = false;
+    without_pre_vote_in_even_seeds(plan);
     // Members 1 and 2 agree on a leader, and then wait 200 ms for a better vote from member 3. Member 2 is
     // paused during that wait.
     plan.starts = vec![0, 0, 1200 * MS];
@@ -66,6 +72,7 @@ pub fn wrong_leader(plan: &mut Plan) {
     fast(plan, vec![Fault { at: 0, lasts: 2 * SECOND, what: slow }]);
     // If empty members do not wait for unresponsive voters, the first two members form a quorum immediately.
     plan.shape.guards_data = false;
+    without_pre_vote_in_even_seeds(plan);
     plan.starts = vec![100 * MS, 0, (300 + plan.seed % 10 * 50) * MS];
     plan.longest_outage = Some(3 * SECOND);
 }

@@ -45,10 +45,17 @@ pub fn absent_observer(plan: &mut Plan) {
 }
 
 /// One member is in maintenance, and the other two lose contact.
-pub fn outage_during_maintenance(plan: &mut Plan) {
+fn outage_during_maintenance(plan: &mut Plan) {
     let leader = at_mrs(plan);
     add(plan, AT, 50 * SECOND, FaultKind::Crash { who: 0, op: None });
     add(plan, LATER + plan.seed % 8 * 500 * MS, 30 * SECOND, isolate(leader, 3));
+}
+
+/// One member is in maintenance, and the other follower is paused, so it does not even refuse its clients.
+pub fn pause_during_maintenance(plan: &mut Plan) {
+    at_mrs(plan);
+    add(plan, AT, 50 * SECOND, FaultKind::Crash { who: 0, op: None });
+    add(plan, LATER, 30 * SECOND, FaultKind::Pause { who: 1 });
 }
 
 /// One member is in maintenance, the link between the other two flaps, and a client dies.
@@ -81,7 +88,7 @@ pub fn lost_zookeeper_leader(plan: &mut Plan) {
 
 #[test]
 fn live_sessions_survive_while_the_ensemble_cannot_hear_them() {
-    run_each(&[outage_during_maintenance, stranded_observer]);
+    run_each(&[outage_during_maintenance, pause_during_maintenance, stranded_observer]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! A proof is a run with that mutant. The run must fail in the checker, and must pass completely, including
 //! the liveness phase, when the checker is disabled. `mutant_search.rs` runs the proofs.
 
-use crate::cut_off::cut_off_voters;
+use crate::cut_off::{cut_off_voters, varied};
 use crate::disturbances::{follower_blip, forgotten_connections};
 use crate::heap::SECOND;
 use crate::outages;
@@ -61,12 +61,12 @@ fn follower_blip_with_disconnects(plan: &mut Plan) {
 pub const ALL: &[Proof] = &[
     proof(1, "informed-otherwise", 0, calm),
     proof(2, "ping-ahead", 0, calm),
-    proof(3, "accepted-forgotten", 3, any),
+    proof(3, "accepted-forgotten", 5, any),
     proof(4, "ack-before-sync", 0, slow_and_calm),
-    proof(5, "epoch-before-history", 6, any),
+    proof(5, "epoch-before-history", 0, any),
     proof(6, "observer-unlogged", 0, calm),
     proof(7, "serves-before-synced", 0, any),
-    proof(8, "session-forgotten", 27, snapshots),
+    proof(8, "session-forgotten", 36, snapshots),
     proof(9, "digest-misloaded", 0, snapshots),
     proof(10, "touches-unheard", 0, without_ephemerals),
     proof(11, "lagging-server-taken", 2, clients_move_to_a_lagging_member),
@@ -74,7 +74,7 @@ pub const ALL: &[Proof] = &[
     proof(13, "event-lost", 0, any),
     proof(14, "emptied-disk-trusted", 10, any),
     proof(15, "settled-silent", 2, any),
-    proof(16, "cut-off-member-answers", 0, cut_off_voters),
+    proof(16, "cut-off-member-answers", 0, |plan| varied(plan, cut_off_voters)),
     proof(17, "silent-connection-kept", 0, forgotten_connections_with_a_bound),
     proof(18, "suspicion-ends-role", 0, follower_blip_with_disconnects),
     proof(19, "stranded-learner-unawaited", 0, outages::stranded_observer),

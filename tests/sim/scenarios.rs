@@ -10,7 +10,7 @@ use crate::crowds::{
 };
 use crate::cut_off::{
     cut_off_observers, cut_off_voters, cut_off_with_longer_timeouts, deposed_leader,
-    restarts_beside_idle_clients,
+    restarts_beside_idle_clients, varied,
 };
 use crate::dialling::{
     last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
@@ -408,14 +408,17 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(|plan| mistakes::with(plan, Mistake::LateForeignDirectory)),
-    row("a higher epoch wins although it lacks commits", "commits-uncompared", &["I14"], 0)
+    row("a higher epoch wins although it lacks commits", "commits-uncompared", &["I14"], 6)
         .shaped(|plan| mistakes::with(plan, Mistake::EnsembleOfOne)),
     row("a member stands for election after a standalone start", "standalone-tail-trusted", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
     row("intact members vote for a conflicting history", "rival-votes-counted", &["I14"], 1)
         .shaped(stray_member_hears_late),
     row("a member stands against a majority with another history", "outnumbered-member-votes", &["I14"], 0)
-        .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
+        .shaped(|plan| {
+            mistakes::with(plan, Mistake::ForeignDirectory);
+            plan.shape.dials = false;
+        }),
     row("a member stands after it has refused a leader", "refusing-member-votes", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
     row("a restart ends a refusal", "refusal-forgotten", &["I14"], 0)
@@ -538,7 +541,7 @@ pub const ALL: &[Scenario] = &[
     .shaped(disturbances::forgotten_connections),
     row("a deposed leader needs a snapshot", "deposed-leader-gets-snapshot", &["I15"], 0)
         .shaped(disturbances::leader_blip),
-    row("a blip disconnects clients that could have waited", "clients-released-early", &["I15"], 12)
+    row("a blip disconnects clients that could have waited", "clients-released-early", &["I15"], 1)
         .shaped(disturbances::blips),
     row("a member that is cut off keeps its clients for too long", "cut-off-clients-kept", &["I15"], 1)
         .shaped(disturbances::cut_off_with_idle_clients),
@@ -550,9 +553,11 @@ pub const ALL: &[Scenario] = &[
         .shaped(disturbances::resume_without_disks),
     row("the members around the hub of a star never join it", "isolated-member-never-joins", &["I15"], 0)
         .shaped(disturbances::star),
+    row("several failed leaders all withhold their votes", "failed-leaders-all-abstain", &["I15"], 6)
+        .shaped(minority_with_longer_log),
     // Sessions, clients, watches.
     row("an outage between members expires live sessions", "outage-counts-against-sessions", &["I19"], 0)
-        .shaped(outages::outage_during_maintenance),
+        .shaped(outages::pause_during_maintenance),
     row(
         "the clients of a stranded ZooKeeper member lose their sessions",
         "stranded-learner-unawaited",
@@ -571,8 +576,13 @@ pub const ALL: &[Scenario] = &[
     row("sessions that are heard of elsewhere expire", "touches-unheard", &["I10"], 0),
     row("ZOOKEEPER-1208: a local session's ephemerals outlive it", "upgrade-untold", &["I10"], 0)
         .shaped(local_sessions),
-    row("a session that has ended writes as if it were a local one", "ended-session-writes", &["I10"], 0)
-        .shaped(writes_outlive_their_sessions),
+    row(
+        "a session that has ended writes as if it were a local one",
+        "ended-session-writes",
+        &["I10", "I11"],
+        0,
+    )
+    .shaped(writes_outlive_their_sessions),
     row(
         "sessions that end together hold up their leader until it is deposed",
         "crowd-ends-at-once",
@@ -607,7 +617,10 @@ pub const ALL: &[Scenario] = &[
         &["I15"],
         12,
     )
-    .shaped(large_tables_and_a_lost_leader),
+    .shaped(|plan| {
+        large_tables_and_a_lost_leader(plan);
+        plan.shape.holds_clients = false;
+    }),
     row("all containers and TTL nodes are scanned in one step", "expiry-scan-at-once", &["I15"], 0)
         .shaped(large_tables),
     row("metrics go through all ACLs under the tree's lock", "acls-counted-anew", &["I15"], 0)
@@ -663,7 +676,7 @@ pub const ALL: &[Scenario] = &[
         "held clients see the history of a leader that is not established",
         "hold-applies-unconfirmed",
         &["I1", "I2", "I4"],
-        0,
+        1,
     )
     .shaped(minority_with_longer_log),
     row(
@@ -683,10 +696,10 @@ pub const ALL: &[Scenario] = &[
     row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 5)
         .shaped(clients_move_before_an_election),
     row("a member that is cut off keeps reassuring its clients", "cut-off-member-answers", &["I16"], 0)
-        .shaped(cut_off_voters),
+        .shaped(|plan| varied(plan, cut_off_voters)),
     row("a member that is cut off falls silent too late", "lease-too-long", &["I16"], 0)
-        .shaped(cut_off_voters),
-    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 5)
+        .shaped(|plan| varied(plan, cut_off_voters)),
+    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 2)
         .shaped(cut_off_voters),
     row(
         "the leader does not notice a silent observer behind a relay",
@@ -694,14 +707,14 @@ pub const ALL: &[Scenario] = &[
         &["I16"],
         30,
     )
-    .shaped(cut_off_observers),
+    .shaped(|plan| varied(plan, cut_off_observers)),
     row("the next leader expires a resumed session too early", "longer-timeout-unlogged", &["I16"], 0)
         .shaped(cut_off_with_longer_timeouts),
     row(
         "a late report shortens the timeout of a resumed session",
         "stale-touch-shortens",
         &["I10", "I16"],
-        0,
+        4,
     )
     .shaped(cut_off_with_longer_timeouts),
     row(
@@ -710,7 +723,7 @@ pub const ALL: &[Scenario] = &[
         &["I16"],
         139,
     )
-    .shaped(restarts_beside_idle_clients),
+    .shaped(|plan| varied(plan, restarts_beside_idle_clients)),
     row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 3)
         .shaped(closes_are_delayed),
     row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 3)
@@ -743,3 +756,12 @@ pub const ALL: &[Scenario] = &[
         .shaped(sequence_overflow),
     row("a failed multi applies its first parts", "multi-partial", &["I9", "I12"], 0),
 ];
+
+#[test]
+fn delayed_requests_do_not_outlive_their_sessions() {
+    for shape in [closes_are_delayed, writes_outlive_their_sessions] {
+        let mut plan = Plan::of(0);
+        shape(&mut plan);
+        crate::runs::run(&plan).unwrap_or_else(|what| panic!("{what}"));
+    }
+}

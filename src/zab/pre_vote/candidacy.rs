@@ -44,6 +44,20 @@ impl PreVote {
         self.concession.map_or(ElectionClaim::Own, |(claim, _)| claim)
     }
 
+    /// Whether the other voters form a quorum without those that do not offer to lead. These may withhold their votes
+    /// too, each counting on the others.
+    fn can_others_elect(&self, view: &Viewpoint) -> bool {
+        let mut voters = self.willing_voters(view);
+        for (voter, opinion) in self.opinions(view) {
+            if opinion.stance == (Stance::Electing { candidacy: None })
+                && !mutant::on("failed-leaders-all-abstain")
+            {
+                voters.remove(&voter);
+            }
+        }
+        view.quorums.contains_quorum(&voters)
+    }
+
     /// Returns the claim with which this member lets another one win, or `None` if it should stand.
     fn make_way(
         &self,
@@ -70,8 +84,7 @@ impl PreVote {
                 peer_epoch: epoch.into(),
                 election_epoch: 0,
             })),
-            None => (is_isolated || view.quorums.contains_quorum(&self.willing_voters(view)))
-                .then_some(ElectionClaim::Withheld),
+            None => (is_isolated || self.can_others_elect(view)).then_some(ElectionClaim::Withheld),
         }
     }
 
