@@ -104,7 +104,7 @@ fn main_fault(plan: &Plan, rng: &mut SplitMix64) -> FaultKind {
     if plan.shape.zookeepers != 0 && rng.below(4) == 0 {
         return FaultKind::Reset { who: rng.below(leader as u64) as MemberIndex };
     }
-    match rng.below(11) {
+    match rng.below(12) {
         0 | 1 => FaultKind::PowerOff { who },
         2 => FaultKind::Crash { who, op: None },
         3 => FaultKind::Pause { who },
@@ -114,6 +114,7 @@ fn main_fault(plan: &Plan, rng: &mut SplitMix64) -> FaultKind {
             let port = [None, None, Some(Port::Election), Some(Port::Quorum)][rng.below(4) as usize];
             FaultKind::Cut { directions: partition(rng, members), port }
         }
+        9 => FaultKind::FlapLeader { down: 2 * SECOND, up: 2 * SECOND + rng.below(6 * SECOND) },
         _ => FaultKind::Flap {
             directions: (0..members)
                 .filter(|other| *other != who)

@@ -69,6 +69,20 @@ pub fn flapping_during_maintenance(plan: &mut Plan) {
     add(plan, LATER, 75 * SECOND, FaultKind::Flap { directions, down: 3500 * MS, up: 500 * MS });
 }
 
+/// A client dies, and each leader in turn loses its link for two seconds.
+pub fn flapping_leaders(plan: &mut Plan) {
+    at_mrs(plan);
+    plan.shape.session_timeouts = [20_000; 3];
+    plan.length = LATER + 80 * SECOND;
+    add(plan, LATER - 3 * SECOND, 0, FaultKind::ClientDies { number: 0 });
+    add(
+        plan,
+        LATER,
+        75 * SECOND,
+        FaultKind::FlapLeader { down: 2 * SECOND, up: (2 + (plan.seed + 6) % 7) * SECOND },
+    );
+}
+
 /// A follower or the leader is cut off, with `readonlymode.enabled`.
 pub fn cut_off_with_read_only_mode(plan: &mut Plan) {
     at_mrs(plan);
@@ -93,7 +107,7 @@ fn live_sessions_survive_while_the_ensemble_cannot_hear_them() {
 
 #[test]
 fn dead_sessions_end_although_a_link_flaps_or_a_member_stays_down() {
-    run_each(&[flapping_during_maintenance, absent_observer]);
+    run_each(&[flapping_during_maintenance, flapping_leaders, absent_observer]);
 }
 
 #[test]

@@ -63,6 +63,8 @@ pub enum FaultKind {
     Cut { directions: Vec<(MemberIndex, MemberIndex)>, port: Option<Port> },
     /// The given directions alternate between being blocked for `down` and working for `up`.
     Flap { directions: Vec<(MemberIndex, MemberIndex)>, down: Time, up: Time },
+    /// Like `Flap`, but each outage isolates the member that leads when it begins.
+    FlapLeader { down: Time, up: Time },
     /// A firewall drops new connections to a member's quorum port. The member can still connect to others.
     BlockQuorumPort { who: MemberIndex },
     /// A firewall forgets the existing election connections, and drops their packets. New ones pass.

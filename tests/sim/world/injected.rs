@@ -59,6 +59,7 @@ impl World {
                 }
             }
             FaultKind::Cut { directions, port } => self.cut(&directions, port),
+            FaultKind::FlapLeader { .. } => self.flap_leader(n),
             FaultKind::Flap { .. } => self.flap(n, true),
             FaultKind::PowerOff { who } => {
                 self.net.dark.insert(who);
@@ -156,7 +157,7 @@ impl World {
         }
     }
 
-    fn reconnect(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
+    pub(super) fn reconnect(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
         for &(from, to) in directions {
             ports(port).for_each(|p| self.net.heal(from, to, p));
         }
@@ -178,6 +179,21 @@ impl World {
             false => self.reconnect(&directions, None),
         }
         self.heap.after(if is_down { down } else { up }, Event::Flap { n, is_down: !is_down });
+    }
+
+    /// Adds the next outage of the `FlapLeader` fault with index `n`.
+    pub(super) fn flap_leader(&mut self, n: usize) {
+        let FaultKind::FlapLeader { down, up } = self.fault_kind(n) else { return };
+        if !self.schedule[n].is_active(self.heap.now() + down) {
+            return;
+        }
+        self.heap.after(down + up, Event::FlapLeader(n));
+        let Some(leader) = self.book.leader() else { return };
+        self.trace(|| format!("fault {n}: the link of {} is down", id(leader)));
+        let others = (0..self.machines.len()).filter(|other| *other != leader);
+        let directions: Vec<_> = others.flat_map(|other| [(leader, other), (other, leader)]).collect();
+        self.cut(&directions, None);
+        self.heap.after(down, Event::Reconnect(directions));
     }
 
     fn restore_power(&mut self, who: MemberIndex) {

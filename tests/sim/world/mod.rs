@@ -121,6 +121,10 @@ pub enum Event {
     FaultEnds(usize),
     /// The flapping link with index `n` in the schedule goes down or up.
     Flap { n: usize, is_down: bool },
+    /// The next outage of the `FlapLeader` fault with this index begins.
+    FlapLeader(usize),
+    /// Such an outage ends.
+    Reconnect(Vec<(MemberIndex, MemberIndex)>),
     /// The periodic checks run. This happens once per second.
     Tick,
 }
@@ -401,6 +405,8 @@ impl World {
             Event::Fault(n) => self.begin_fault(n),
             Event::FaultEnds(n) => self.end_fault(n),
             Event::Flap { n, is_down } => self.flap(n, is_down),
+            Event::FlapLeader(n) => self.flap_leader(n),
+            Event::Reconnect(directions) => self.reconnect(&directions, None),
             Event::Tick => {
                 self.see(&Observation::Tick);
                 let oldest = self.clients.iter().filter_map(|c| c.sent.front()).map(|s| s.at).min();
