@@ -125,6 +125,8 @@ pub fn star(plan: &mut Plan) {
 pub fn star_with_lagging_hub(plan: &mut Plan) {
     plan.shape.voters = 5;
     let leader = realistic(plan);
+    // With few clients, all of them may be at the hub, and nothing would be committed without it.
+    plan.shape.clients = 12;
     add(plan, AT - 900 * MS, 12 * SECOND, cut(5, |a, b| (a, b) == (0, leader)));
     add(plan, AT, 12 * SECOND, cut(5, |a, b| a != 0 && b != 0));
     plan.expectations = vec![(AT + 11 * SECOND, Expect::NotServing(0))];

@@ -6,8 +6,8 @@
 //! * A learner lists the session in its reply to a ping.
 //! * A learner forwards the request that creates the session.
 //! * A learner asks it to revalidate the session.
-//! * It has just become the leader. If it also led the previous epoch, the timeouts continue instead of
-//!   restarting, but the time between the two epochs is not counted.
+//! * It has just become the leader. If the leader of the previous epoch is still running, the timeouts may
+//!   continue instead, but the time between the two epochs is not counted.
 //!
 //! Other forwarded requests do not restart the timeout. The learner reports that activity in its next reply
 //! to a ping.
@@ -23,6 +23,9 @@ use oxkeeper::session::EXPIRED_TIMEOUT;
 use oxkeeper::txn::{Txn, decode};
 use oxkeeper::types::ServerRole;
 use std::collections::HashMap;
+
+/// The zxid of the pong in which a former leader lists the silent sessions instead of the active ones.
+const SILENCE_REPORT: i64 = 0x400f_ffff_ffff_ffff;
 
 #[derive(Default)]
 pub struct Sessions {
@@ -49,7 +52,7 @@ impl Check for Sessions {
                 self.heard.insert((*who, *session), view.now);
             }
             Observation::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
-                self.became_leader(*who, change.epoch, view.now);
+                self.became_leader(view, *who, change.epoch);
             }
             Observation::Role { who, change } if change.role != ServerRole::Leader => {
                 if let Some((_, over @ None)) = self.last_led.get_mut(who) {
@@ -82,18 +85,23 @@ impl Check for Sessions {
 
 impl Sessions {
     /// Records that `who` has become the leader of `epoch`.
-    fn became_leader(&mut self, who: MemberIndex, epoch: u32, now: Time) {
-        match self.last_led.insert(who, (epoch, None)) {
-            Some((before, Some(over))) if before + 1 == epoch => {
-                // The member also led the previous epoch, so its timestamps move forward by the time between
-                // the two epochs. They are capped at `now`, because a client that stayed connected during the
-                // election may have been active after `over`.
-                let of = self.heard.iter_mut().filter(|((at, _), _)| *at == who).map(|(_, heard)| heard);
-                of.chain(self.leader_since.get_mut(&who))
-                    .for_each(|since| *since = (*since + now - over).min(now));
-            }
-            _ => _ = self.leader_since.insert(who, now),
+    fn became_leader(&mut self, view: &View<'_>, who: MemberIndex, epoch: u32) {
+        let now = view.now;
+        let is_running = |member: &MemberIndex| view.book.members[*member].up;
+        let previous = self.last_led.iter().find(|(member, (led, _))| led + 1 == epoch && is_running(member));
+        let mut since = now;
+        if let Some((&previous, &(_, over))) = previous {
+            // The timestamps of the previous leader move forward by the time between the two epochs. They are
+            // capped at `now`, because a client that stayed connected may have been active after `over`.
+            let shifted = |at: Time| (at + now - over.unwrap_or(now)).min(now);
+            let known = self.heard.iter().filter(|((member, _), _)| *member == previous);
+            let inherited: Vec<_> = known.map(|((_, session), at)| ((who, *session), shifted(*at))).collect();
+            self.heard.retain(|(member, _), _| *member != who);
+            self.heard.extend(inherited);
+            since = shifted(self.leader_since[&previous]);
         }
+        self.leader_since.insert(who, since);
+        self.last_led.insert(who, (epoch, None));
     }
 
     /// If the transaction that the leader has just logged expires a session, checks that the session was
@@ -166,7 +174,7 @@ pub fn sessions_in(packet: &Packet) -> Vec<i64> {
             (Ok(session), Ok(_), Ok(op)) if op == OpCode::CreateSession.number() => vec![session],
             _ => Vec::new(),
         },
-        PacketKind::Ping => {
+        PacketKind::Ping if packet.zxid.0 != SILENCE_REPORT => {
             let mut out = Vec::new();
             while let (Ok(session), Ok(_)) = (r.i64(), r.i32()) {
                 out.push(session);

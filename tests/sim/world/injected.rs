@@ -129,8 +129,8 @@ impl World {
                 }
                 self.start(who);
             }
-            FaultKind::Cut { directions, port } => self.reconnect(&directions, port),
-            FaultKind::Flap { directions, .. } => self.reconnect(&directions, None),
+            FaultKind::Cut { directions, port } => self.end_cut(&directions, port),
+            FaultKind::Flap { directions, .. } => self.end_cut(&directions, None),
             FaultKind::PowerOff { who } => self.restore_power(who),
             FaultKind::BlockQuorumPort { .. } => self.net.blocked_quorum_port = None,
             FaultKind::DialsFail => self.net.do_dials_fail = false,
@@ -157,7 +157,7 @@ impl World {
         }
     }
 
-    pub(super) fn reconnect(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
+    pub(super) fn end_cut(&mut self, directions: &[(MemberIndex, MemberIndex)], port: Option<Port>) {
         for &(from, to) in directions {
             ports(port).for_each(|p| self.net.heal(from, to, p));
         }
@@ -176,7 +176,7 @@ impl World {
         self.trace(|| format!("fault {n}: the link is {}", if is_down { "down" } else { "up" }));
         match is_down {
             true => self.cut(&directions, None),
-            false => self.reconnect(&directions, None),
+            false => self.end_cut(&directions, None),
         }
         self.heap.after(if is_down { down } else { up }, Event::Flap { n, is_down: !is_down });
     }

@@ -406,7 +406,7 @@ impl World {
             Event::FaultEnds(n) => self.end_fault(n),
             Event::Flap { n, is_down } => self.flap(n, is_down),
             Event::FlapLeader(n) => self.flap_leader(n),
-            Event::Reconnect(directions) => self.reconnect(&directions, None),
+            Event::Reconnect(directions) => self.end_cut(&directions, None),
             Event::Tick => {
                 self.see(&Observation::Tick);
                 let oldest = self.clients.iter().filter_map(|c| c.sent.front()).map(|s| s.at).min();
