@@ -38,7 +38,8 @@ impl SessionSilence {
         reports: impl Iterator<Item = Instant>,
         confirmed: Instant,
     ) -> SessionSilence {
-        let heard_until = reports.fold(sessions.last_check(), Instant::min);
+        // A leader that was frozen reads old reports, and checks its sessions, after its successor has taken over.
+        let heard_until = reports.fold(sessions.last_check().min(confirmed), Instant::min);
         SessionSilence { epoch, sessions, heard_until, confirmed }
     }
 
@@ -70,7 +71,7 @@ impl SessionSilence {
         let silent_until = |end: Instant| end.since(self.sessions.timeout_start(id, session, end));
         // Such a client has to resume its session, which the leader would have seen without any learner's report.
         if self.sessions.is_unheard(id) && !mutant::on("short-terms-keep-sessions") {
-            return silent_until(self.confirmed.max(self.heard_until));
+            return silent_until(self.confirmed);
         }
         let silent = silent_until(self.heard_until);
         // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that

@@ -627,6 +627,15 @@ mod tests {
         );
     }
 
+    #[test]
+    fn the_time_after_the_last_quorum_is_not_carried_over() {
+        let mut t = inheriting(2, None, at(0));
+        t.renew(SessionId(2), 6000, at(0));
+        run_to(&mut t, 5000);
+        let silence = SessionSilence::new(1, t, std::iter::once(at(5000)), at(2000));
+        assert_eq!(silence.silent_sessions(), [(SessionId(1), Duration::from_secs(2))]);
+    }
+
     fn inheriting(sessions: i64, silence: Option<SessionSilence>, now: Instant) -> SessionTracker {
         let mut t = SessionTracker::new(Duration::from_millis(TICK), now);
         t.inherit((1..=sessions).map(|id| (id, 6000)).collect(), silence, now);

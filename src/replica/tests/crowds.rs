@@ -223,6 +223,7 @@ fn a_reelected_leader_remembers_which_sessions_were_inactive() {
         w.node.lead(3, w.now);
         for tick in 61..=63 {
             w.now.mono = Instant::from_millis(tick * 1000);
+            w.node.renew_lease(crate::replica::Contact::confirmed_at(w.now.mono));
             w.node.handle_timeout(w.now);
         }
         w.node.start_looking(w.now);
