@@ -51,11 +51,12 @@ pub(crate) fn connect(
     let config = &cx.shared.config;
     // `clamp` would panic if the configured minimum is greater than the maximum.
     let timeout = request.timeout.max(config.min_session_timeout).min(config.max_session_timeout);
-    let opens_read_only = request.session_id == 0 && request.read_only == Some(true) && config.local_sessions;
+    let is_local =
+        || (request.session_id == 0 && config.local_sessions) || resumes_local_session(cx.shared, request);
     match cx.shared.connectivity() {
         Connectivity::Normal if cx.role.is_read_only() => conn.set_read_only(),
         Connectivity::Normal => {}
-        Connectivity::CutOffReadOnly if opens_read_only => conn.set_read_only(),
+        Connectivity::CutOffReadOnly if request.read_only == Some(true) && is_local() => conn.set_read_only(),
         // A local session needs no other member, and cannot move to one.
         Connectivity::CutOff | Connectivity::CutOffReadOnly if resumes_local_session(cx.shared, request) => {}
         Connectivity::CutOff | Connectivity::CutOffReadOnly => {

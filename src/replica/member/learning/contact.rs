@@ -14,6 +14,9 @@ use crate::types::{Instant, Now, Rule, ServerId, mutant};
 use crate::zab::pre_vote::{Fallback, Viewpoint};
 use std::time::Duration;
 
+/// A voter that does not answer within this time counts as down. It allows for a new connection with TLS and Kerberos.
+const ABSENT_AFTER: Duration = Duration::from_secs(2);
+
 impl Learning {
     /// Returns whether the synchronized learner's leader or relay sends only ZooKeeper's plain pings.
     pub(crate) fn follows_zookeeper(&self, cx: &MemberContext) -> bool {
@@ -77,10 +80,7 @@ impl Learning {
             return;
         }
         if !cx.pre_vote.is_inquiring() {
-            let mut absent = view.quorums.voters();
-            absent.retain(|voter| *voter != self.leader() && !cx.voters.is_connected(*voter));
-            self.evidence.absent = absent;
-            return;
+            return self.find_absent_voters(cx, view);
         }
         self.evidence
             .absent
@@ -91,6 +91,29 @@ impl Learning {
         }
     }
 
+    /// Finds the voters that are down while the master is still in contact. A missing election connection does not show
+    /// that, because members open one only when they have something to send.
+    fn find_absent_voters(&mut self, cx: &mut MemberContext, view: &Viewpoint) {
+        let mut unconnected = view.quorums.voters();
+        unconnected.retain(|voter| {
+            ![cx.config.me, self.leader()].contains(voter) && !cx.voters.is_connected(*voter)
+        });
+        let evidence = &mut self.evidence;
+        evidence.asked.retain(|voter| unconnected.contains(voter));
+        evidence.absent.retain(|voter| unconnected.contains(voter));
+        // Only a packet from the master shows that the answers were not lost to this member's own isolation.
+        if self.last_packet < evidence.answers_due {
+            return;
+        }
+        for voter in &unconnected {
+            cx.notify(*voter, cx.election.outdated_vote(&cx.promises));
+        }
+        evidence.absent = std::mem::replace(&mut evidence.asked, unconnected);
+        if !evidence.asked.is_empty() {
+            evidence.answers_due = view.now + ABSENT_AFTER;
+        }
+    }
+
     /// Returns the last known contact with the leader, which limits how long this member may keep sending to
     /// its clients.
     pub(super) fn contact(&self, cx: &MemberContext) -> Contact {
@@ -98,11 +121,10 @@ impl Learning {
             return self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at);
         }
         let config = &cx.config;
-        let usual_age = match config.silence_limit() {
-            _ if !self.follows_zookeeper(cx) => config.tick,
+        let usual_age = match config.silence_limit().filter(|_| self.follows_zookeeper(cx)) {
             // The other voters need the limit to notice a missing ping, and some more time to report that.
             Some(limit) => config.tick.max(config.tick / 2 + limit * 3 / 2),
-            None => config.tick * config.sync_limit,
+            None => config.tick,
         };
         Contact::heard_at(self.last_packet.max(self.evidence.no_quorum_at), usual_age)
     }
@@ -118,18 +140,21 @@ impl Learning {
         }
         let learners = match self.learner.zookeeper_learners() {
             Some(listed) => listed.to_vec(),
-            None => possible_zookeeper_learners(self.leader(), cx),
+            None => self.possible_zookeeper_learners(cx),
         };
         cx.stranded.record(learners, self.last_packet);
     }
-}
 
-/// Returns the members that may be ZooKeeper learners of a leader that does not list them.
-fn possible_zookeeper_learners(leader: ServerId, cx: &MemberContext) -> Vec<ServerId> {
-    // Only Oxkeeper supports a second site.
-    if cx.second_site.get().is_some() {
-        return Vec::new();
+    /// Returns the members that may be ZooKeeper learners of a leader that does not list them.
+    fn possible_zookeeper_learners(&self, cx: &MemberContext) -> Vec<ServerId> {
+        let mut learners = cx.voters.connected_non_native();
+        learners.remove(&self.leader());
+        // A follower knows nothing about the observers. Waiting for one that is down would keep dead clients' locks
+        // for longer than an earlier release does, but not for longer than ZooKeeper does.
+        if self.follows_zookeeper(cx) {
+            learners
+                .extend(cx.membership.active().ensemble().observers().map(|id| ServerId(id.cast_signed())));
+        }
+        learners.into_iter().collect()
     }
-    let observers = cx.membership.active().ensemble().observers().map(|id| ServerId(id.cast_signed()));
-    cx.voters.connected_non_native().into_iter().filter(|voter| *voter != leader).chain(observers).collect()
 }

@@ -60,8 +60,11 @@ enum LearningStage {
 /// What a learner of a ZooKeeper server knows about the rest of the ensemble.
 #[derive(Debug, Default)]
 struct EnsembleEvidence {
-    /// The voters that were already disconnected before the master fell silent, or have left it since.
+    /// The voters that were already down before the master fell silent, or have left it since.
     absent: BTreeSet<ServerId>,
+    /// The voters without an election connection, which count as down unless they answer by `answers_due`.
+    asked: BTreeSet<ServerId>,
+    answers_due: Instant,
     /// When the voters' answers last left no room for a quorum that serves without this member.
     no_quorum_at: Instant,
 }

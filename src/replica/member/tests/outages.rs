@@ -162,8 +162,8 @@ fn the_learners_of_a_failed_zookeeper_leader_keep_answering() {
         for (zookeepers, down) in [(&[3][..], None), (&[2, 3], None), (&[2, 3], Some(2))] {
             let mut cluster = mixed(3, 0, zookeepers);
             down.into_iter().for_each(|id| cluster.kill(id));
+            cluster.advance(3000);
             let client = cluster.open(1, SessionId::NONE, 4000);
-            cluster.advance(1000);
             cluster.silence(&[3]);
             for _ in 0..550 {
                 cluster.advance(100);
@@ -177,6 +177,9 @@ fn the_learners_of_a_failed_zookeeper_leader_keep_answering() {
 fn an_isolated_learner_of_a_zookeeper_leader_lets_its_clients_go() {
     for zookeepers in [&[3][..], &[2, 3]] {
         let mut cluster = mixed(3, 0, zookeepers);
+        // An idle election connection has been reset, although the voter is running.
+        cluster.deliver(1, MemberInput::PeerLost(ServerId(2)));
+        cluster.advance(5000);
         let client = cluster.open(1, SessionId::NONE, TIMEOUT_MS as i32);
         cluster.silence(&[1]);
         cluster.advance(3000);
@@ -219,7 +222,10 @@ fn a_member_that_is_cut_off_serves_read_only_clients_without_giving_up_its_role(
             cluster.advance(2500);
 
             assert!(cluster.try_open(server, SessionId::NONE, 20_000, false).is_none());
-            cluster.open(server, resuming, 20_000);
+            for read_only in [false, true] {
+                let (_, response) = cluster.try_open(server, resuming, 20_000, read_only).unwrap();
+                assert_eq!(response.read_only, Some(read_only));
+            }
             let (mut reader, response) = cluster.try_open(server, SessionId::NONE, 20_000, true).unwrap();
             assert_eq!(response.read_only, Some(true));
             assert_eq!(cluster.create(&mut reader, "/refused"), Some(Code::NotReadOnly.number()));
