@@ -43,6 +43,11 @@ pub enum RoleChangeReason {
     Elected,
     #[error("a quorum has synchronized; the leader is established")]
     Established,
+    #[error(
+        "a quorum has synchronized; the leader is established, but expires no session that it has not heard \
+         from until {0} has rejoined or timed out, because that member may run ZooKeeper and still serve clients"
+    )]
+    EstablishedWithout(ServerId),
     #[error("a leader was elected; connecting to synchronize")]
     Joining,
     #[error("synchronized with the leader; serving clients")]

@@ -53,6 +53,11 @@ impl StrandedLearners {
         true
     }
 
+    /// Returns a learner that may still be stranded.
+    pub(crate) fn first(&self, now: Instant) -> Option<ServerId> {
+        self.deadlines.iter().find(|(_, deadline)| now < **deadline).map(|(learner, _)| *learner)
+    }
+
     /// Returns the time until which a client may be connected to a stranded learner.
     pub(crate) fn serving_until(&self) -> Instant {
         self.deadlines.values().copied().fold(self.last_return, Instant::max)

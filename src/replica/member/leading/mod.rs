@@ -557,7 +557,11 @@ impl Leading {
         // The node ignored earlier reports of the synchronized followers, because it was not leading yet, so
         // `report_synced_followers` must report again now.
         self.reported_followers_version = None;
-        report(cx, epoch, cx.config.leader_serves, RoleChangeReason::Established);
+        let why = cx
+            .stranded
+            .first(now.mono)
+            .map_or(RoleChangeReason::Established, RoleChangeReason::EstablishedWithout);
+        report(cx, epoch, cx.config.leader_serves, why);
         self.report_synced_followers(cx);
         if let LeadingStage::CatchingUp { requests } =
             std::mem::replace(&mut self.stage, LeadingStage::Serving)
