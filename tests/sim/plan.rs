@@ -11,7 +11,6 @@ use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::net::MemberIndex;
-use crate::world::{SYNC_LIMIT, TICK};
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::replica::member::MemberConfig;
 use oxkeeper::zab::leader::LagLimits;
@@ -43,7 +42,7 @@ pub struct Ticks {
 
 impl Ticks {
     /// Short ticks, with which many timeouts fit into one run.
-    pub const SHORT: Ticks = Ticks { tick: TICK, init_limit: 10, sync_limit: SYNC_LIMIT };
+    pub const SHORT: Ticks = Ticks { tick: SECOND, init_limit: 10, sync_limit: 5 };
     /// The values of ZooKeeper's sample configuration.
     pub const USUAL: Ticks = Ticks { tick: 2 * SECOND, init_limit: 10, sync_limit: 5 };
     pub const MRS: Ticks = Ticks { tick: 4 * SECOND, init_limit: 10, sync_limit: 15 };

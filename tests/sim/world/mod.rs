@@ -56,10 +56,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use wires::ClientConnection;
 
-/// The shortest `tickTime`, and the interval of the periodic checks.
-pub const TICK: Time = SECOND;
-/// `syncLimit` with the shortest ticks.
-pub const SYNC_LIMIT: u32 = 5;
+/// The interval of the periodic checks.
+const TICK: Time = SECOND;
 
 /// An event that is scheduled for a point in virtual time.
 ///
