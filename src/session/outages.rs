@@ -46,7 +46,7 @@ impl Outages {
         let mut closed_by_zookeeper = heard + timeout;
         for outage in self.past.iter().cloned().chain(self.current.map(|since| since..until)) {
             start = start + outage.end.min(until).since(outage.start.max(heard));
-            if outage.contains(&closed_by_zookeeper) {
+            if outage.contains(&(heard + timeout)) {
                 closed_by_zookeeper = outage.end;
             }
         }
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(start(&[(50, 90)]), at(100));
         assert_eq!(start(&[(90, 102), (105, 108)]), at(105));
         assert_eq!(start(&[(103, 160)]), at(157));
-        assert_eq!(start(&[(103, 130), (104, 160)]), at(157));
+        assert_eq!(start(&[(103, 106), (104, 160)]), at(157));
     }
 
     #[test]
@@ -88,6 +88,8 @@ mod tests {
         mutant::assert_detects(&["flapping-keeps-sessions"], || {
             let flaps: Vec<_> = (100..200).step_by(7).map(|from| (from, from + 6)).collect();
             assert_eq!(start(&flaps), at(113));
+            // The leader can commit between two outages even if its confirmed time stays within the first.
+            assert_eq!(start(&[(105, 112), (111, 120), (119, 160)]), at(112));
         });
     }
 }
