@@ -159,6 +159,12 @@ fn links_that_resume_in_one_direction_first_cause_no_election() {
     run(&plan).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// The two members with the best history reach the other three only on the election port.
+#[test]
+fn two_unreachable_candidates_do_not_take_turns() {
+    run(&Plan::searched(2285)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

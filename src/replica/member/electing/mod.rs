@@ -305,6 +305,10 @@ impl Electing {
             // while its quorum port is not, and it may have the longest log. The delay gives the other members
             // time to elect a leader among themselves, even if they do not take part in the pre-vote.
             RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_) => 2 * cx.config.finalize_wait,
+            // Two members with that fault would otherwise take turns, each winning while the other one waits.
+            RoleEnd::JoinFailed { .. } if !cx.pre_vote.offers_to_lead(now.mono) => {
+                2 * cx.config.finalize_wait
+            }
             _ => spread,
         };
         if pause.is_zero() {
