@@ -47,6 +47,11 @@ impl World {
         }
         self.report_stuck(what);
         self.run_until(self.heap.now() + 2 * TICK);
+        // A link that was cut for long resumes only at TCP's next retransmission, or ends at `syncLimit`.
+        let limit = self.heap.now() + self.plan.shape.ticks.sync_time() + ELECTION;
+        while self.plan.shape.tcp_backoff && self.is_any_member_lagging() && self.heap.now() < limit {
+            self.run_until(self.heap.now() + TICK);
+        }
         let differs = self.differences();
         self.report_stuck(differs);
     }
@@ -217,6 +222,12 @@ impl World {
         }
         let waits = self.clients.iter().find(|c| !c.sent.is_empty() || c.phase != Phase::Connected);
         waits.map(|c| format!("client {} waits for {:?}", c.number, c.sent.front()))
+    }
+
+    fn is_any_member_lagging(&self) -> bool {
+        let mut processes =
+            self.configured_members().into_iter().filter_map(|who| self.machines[who].process.as_ref());
+        processes.any(|process| process.shared.store().tree.last_zxid().0 < self.history.last())
     }
 
     /// Describes a member that is not running, or whose state differs from the reference state. Returns
