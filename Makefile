@@ -78,9 +78,12 @@ process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 part
 	@packaging/setup.sh all
 	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
-faults:     ## compare outages with ZooKeeper's under network, disk, DNS and KDC faults (needs root; 40 minutes)
+faults:     ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; 45 minutes)
 	@packaging/setup.sh all
-	env OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-both} $(ARGS) $(PLAIN) --test faults -- --exact matrix::compare --nocapture
+	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
+	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \
+	env OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_OLDER_BINARY=$$older OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-missing} $(ARGS) \
+	    $(PLAIN) --test faults -- --exact matrix::compare --nocapture
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all
