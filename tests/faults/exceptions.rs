@@ -9,8 +9,8 @@ use crate::release::{Release, Variant};
 pub struct Exception {
     pub applies: fn(&Case) -> bool,
     pub figures: &'static [Figure],
-    /// The control that may do better.
-    pub control: Variant,
+    /// The controls that may do better.
+    pub controls: &'static [Variant],
     /// The control from whose outcome the ceiling is computed.
     pub basis: Variant,
     /// The highest accepted value of a figure, before the usual margin is added.
@@ -32,7 +32,7 @@ pub const EXCEPTIONS: &[Exception] = &[
                 || is_drawn_blip_with_slow_disks(case)
         },
         figures: &[Figure::WriteOutage, Figure::Disconnects],
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
         ceiling: |_, figure, theirs| match figure {
             Figure::Disconnects => figure.of(theirs) + 10,
@@ -53,7 +53,7 @@ pub const EXCEPTIONS: &[Exception] = &[
             .contains(&case.name().as_str())
         },
         figures: &[Figure::WriteOutage],
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
         ceiling: |_, _, theirs| theirs.outage + 2200,
         reason: "Oxkeeper logs the move of a resumed session. If that record reaches an idle disk first, \
@@ -63,7 +63,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     Exception {
         applies: |case| can_lose_quorum(case) || election_needs_zookeeper(case),
         figures: &[Figure::ReadOutage],
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
         ceiling: |_, _, theirs| theirs.outage,
         reason: "A member that has no contact with a quorum stops answering, so that its clients cannot keep \
@@ -74,7 +74,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     Exception {
         applies: |case| matches!(case.scenario.mix.first(), Some(Release::Older | Release::Previous)),
         figures: &Figure::ALL,
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::Previous,
         ceiling: |_, figure, theirs| figure.of(theirs),
         reason: "A leader that still runs an earlier release decides on expiry and on stepping down by the \
@@ -83,7 +83,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     Exception {
         applies: |case| case.scenario.setup.has_read_only_mode,
         figures: &[Figure::ReadOnlyOutage],
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
         ceiling: |case, _, theirs| theirs.read_only_outage + case.scenario.setup.timeouts[0] * 5 / 12,
         reason: "A read-only client with a global session may hold locks. A member that is cut off stops \
@@ -93,7 +93,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     Exception {
         applies: |_| true,
         figures: &[Figure::LockRelease],
-        control: Variant::ZooKeeper,
+        controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
         ceiling: |case, _, theirs| theirs.lock_release + case.scenario.setup.ticks.length(),
         reason: "A timeout that starts again after an outage is rounded up to a tick, like every expiry in both \
@@ -102,15 +102,31 @@ pub const EXCEPTIONS: &[Exception] = &[
     Exception {
         applies: |case| {
             let releases = case.releases(Variant::Tested);
-            releases[0] == Release::ZooKeeper && releases[1..case.voters].contains(&Release::ZooKeeper)
+            releases[0] == Release::ZooKeeper
+                && (1..case.voters).any(|index| releases[index] == Release::ZooKeeper || case.kills(index))
         },
         figures: &[Figure::Expired, Figure::TwoHolders],
-        control: Variant::Previous,
+        controls: &[Variant::Previous],
         basis: Variant::ZooKeeper,
         ceiling: |_, figure, theirs| figure.of(theirs),
-        reason: "A ZooKeeper follower does not report whether it still hears its leader. A member that has lost a \
-                 ZooKeeper leader but reaches such a follower therefore keeps serving, as ZooKeeper does. The \
+        reason: "A member that has lost a ZooKeeper leader cannot tell whether that leader is dead if the other \
+                 followers run ZooKeeper or are down. It therefore keeps serving, as ZooKeeper does. The \
                  previous release stopped, even if the leader was dead. Ceiling: ZooKeeper's figure.",
+    },
+    Exception {
+        applies: |case| {
+            election_needs_zookeeper(case)
+                && case.faults().any(|fault| matches!(fault, Fault::Reconfigure(_)))
+                && case.faults().any(|fault| matches!(fault, Fault::Lose(Packets::ToNameServer)))
+        },
+        figures: &[Figure::WriteOutage, Figure::ReadOutage],
+        controls: &Variant::CONTROLS,
+        basis: Variant::ZooKeeper,
+        ceiling: |_, _, theirs| theirs.outage + 8000,
+        reason: "While DNS is down, a ZooKeeper leader does not get as far as proposing a reconfiguration, but an \
+                 Oxkeeper leader does. If it then fails, a ZooKeeper follower leaves the next leader when that \
+                 configuration takes effect, which costs further elections. Ceiling: ZooKeeper's write outage \
+                 plus 8 s.",
     },
 ];
 

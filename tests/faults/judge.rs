@@ -147,7 +147,7 @@ fn exception(case: &Case, figure: Figure, control: Variant, outcomes: &Outcomes)
     let ours = figure.of(&outcomes[&Variant::Tested]);
     EXCEPTIONS.iter().position(|exception| {
         let is_under_ceiling = |basis| ours <= figure.limit(case, (exception.ceiling)(case, figure, basis));
-        exception.control == control
+        exception.controls.contains(&control)
             && exception.figures.contains(&figure)
             && (exception.applies)(case)
             && outcomes.get(&exception.basis).is_some_and(is_under_ceiling)
