@@ -165,6 +165,12 @@ fn two_unreachable_candidates_do_not_take_turns() {
     run(&Plan::searched(2285)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// The winner needs a follower that it has turned away once, and whose second ACKEPOCH does not count.
+#[test]
+fn a_winner_does_not_wait_for_a_follower_that_cannot_count() {
+    run(&Plan::searched(4986)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

@@ -6,7 +6,7 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::{Leader, LeaderStage};
 use crate::peer::{LeaderReport, PingRound};
-use crate::types::{Instant, ServerId, mutant};
+use crate::types::{Instant, ServerId, Zxid, mutant};
 use crate::zab::silence::peer_limit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,8 +22,8 @@ impl Leader {
         self.is_quorum_lost = is_lost && !mutant::on("lost-quorum-unreported");
     }
 
-    /// The latest sign of life of each connected follower. `answered` returns a follower's latest sign of life on
-    /// the election connection, or `None` if the follower sends none.
+    /// The latest sign of life of each connected follower that counts. `answered` returns a follower's latest sign of
+    /// life on the election connection, or `None` if the follower sends none.
     pub(crate) fn followers_heard(
         &self,
         answered: impl Fn(ServerId) -> Option<Instant>,
@@ -36,7 +36,9 @@ impl Leader {
             // Until it answers its first ping, a ZooKeeper server counts as present for as long as it is connected.
             None => now,
         };
-        self.connected_followers().map(|peer| (peer.server, heard(peer))).collect()
+        let uncounted = self.uncounted_followers();
+        let counted = self.connected_followers().filter(|peer| !uncounted.contains(&peer.server));
+        counted.map(|peer| (peer.server, heard(peer))).collect()
     }
 
     /// The latest time such that the leader has heard from every member of some quorum at that time or later.
@@ -67,6 +69,19 @@ impl Leader {
             // Only the next leader needs the list.
             zookeeper_learners: (!receiver.observer).then(|| learners.map(|(_, peer)| peer.server).collect()),
         }
+    }
+
+    /// The followers whose acceptance of the new epoch does not count, although it would count for another epoch. A
+    /// follower that had to connect a second time reports that it has accepted this epoch before.
+    pub(crate) fn uncounted_followers(&self) -> BTreeSet<ServerId> {
+        let is_uncounted = |peer: &&LearnerPeer| {
+            self.stage == LeaderStage::ProposingEpoch
+                && peer.stage == At::EpochAcked
+                && peer.last_zxid >= Zxid::ZERO
+                && self.quorums.active().is_voter(peer.server)
+                && !self.accepted_by.contains(&peer.server)
+        };
+        self.connected_followers().filter(is_uncounted).map(|peer| peer.server).collect()
     }
 
     fn connected_followers(&self) -> impl Iterator<Item = &LearnerPeer> {

@@ -122,7 +122,7 @@ fn a_winner_steps_down_if_its_supporter_has_another_leader() {
             let mut rig = Rig::new(Stance::InRole { leader: ME, epoch: None, trust: Trust::Waiting });
             let stance = Stance::InRole { leader, epoch, trust };
             (0..4).for_each(|_| rig.step(Some(Opinion { stance, can_elect: false })));
-            rig.pre_vote.leader_verdict(&BTreeMap::new(), &rig.view)
+            rig.pre_vote.leader_verdict(&BTreeMap::new(), &BTreeSet::new(), &rig.view)
         };
         assert_eq!(verdict(ME, None, Trust::InContact), None);
         assert_eq!(verdict(LEADER, Some(1), Trust::InContact), Some(Verdict::Superseded(OTHER)));

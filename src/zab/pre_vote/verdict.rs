@@ -83,16 +83,19 @@ impl PreVote {
     }
 
     /// Decides whether a leader that hears no quorum steps down. `followers` has the latest sign of life of each
-    /// follower that has a link.
+    /// follower that has a link, except for the `uncounted` ones, which can only help to establish another epoch.
     pub(crate) fn leader_verdict(
         &self,
         followers: &BTreeMap<ServerId, Instant>,
+        uncounted: &BTreeSet<ServerId>,
         view: &Viewpoint,
     ) -> Option<Verdict> {
         if !self.is_silent() || mutant::on("silent-quorum-awaited") || mutant::on("leads-without-quorum") {
             return None;
         }
         let (loyal, waiting) = self.loyal_and_waiting_voters(followers, view);
+        let loyal = &loyal - uncounted;
+        let waiting = &waiting | uncounted;
         let connected = followers.keys().copied().collect();
         let is_quorum = |voters: &BTreeSet<ServerId>| view.quorums.contains_quorum(voters);
         let needs_waiting_voters = !is_quorum(&loyal) && is_quorum(&(&loyal | &waiting));

@@ -36,7 +36,7 @@ use crate::zab::leader::{
     HandOverRefusal, Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin,
 };
 use crate::zab::{CommitWindow, Proposal, Vote};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use touches::TouchBacklog;
 
@@ -168,6 +168,11 @@ impl Leading {
                 .then(|| cx.pre_vote.last_support(voter, cx.config.me).unwrap_or_default())
         };
         self.leader.followers_heard(answered, now.mono)
+    }
+
+    /// See [`Leader::uncounted_followers`].
+    pub(crate) fn uncounted_followers(&self) -> BTreeSet<ServerId> {
+        self.leader.uncounted_followers()
     }
 
     /// See [`Leader::quorum_heard`].

@@ -58,7 +58,7 @@ impl Member {
                 let followers = leading.followers_heard(cx, now);
                 cx.pre_vote.advance(&view, leading.quorum_heard(&followers, now), limit);
                 leading.set_quorum_lost(cx.pre_vote.is_silent());
-                let verdict = cx.pre_vote.leader_verdict(&followers, &view);
+                let verdict = cx.pre_vote.leader_verdict(&followers, &leading.uncounted_followers(), &view);
                 verdict.map(|verdict| (cx.config.me, verdict, RoleEnd::QuorumSilent(verdict)))
             }
             MemberPhase::Learning(learning) => {
