@@ -6,7 +6,8 @@
 //! every configuration that may be in effect.
 //!
 //! ZooKeeper leaves a role only after `syncLimit` or `initLimit`, and so do its learners. If the majority needs a
-//! member in such a role, these limits are added to the bound.
+//! member in such a role, these limits are added to the bound. A connection to ZooKeeper is not renewed after a
+//! partition either, so a majority that needs one may wait for TCP for as long as the partition had lasted.
 
 use super::{Check, Observation, Survey, View};
 use crate::book::voters;
@@ -25,6 +26,10 @@ pub struct LeaderInTime {
     since: Time,
     /// When a majority last depended on ZooKeeper's timeouts.
     delayed_until: Time,
+    /// When a majority was last connected.
+    connected_at: Time,
+    /// When TCP has resumed all connections after the last time without a connected majority.
+    resumed_at: Time,
 }
 
 impl Check for LeaderInTime {
@@ -38,6 +43,11 @@ impl Check for LeaderInTime {
         let connected: Vec<Members> =
             all().map(|a| set_of(all().filter(|b| can_connect(survey, a, *b)))).collect();
         let has_changed = std::mem::replace(&mut self.connected, connected) != self.connected;
+        if view.shape.zookeepers == 0 || has_connected_majority(view, &self.connected, set_of(all())) {
+            self.connected_at = view.now;
+        } else if view.shape.tcp_backoff {
+            self.resumed_at = view.now + (view.now - self.connected_at);
+        }
         let Some(bound) = survey.leader_within.filter(|_| !has_changed && !has_working_leader(view, survey))
         else {
             self.since = view.now;
@@ -46,7 +56,8 @@ impl Check for LeaderInTime {
         if !has_connected_majority(view, &self.connected, set_of(all())) {
             self.since = view.now;
         }
-        let prompt = set_of(all().filter(|who| !awaits_zookeeper(view, *who)));
+        let awaits_tcp = |who| view.shape.is_zookeeper(who) && view.now < self.resumed_at;
+        let prompt = set_of(all().filter(|who| !awaits_zookeeper(view, *who) && !awaits_tcp(*who)));
         if !has_connected_majority(view, &self.connected, prompt) {
             self.delayed_until = view.now;
         }

@@ -173,8 +173,13 @@ impl World {
 
     /// Replaces a client with a new one, which leaves the old session to expire.
     pub(super) fn kill_client(&mut self, number: usize) {
+        let wire = self.clients[number].wire;
         self.drop_connection(number);
         if let Some((session, _)) = self.clients[number].session {
+            // A server closes a connection that has been idle for the session timeout, rounded up to ten seconds.
+            let timeout = self.history.sessions.get(&session).map_or(0, |timeout| *timeout as Time * MS);
+            let idle_at = (self.heap.now() + timeout).next_multiple_of(10_000 * MS);
+            self.heap.at(idle_at, Event::Frame { wire, body: None });
             self.see(&Observation::Abandoned { session });
         }
         self.clients[number].lose_session();
