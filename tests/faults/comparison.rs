@@ -101,6 +101,11 @@ fn first_outcomes(case: &Case, scope: Scope) -> Result<Outcomes> {
         });
     }
     obtain_all(case, &needed, scope);
+    // The ceiling of an exception may rest on a control that was not needed for anything else.
+    let problems = judge::problems(case, &obtain_all(case, &runs, Scope::None));
+    if problems.iter().any(|problem| matches!(problem, Problem::Worse(..))) {
+        obtain_all(case, &runs, scope);
+    }
     Variant::ALL.into_iter().try_for_each(|variant| store::link(case, variant))?;
     Ok(obtain_all(case, &runs, Scope::None))
 }
