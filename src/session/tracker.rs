@@ -345,8 +345,10 @@ impl SessionTracker {
             let conclusive_at = if is_unheard { self.term_start } else { session.heard + timeout / 2 };
             start = start.max(self.reports.timeout_start(session.heard, timeout, conclusive_at));
         }
-        Rule::StrandedLearnerExtendsSession.mark_if(is_unheard && self.stranded_until > start);
-        if is_unheard { start.max(self.stranded_until) } else { start }
+        // If the previous leader has passed on the session's silence, none of its learners has the client.
+        let may_be_stranded = is_unheard && session.heard.millis() >= self.term_start.millis();
+        Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);
+        if may_be_stranded { start.max(self.stranded_until) } else { start }
     }
 
     /// Marks a session as closing. From now on, every check of the session fails.

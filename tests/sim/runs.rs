@@ -171,6 +171,12 @@ fn a_winner_does_not_wait_for_a_follower_that_cannot_count() {
     run(&Plan::searched(4986)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// Each leader in a series loses its link, and leaves a ZooKeeper observer stranded for a moment.
+#[test]
+fn a_stranded_learner_does_not_restart_the_timeout_of_a_client_that_is_known_to_be_gone() {
+    run(&Plan::searched(7906)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {
