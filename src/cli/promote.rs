@@ -9,8 +9,8 @@
 //!
 //! # Invariants
 //!
-//! * The command requests the promotion only once. All of its other requests are dry runs that poll the
-//!   state.
+//! * The command repeats its request only after a temporary refusal, which changes nothing. All of its other
+//!   requests are dry runs that poll the state.
 //! * If the command fails after it has sent the request, its message says what may have changed.
 
 use std::thread::sleep;
@@ -95,11 +95,7 @@ pub(crate) fn run(args: &PromoteArgs) -> ExitStatus {
 /// Returns the message to print on success, or the exit status of a failure that has already been printed.
 fn promote(args: &PromoteArgs) -> Result<String, ExitStatus> {
     let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
-    if !args.planned && !args.force {
-        wait_for_timeout_of_active_site(args)?;
-    }
-    let if_unknown = if args.dry_run { "A dry run changes nothing." } else { OUTCOME_UNKNOWN };
-    let report = send_request(args, asked).map_err(|e| e.report("promote", if_unknown))?;
+    let report = request_when_ready(args, asked)?;
     report.findings.iter().for_each(|line| println!("{line}"));
     match report.verdict {
         PromotionVerdict::Refused(why) => Err(report_failure(&format!("refused: {why}"))),
@@ -110,19 +106,24 @@ fn promote(args: &PromoteArgs) -> Result<String, ExitStatus> {
     }
 }
 
-/// Waits while the active site is unreachable but has not yet timed out.
+/// Sends the request, after waiting while the active site is unreachable but has not yet timed out.
 ///
-/// Only dry runs are sent, so the operator can safely interrupt the wait.
-fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), ExitStatus> {
+/// The wait uses dry runs, so the operator can safely interrupt it.
+fn request_when_ready(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, ExitStatus> {
     let begun = Instant::now();
     let mut next_notice = Duration::ZERO;
+    let if_unknown = if asked.dry_run { "A dry run changes nothing." } else { OUTCOME_UNKNOWN };
+    let request = || send_request(args, asked).map_err(|e| e.report("promote", if_unknown));
+    if asked.planned || asked.force {
+        return request();
+    }
     loop {
-        let report = send_request(args, Promotion { dry_run: true, ..Promotion::default() })
+        let trial = send_request(args, Promotion { dry_run: true, ..asked })
             .map_err(|e| e.report("promote", "Nothing was changed."))?;
-        // Only a temporary refusal is worth waiting for. Any other result is reported when the caller sends
-        // the actual request.
+        // The active site can fall silent between the two requests, so the second may have to wait too.
+        let report = if trial.is_temporary { trial } else { request()? };
         let (PromotionVerdict::Refused(why), true) = (&report.verdict, report.is_temporary) else {
-            return Ok(());
+            return Ok(report);
         };
         let waited = begun.elapsed();
         if waited.as_secs() >= u64::from(args.timeout) {
