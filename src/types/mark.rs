@@ -63,6 +63,10 @@ rules! {
     StrandedLearnerExtendsSession,
     PauseRestartsTimeouts,
     ExtensionOfSessionLimited,
+    SiteConfirmationLapsed,
+    PromotedSiteConfirmsItself,
+    UndatedHeartbeatDistrusted,
+    PromotionWaits,
 }
 
 #[cfg(feature = "mutants")]

@@ -3,18 +3,20 @@
 
 use crate::plan::Plan;
 use crate::runs::run;
-use crate::{last_copy, outages, silence};
+use crate::{last_copy, outages, silence, sites};
 use std::collections::BTreeMap;
 
-/// The scenarios for what random seeds have rarely or never: a link that is almost always down, frozen disks, and the
-/// loss of most disks.
-const SCRIPTED: [fn(&mut Plan); 6] = [
+/// The scenarios for what random seeds have rarely or never: a link that is almost always down, frozen disks, the loss
+/// of most disks, and a second site.
+const SCRIPTED: [fn(&mut Plan); 8] = [
     outages::flapping_during_maintenance,
     silence::frozen_successor,
     silence::frozen_leader_with_joiner,
     silence::frozen_leader_with_needed_joiner,
     silence::frozen_observer,
     last_copy::emptied_majority,
+    sites::frozen_site,
+    sites::after_disaster,
 ];
 
 /// For each rule, the number of runs in which it has triggered, and how often in total.

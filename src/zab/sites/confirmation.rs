@@ -11,7 +11,7 @@
 use super::{HEARTBEAT_TIMEOUT, Report, Sites};
 use crate::limits::{CONFIRMATION_MS, STANDBY_ANSWER_MS};
 use crate::peer::{Heartbeat, OtherSite};
-use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
+use crate::types::{Generation, Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use std::time::Duration;
 
@@ -85,6 +85,7 @@ impl Sites {
         if let Some(at) =
             unmet_at.filter(|_| self.other_site != OtherSite::Met && !mutant::on("promoted-site-asks"))
         {
+            Rule::PromotedSiteConfirmsItself.mark();
             self.other_site = OtherSite::Unmet;
             self.confirm(floor, at + CONFIRMATION, now);
         }

@@ -34,7 +34,7 @@ use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, STANDBY_ANSWER_WAIT_MS, SWITCH_HEARTBEAT_MS};
 use crate::peer::{Evidence, Heartbeat, HistoryPosition, OtherSite, ReplicationLag, Stamp};
-use crate::types::{Generation, Instant, ServerId, Zxid, invariant, mutant};
+use crate::types::{Generation, Instant, Rule, ServerId, Zxid, invariant, mutant};
 use backlog::Backlog;
 use lag::LagTracker;
 use promotion::TakeOver;
@@ -190,6 +190,7 @@ impl Sites {
             self.enter(heartbeat.generation, now);
         }
         let report = Report { heartbeat, arrived: now, sent_after: self.date(from, &heartbeat, now) };
+        Rule::UndatedHeartbeatDistrusted.mark_if(report.sent_after.is_none());
         let run = |report: Report| report.stamp().map(|stamp| stamp.run);
         if self.members.insert(from, report).and_then(run) != run(report) {
             // The sender has just started or returned, and may be unable to vote until it gets an echo.
@@ -244,6 +245,7 @@ impl Sites {
         self.switch_until.take_if(|until| now >= *until);
         self.take_over.take_if(|take_over| take_over.has_expired(now));
         if self.has_lapsed(now) {
+            Rule::SiteConfirmationLapsed.mark();
             self.confirmed_until = None;
         }
     }

@@ -17,7 +17,7 @@ use super::confirmation::CONFIRMATION;
 use super::{HEARTBEAT_TIMEOUT, Sites};
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, PROMOTION_WAIT_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
 use crate::peer::{Heartbeat, HistoryPosition};
-use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
+use crate::types::{Generation, Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -338,6 +338,7 @@ impl Sites {
             asked.due = asked.due.min(now);
             self.take_over = Some(asked);
         }
+        Rule::PromotionWaits.mark_if(now < asked.due);
         let answered = self.majority_answered(self.standby(), now, |member| {
             let is_relied_on = member.evidence.is_some_and(|evidence| !evidence.valid_for.is_zero());
             member.generation == self.generation
