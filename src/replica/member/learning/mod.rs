@@ -165,8 +165,8 @@ impl Learning {
         role(self.is_observer)
     }
 
-    /// Returns the leader and its epoch if this member is serving clients.
-    pub(crate) fn serving_under(&self) -> Option<(ServerId, u32)> {
+    /// Returns the leader and its epoch if this member has reached the broadcast phase.
+    pub(crate) fn synchronized_with(&self) -> Option<(ServerId, u32)> {
         self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
     }
 

@@ -21,7 +21,7 @@ impl Member {
 
     pub(super) fn watch_lease(&mut self, limit: Option<Duration>, view: &Viewpoint) {
         let is_stuck =
-            self.cx.node.confirmed() == self.lease_watch.confirmed && self.serving_under().is_some();
+            self.cx.node.confirmed() == self.lease_watch.confirmed && self.synchronized_with().is_some();
         let Some(limit) = limit.filter(|_| is_stuck) else { return self.restart_lease_watch(view.now) };
         // Closing visits every connection, so it is done only once per interval.
         if view.now < self.lease_watch.timer.due(limit) {

@@ -335,7 +335,7 @@ impl Member {
     fn track_commits(&mut self, now: Now) {
         // Until the member serves clients, the node's committed zxid is not reliable. Between roles the node
         // applies the whole log, including proposals that were never committed.
-        let Some(leader_and_epoch) = self.serving_under() else { return };
+        let Some(leader_and_epoch) = self.synchronized_with() else { return };
         let cx = &mut self.cx;
         // The bound describes the local log, so it must not exceed the last durable zxid. The other members
         // can commit a transaction before it is durable here.
@@ -349,11 +349,11 @@ impl Member {
 
     /// Returns the leader and its epoch if this member has reached the broadcast phase. It may be
     /// [cut off](Member::is_cut_off) nevertheless.
-    fn serving_under(&self) -> Option<(ServerId, u32)> {
+    fn synchronized_with(&self) -> Option<(ServerId, u32)> {
         match &self.phase {
             MemberPhase::Electing(_) => None,
             MemberPhase::Leading(leading) => leading.serving_epoch().map(|epoch| (self.cx.config.me, epoch)),
-            MemberPhase::Learning(learning) => learning.serving_under(),
+            MemberPhase::Learning(learning) => learning.synchronized_with(),
         }
     }
 
@@ -418,7 +418,7 @@ impl Member {
     /// Returns whether a conflict between histories keeps this member out of service.
     pub(crate) fn refuses_leader(&self) -> bool {
         let is_outnumbered = self.cx.voters.eligibility() == Eligibility::Outnumbered;
-        self.cx.voters.refusal().is_some() || (is_outnumbered && self.serving_under().is_none())
+        self.cx.voters.refusal().is_some() || (is_outnumbered && self.synchronized_with().is_none())
     }
 
     /// Returns the active configuration, and the proposed one if there is any.

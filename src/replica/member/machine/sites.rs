@@ -89,7 +89,7 @@ impl Member {
     /// Applies `change` to the site state, and then updates the role, the election and the heartbeat to
     /// match. Returns `None` if there is no second site.
     pub(super) fn update_sites<T>(&mut self, now: Now, change: impl FnOnce(&mut Sites) -> T) -> Option<T> {
-        let contact = self.serving_under().map(|_| self.cx.node.confirmed());
+        let contact = self.synchronized_with().map(|_| self.cx.node.confirmed());
         let sites = self.cx.second_site.get_mut()?;
         let generation = sites.generation();
         let was_confirmed = sites.is_confirmed();
@@ -133,7 +133,7 @@ impl Member {
     fn send_heartbeat(&mut self, now: Now) {
         let has_withdrawn = self.has_withdrawn();
         let is_in_contact = !self.is_cut_off();
-        let serves = is_in_contact && self.serving_under().is_some();
+        let serves = is_in_contact && self.synchronized_with().is_some();
         let leads = serves && matches!(self.phase, MemberPhase::Leading(_));
         let direct = is_in_contact
             && matches!(&self.phase, MemberPhase::Learning(learning) if learning.hears_leader_directly());

@@ -65,7 +65,7 @@ impl Member {
     /// of a quorum. It catches up from the leader's log when it rejoins.
     fn is_outpacing_its_disk(&self) -> bool {
         self.disk_watchdog.backlog() > self.cx.config.slow_backlog_bytes
-            && matches!(&self.phase, MemberPhase::Learning(learning) if learning.serving_under().is_some())
+            && matches!(&self.phase, MemberPhase::Learning(learning) if learning.synchronized_with().is_some())
             && !mutant::on("slow-disk-backlog-unbounded")
     }
 

@@ -87,7 +87,7 @@ impl Member {
             MemberPhase::Leading(leading) => leading.serving_epoch(),
             MemberPhase::Learning(learning) => {
                 self.masters.set_failed(learning.unsynced_master());
-                if let Some((_, epoch)) = learning.serving_under() {
+                if let Some((_, epoch)) = learning.synchronized_with() {
                     self.masters.set_served(learning.master(), epoch);
                 }
                 learning.record_stranded_learners(&cause, &mut self.cx, now);

@@ -170,7 +170,7 @@ impl Member {
     /// that could not assign one yet.
     fn share_ensemble_id(&mut self, from: ServerId, note: &Notification) {
         let is_own_leader = self
-            .serving_under()
+            .synchronized_with()
             .is_some_and(|(leader, epoch)| (leader, epoch.into()) == (from, note.peer_epoch));
         let cx = &mut self.cx;
         if matches!(self.phase, MemberPhase::Leading(_)) && cx.assign_ensemble_id() {
