@@ -9,7 +9,6 @@
 use crate::types::{Instant, Rule, mutant};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::time::Duration;
 
 /// The number of past outages that are kept. Each lasts for at least `peerSilenceMs`, and the check of each
 /// overdue session visits all of them.
@@ -37,16 +36,16 @@ impl Outages {
     }
 
     /// Returns the time at which the timeout of a global session starts, if its last known activity was at `heard`.
-    /// Only the time before `until` is considered.
-    pub(super) fn timeout_start(&self, heard: Instant, timeout: Duration, until: Instant) -> Instant {
+    /// ZooKeeper would expire it at `deadline`. Only the time before `until` is considered.
+    pub(super) fn timeout_start(&self, heard: Instant, deadline: Instant, until: Instant) -> Instant {
         if mutant::on("outage-counts-against-sessions") {
             return heard;
         }
         let mut start = heard;
-        let mut closed_by_zookeeper = heard + timeout;
+        let mut closed_by_zookeeper = deadline;
         for outage in self.past.iter().cloned().chain(self.current.map(|since| since..until)) {
             start = start + outage.end.min(until).since(outage.start.max(heard));
-            if outage.contains(&(heard + timeout)) {
+            if outage.contains(&deadline) {
                 closed_by_zookeeper = outage.end;
             }
         }
@@ -59,20 +58,18 @@ impl Outages {
 mod tests {
     use super::*;
 
-    const TIMEOUT: Duration = Duration::from_secs(10);
-
     fn at(seconds: u64) -> Instant {
         Instant::from_millis(seconds * 1000)
     }
 
-    /// Returns when the timeout starts for a session that was last active at 100 s.
+    /// Returns when the timeout starts for a session that was last active at 100 s, and has a timeout of 10 s.
     fn start(periods: &[(u64, u64)]) -> Instant {
         let mut outages = Outages::default();
         for &(from, to) in periods {
             outages.begin(at(from));
             outages.end(at(to));
         }
-        outages.timeout_start(at(100), TIMEOUT, at(1000))
+        outages.timeout_start(at(100), at(110), at(1000))
     }
 
     #[test]

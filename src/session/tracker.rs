@@ -29,6 +29,10 @@ use std::time::Duration;
 /// at the next tick. Only leaders of earlier Oxkeeper releases log this value.
 pub const EXPIRED_TIMEOUT: i32 = 0;
 
+/// How often an overdue session is checked if its silence began in an earlier term. Such a session waits for the first
+/// report of the former leader, and on a flapping network this term may end before the next tick.
+const HANDED_OVER_CHECK_MS: u64 = 250;
+
 /// A live session. It is shared between the tracker and the client's connection.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -247,6 +251,9 @@ impl SessionTracker {
     /// Tracks the session of a connection that stayed open through an election. The connection records
     /// activity on this particular `Session` object, so the object replaces the inherited entry.
     pub(crate) fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
+        // The connection of a dead client stays open for a while after its timeout.
+        let is_abandoned = now.millis().saturating_sub(session.heard_ms()) >= u64::from(session.timeout_ms());
+        session.unheard.store(is_abandoned, Ordering::Relaxed);
         session.touch(self.inherited_status(session.id).map_or(now, |status| status.heard));
         self.inherited.timeouts.remove(&session.id.0);
         if session.is_local() {
@@ -295,7 +302,10 @@ impl SessionTracker {
 
     /// Returns whether this leader has inherited the session, and has had no sign of its client since.
     pub(super) fn is_unheard(&self, id: SessionId) -> bool {
-        self.sessions.get(&id).is_none_or(|session| session.unheard.load(Ordering::Relaxed))
+        self.sessions.get(&id).is_none_or(|session| {
+            session.unheard.load(Ordering::Relaxed)
+                && session.heard_ms() <= self.term_start.max(self.resumed).millis()
+        })
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = SessionId> {
@@ -337,7 +347,10 @@ impl SessionTracker {
             return session.heard;
         }
         let timeout = Duration::from_millis(session.timeout_ms.into());
-        let mut start = self.outages.timeout_start(session.heard, timeout, now);
+        // A pause of this server restarts the timeout here, but not in ZooKeeper.
+        let active =
+            self.sessions.get(&id).map_or(session.heard, |session| Instant::from_millis(session.heard_ms()));
+        let mut start = self.outages.timeout_start(session.heard, session.heard.max(active + timeout), now);
         Rule::OutageExtendsSession.mark_if(start > session.heard);
         let is_unheard = self.is_unheard(id);
         if !mutant::on("silent-learner-unawaited") {
@@ -470,7 +483,9 @@ impl SessionTracker {
             // tick.
             let extended =
                 self.expiry_bucket(SessionStatus { heard: self.timeout_start(id, status, now), ..status });
-            bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
+            let is_handed_over = status.heard.millis() < self.term_start.millis();
+            let step = if is_handed_over { self.tick_ms.min(HANDED_OVER_CHECK_MS) } else { self.tick_ms };
+            bucket = extended.min((now.millis() / step + 1) * step);
         }
         if bucket > now.millis() {
             let session = session.clone();

@@ -65,10 +65,10 @@ pub fn report(plan: &Plan, what: &str) -> String {
     )
 }
 
-/// Returns whether a run did enough to be meaningful: 120 simulated seconds, 300 acknowledged writes and 5
-/// faults.
+/// Returns whether a run did enough to be meaningful: 120 simulated seconds, 100 acknowledged writes and 5
+/// faults. A few schedules leave no quorum for most of the time, so [`run_all`] requires more writes on average.
 fn is_enough(s: &Summary) -> bool {
-    s.simulated_ms >= 120_000 && s.acknowledged >= 300 && s.faults >= 5
+    s.simulated_ms >= 120_000 && s.acknowledged >= 100 && s.faults >= 5
 }
 
 /// The number of seeds between two progress messages.
@@ -111,7 +111,9 @@ pub fn run_all(seeds: std::ops::Range<u64>, coverage: &Mutex<Coverage>) -> Resul
     let mut failures = failures.into_inner().expect("no panic holds it");
     failures.sort_by_key(|(plan, _)| plan.seed);
     let Some((first, what)) = failures.first() else {
-        return Ok(total.into_inner().expect("no panic holds it"));
+        let total = total.into_inner().expect("no panic holds it");
+        assert!(total.acknowledged >= 300 * (seeds.end - seeds.start), "too few writes: {total:?}");
+        return Ok(total);
     };
     let line = |(plan, what): &(Plan, String)| {
         format!("\nseed {}: {}", plan.seed, what.lines().next().unwrap_or(""))
@@ -175,6 +177,18 @@ fn a_winner_does_not_wait_for_a_follower_that_cannot_count() {
 #[test]
 fn a_stranded_learner_does_not_restart_the_timeout_of_a_client_that_is_known_to_be_gone() {
     run(&Plan::searched(7906)).unwrap_or_else(|what| panic!("{what}"));
+}
+
+/// The followers' dials to a winner are in TCP's back-off when a partition of the quorum port heals.
+#[test]
+fn a_winner_that_is_not_established_is_dialled_again() {
+    run(&Plan::searched(11556)).unwrap_or_else(|what| panic!("{what}"));
+}
+
+/// A voter starts after the leader's process has been paused for over a minute.
+#[test]
+fn a_pause_of_the_leader_is_no_reason_for_patience() {
+    run(&Plan::searched(15968)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// Without faults, the ensemble elects exactly one leader and serves its clients.

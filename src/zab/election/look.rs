@@ -90,8 +90,11 @@ impl Election {
         }
         match note.state {
             PeerState::Looking => self.count_looking(from, note, now),
-            PeerState::Observing => {}
-            PeerState::Following | PeerState::Leading => self.count_settled(from, note),
+            // An observer does not know that a pending reconfiguration gives it a vote, which a quorum may need.
+            PeerState::Observing if !self.quorums.is_joining(from) => {}
+            PeerState::Observing | PeerState::Following | PeerState::Leading => {
+                self.count_settled(from, note)
+            }
         }
     }
 

@@ -74,10 +74,17 @@ struct Inquiry {
 }
 
 impl Inquiry {
+    /// Returns for how long the inquiry has lasted at most, without the pauses of this process. No wait for a voter
+    /// counts for more, because the resulting patience is served in intervals too.
+    fn length(&self, limit: Duration) -> Duration {
+        limit / STRIKES * self.age.saturating_add(1)
+    }
+
     /// Returns a new inquiry that knows only how long this one has waited for each voter.
-    fn successor(&self, now: Instant) -> Inquiry {
+    fn successor(&self, limit: Duration, now: Instant) -> Inquiry {
         let voters = self.voters.iter().map(|(id, voter)| {
-            let unanswered = voter.asked_at.map_or(Duration::ZERO, |at| now.since(at));
+            let unanswered =
+                voter.asked_at.map_or(Duration::ZERO, |at| now.since(at).min(self.length(limit)));
             (*id, Respondent { longest_wait: voter.longest_wait.max(unanswered), ..Respondent::default() })
         });
         Inquiry { voters: voters.collect(), ..Inquiry::default() }
@@ -181,7 +188,7 @@ impl PreVote {
                 self.inquiry = Some(successor.map(|(inquiry, _)| inquiry).unwrap_or_default());
             }
             Some(inquiry) if view.is_serving() && !is_troubled => {
-                self.successor = Some((inquiry.successor(view.now), view.now + limit));
+                self.successor = Some((inquiry.successor(limit, view.now), view.now + limit));
                 self.inquiry = None;
             }
             Some(inquiry) if has_interval_ended => {
@@ -211,6 +218,7 @@ impl PreVote {
     /// Records a voter's probe. Returns whether the voter has just been reached, or has changed its role.
     pub(crate) fn record_probe(&mut self, from: ServerId, probe: &Probe, now: Instant) -> bool {
         let before = self.opinion_of(from, now);
+        let observed = self.inquiry.as_ref().map_or(Duration::ZERO, |inquiry| inquiry.length(self.limit));
         let Some(voter) = self.inquiry.as_mut().and_then(|inquiry| inquiry.voters.get_mut(&from)) else {
             return false;
         };
@@ -221,7 +229,7 @@ impl PreVote {
             return false;
         }
         if let Some(asked_at) = voter.asked_at.take_if(|_| is_answer) {
-            voter.longest_wait = voter.longest_wait.max(now.since(asked_at));
+            voter.longest_wait = voter.longest_wait.max(now.since(asked_at).min(observed));
         }
         voter.opinion = Some((probe.opinion, now));
         let role = |opinion: Opinion| match opinion.stance {

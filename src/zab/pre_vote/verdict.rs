@@ -5,7 +5,7 @@ use crate::peer::{Stance, Trust};
 use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many times the limit a learner keeps dialing a leader that serves others. TCP sends three SYNs in this
+/// How many times the limit a learner keeps dialing a leader that is still there. TCP sends three SYNs in this
 /// time, and would pause for ever longer after that.
 const UNREACHABLE_LIMITS: u32 = 4;
 
@@ -18,7 +18,7 @@ pub enum Verdict {
     QuorumAgrees,
     #[error("{0} reports that it is not the leader")]
     LeaderResigned(ServerId),
-    #[error("{0} is still serving, so this member connects again")]
+    #[error("{0} still has its role, so this member connects again")]
     OthersServe(ServerId),
     #[error("a quorum needs voters that cannot join without an election")]
     VotersWaiting,
@@ -70,7 +70,9 @@ impl PreVote {
             && self.last_support(leader, leader).is_none()
             && (view.is_serving() || self.has_waited_for(leader));
         let serving = self.opinions(view).find(|(voter, opinion)| {
-            serves(opinion)
+            // A winner that is not established yet may be waiting for this very member.
+            let is_waiting_winner = fallback == Fallback::Redial && *voter == leader;
+            (serves(opinion) || is_waiting_winner)
                 && match fallback {
                     Fallback::KeepLink => false,
                     Fallback::Redial => self.timer.strikes() >= STRIKES * UNREACHABLE_LIMITS,

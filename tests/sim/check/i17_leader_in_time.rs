@@ -5,6 +5,9 @@
 //! the network or the set of healthy members changes. After a reconfiguration, the members must be a majority of
 //! every configuration that may be in effect.
 //!
+//! No inquiry shows that only a candidate's quorum port is unreachable. Several candidates may then have to fail, each
+//! with twice the patience of the one before, so the bound is doubled.
+//!
 //! ZooKeeper leaves a role only after `syncLimit` or `initLimit`, and so do its learners. If the majority needs a
 //! member in such a role, these limits are added to the bound. A connection to ZooKeeper is not renewed after a
 //! partition either, so a majority that needs one may wait for TCP for as long as the partition had lasted.
@@ -63,7 +66,10 @@ impl Check for LeaderInTime {
         }
         let ticks = view.shape.ticks;
         let start = self.delayed_until.clamp(self.since, self.since + ticks.sync_time() + ticks.init_time());
-        if view.now > start + bound {
+        let is_deaf =
+            |a, b| survey.net.connects(a, b, Port::Election) && !survey.net.connects(a, b, Port::Quorum);
+        let has_deaf_candidates = all().any(|a| all().any(|b| is_deaf(a, b)));
+        if view.now > start + if has_deaf_candidates { 2 * bound } else { bound } {
             return Err(format!(
                 "a connected majority has had no leader for {} s",
                 (view.now - self.since) / SECOND
