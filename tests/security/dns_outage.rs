@@ -26,6 +26,7 @@ fn members_elect_a_leader_after_their_names_have_stopped_resolving() {
     }
     let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     group.member(leader).kill();
+    group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
 
     // The survivors lose their quorum while one of them is down, so the other has to bind its quorum port
