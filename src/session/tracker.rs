@@ -29,8 +29,8 @@ use std::time::Duration;
 /// at the next tick. Only leaders of earlier Oxkeeper releases log this value.
 pub const EXPIRED_TIMEOUT: i32 = 0;
 
-/// How often an overdue session is checked if its silence began in an earlier term. Such a session waits for the first
-/// report of the former leader, and on a flapping network this term may end before the next tick.
+/// How often a session is checked if its silence began in an earlier term. On a flapping network, this term too may
+/// end before the next tick.
 const HANDED_OVER_CHECK_MS: u64 = 250;
 
 /// A live session. It is shared between the tracker and the client's connection.
@@ -301,7 +301,7 @@ impl SessionTracker {
     }
 
     /// Returns whether this leader has inherited the session, and has had no sign of its client since.
-    pub(super) fn is_unheard(&self, id: SessionId) -> bool {
+    pub(crate) fn is_unheard(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_none_or(|session| {
             session.unheard.load(Ordering::Relaxed)
                 && session.heard_ms() <= self.term_start.max(self.resumed).millis()
@@ -483,8 +483,7 @@ impl SessionTracker {
             // tick.
             let extended =
                 self.expiry_bucket(SessionStatus { heard: self.timeout_start(id, status, now), ..status });
-            let is_handed_over = status.heard.millis() < self.term_start.millis();
-            let step = if is_handed_over { self.tick_ms.min(HANDED_OVER_CHECK_MS) } else { self.tick_ms };
+            let step = self.bucket_width(status);
             bucket = extended.min((now.millis() / step + 1) * step);
         }
         if bucket > now.millis() {
@@ -521,11 +520,17 @@ impl SessionTracker {
             .collect()
     }
 
-    /// Returns the bucket for the session's deadline, which is the first multiple of the tick after that
+    /// Returns the bucket for the session's deadline, which is the first multiple of its width after that
     /// deadline.
     fn expiry_bucket(&self, session: SessionStatus) -> u64 {
         let deadline_ms = session.heard.millis().saturating_add(session.timeout_ms.into());
-        (deadline_ms / self.tick_ms + 1).saturating_mul(self.tick_ms)
+        let width = self.bucket_width(session);
+        (deadline_ms / width + 1).saturating_mul(width)
+    }
+
+    fn bucket_width(&self, session: SessionStatus) -> u64 {
+        let is_handed_over = session.heard.millis() < self.term_start.millis();
+        if is_handed_over { self.tick_ms.min(HANDED_OVER_CHECK_MS) } else { self.tick_ms }
     }
 }
 
