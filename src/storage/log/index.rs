@@ -33,12 +33,25 @@ pub(crate) struct LogIndexEntry {
 
 /// The index of all segments, keyed by the zxid in each segment's file name. Clones share the same index.
 #[derive(Clone, Debug, Default)]
-pub struct LogIndex(Arc<Mutex<BTreeMap<Zxid, Vec<LogIndexEntry>>>>);
+pub struct LogIndex {
+    segments: Arc<Mutex<BTreeMap<Zxid, Vec<LogIndexEntry>>>>,
+    /// The highest zxid after which a reader could not continue.
+    last_gap: Arc<Mutex<Option<Zxid>>>,
+}
 
 impl LogIndex {
+    pub(super) fn record_gap(&self, after: Zxid) {
+        let mut last_gap = self.last_gap.lock();
+        *last_gap = last_gap.max(Some(after));
+    }
+
+    pub(super) fn has_gap_after(&self, zxid: Zxid) -> bool {
+        *self.last_gap.lock() >= Some(zxid)
+    }
+
     /// Returns the last entry at or before `zxid` in the given segment.
     pub(crate) fn find(&self, segment: Zxid, zxid: Zxid) -> Option<LogIndexEntry> {
-        let segments = self.0.lock();
+        let segments = self.segments.lock();
         let checkpoints = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
         let behind = checkpoints.partition_point(|p| p.zxid <= zxid);
         checkpoints.get(behind.checked_sub(1)?).copied()
@@ -47,7 +60,7 @@ impl LogIndex {
     /// Appends an entry for the given segment. It is ignored unless it has a greater zxid than the segment's
     /// last entry and lies at least [`LOG_INDEX_BYTES`] after it.
     pub(crate) fn add(&self, segment: Zxid, checkpoint: LogIndexEntry) {
-        let mut segments = self.0.lock();
+        let mut segments = self.segments.lock();
         let checkpoints = segments.entry(segment).or_default();
         let far = |last: &LogIndexEntry| {
             checkpoint.zxid > last.zxid && checkpoint.offset >= last.offset + LOG_INDEX_BYTES
@@ -59,7 +72,7 @@ impl LogIndex {
 
     /// Removes the entries of all segments for which `stays` returns `false`.
     pub(crate) fn retain(&self, stays: impl Fn(Zxid) -> bool) {
-        self.0.lock().retain(|segment, _| stays(*segment));
+        self.segments.lock().retain(|segment, _| stays(*segment));
     }
 }
 

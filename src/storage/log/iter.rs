@@ -74,6 +74,10 @@ impl<D: Disk> LogIter<D> {
     /// Returns the zxid and the encoded bytes of the next transaction, or `None` once `until` has been
     /// returned.
     pub fn next_entry(&mut self) -> Result<Option<(Zxid, Vec<u8>)>> {
+        self.read_next().inspect_err(|_| self.log.index.record_gap(self.at))
+    }
+
+    fn read_next(&mut self) -> Result<Option<(Zxid, Vec<u8>)>> {
         while self.at < self.until {
             let Some(reader) = self.reader.as_mut() else {
                 let Some(log) = self.todo.pop() else { break };

@@ -2,7 +2,8 @@
 //! log, and whether the learner has to truncate its log first.
 //!
 //! Only the immediate neighborhood of the zxid is checked. A gap further on, such as the one that a received
-//! snapshot leaves in a ZooKeeper log, is detected when the log is read (see [`super::iter`]).
+//! snapshot leaves in a ZooKeeper log, is detected when the log is read (see [`super::iter`]). Later lookups
+//! know of it, because the failed synchronization may end the leader's term, and the next term would repeat it.
 //!
 //! # Invariants
 //!
@@ -61,7 +62,7 @@ impl<D: Disk> LogReader<D> {
             Some(log) => self.search_segment(marks, log, zxid, until, &mut found)?,
             None => found.floor = self.floor_before_logs(zxid, found.next, until)?,
         }
-        if incomplete {
+        if incomplete || found.floor.is_some_and(|floor| self.index.has_gap_after(floor)) {
             found.floor = None;
         }
         Ok(found)
