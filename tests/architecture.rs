@@ -23,7 +23,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("disk", &[]),
     ("jute", &[]),
     ("proto", &["jute"]),
-    ("lineage", &["jute"]),
+    ("lineage", &["jute", "txn"]),
     ("peer", &["jute", "lineage"]),
     ("txn", &["jute"]),
     ("tree", &["txn", "jute", "proto"]),
@@ -75,7 +75,7 @@ const ACYCLIC: &[&str] = &[
 /// The sans-IO modules, which must not perform any I/O themselves.
 const SANS_IO: &[&str] = &[
     "types", "limits", "error", "disk", "jute", "proto", "peer", "txn", "config", "tree", "watch", "session",
-    "auth", "zab", "replica", "storage", "driver",
+    "auth", "zab", "replica", "storage", "driver", "lineage",
 ];
 
 /// Names that must not appear in a sans-IO module, each with a hint about what to use instead.

@@ -193,7 +193,8 @@ pub(crate) fn render(word: Word, source: &dyn StatusSource, limit: usize) -> Str
 
 /// Returns the response to `hlth`.
 fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
-    let problems = problem::report(&source.problems(), disclosure);
+    let mut problems = problem::report(&source.problems(), disclosure);
+    problems.extend(source.abstention().map(|reason| format!("{}{reason}\n", problem::ABSTENTION_LABEL)));
     match source.access_checksum() {
         Some(checksum) => format!("{problems}{}{checksum:08x}\n", problem::ACCESS_RULES_LABEL),
         None => problems,

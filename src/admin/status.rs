@@ -263,6 +263,8 @@ pub(crate) trait StatusSource {
     fn is_read_only(&self) -> bool;
     /// Returns the kinds of problems that the server has, for `hlth`.
     fn problems(&self) -> Vec<ProblemKind>;
+    /// Returns why this member cannot help to elect a leader, for `hlth`.
+    fn abstention(&self) -> Option<String>;
     /// Returns the checksum of the access rules, if there are any, for `hlth`.
     fn access_checksum(&self) -> Option<u32>;
     /// Returns the configuration, for `conf`.

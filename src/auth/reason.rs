@@ -395,7 +395,7 @@ impl Reason {
             Reason::AuthTimeout => (
                 "AUTH_TIMEOUT",
                 "authentication did not complete in time",
-                "check whether the client's KDC or network is slow",
+                "check whether the client's KDC or network is slow, or this member had lost contact with the ensemble",
             ),
             Reason::AuthCap => (
                 "AUTH_CAP",

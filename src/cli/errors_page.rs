@@ -10,19 +10,13 @@ use crate::error::{self, ExitCode};
 use std::fmt::Write as _;
 
 const DAMAGE_REMEDY: &str =
-    "run `oxkeeper fsck`, and restore the data from another member or [a backup](backup.md)";
+    "restore the data from another member or [a backup](backup.md), or run `oxkeeper resolve`";
 
 /// The messages that stop a server, by the module that produces them: a literal part of each, and the remedy.
 const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
     (
         "storage/recover/mod",
         &[
-            (
-                "history was durable up to",
-                "acknowledged transactions are missing: restore the data directory from another member \
-                 or a backup; if you restored older data on purpose, stop all members and run \
-                 `oxkeeper restore --accept-older` on each",
-            ),
             (
                 "no valid snapshot",
                 "check dataDir and dataLogDir, or restore a snapshot; only when upgrading from \

@@ -18,7 +18,7 @@ use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
-use crate::storage::{Dirs, StorageError, names};
+use crate::storage::{Dirs, StorageError, names, replaced};
 use crate::types::java::java_iso8601;
 
 const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLogDir -- path to the txn log directory\n\t\
@@ -98,7 +98,9 @@ fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), PurgeError
         let written = writeln!(out, "Removing file: {}\t{}", format_mtime(path), path.display());
         output::report_write_error("purge", written);
     }
-    remove_all(&disk, dirs, old).map(drop).map_err(PurgeError::Storage)
+    remove_all(&disk, dirs, old)?;
+    replaced::purge(&disk, dirs, keep);
+    Ok(())
 }
 
 /// Formats a file's modification time in UTC, as in `Nov 20, 2026, 5:40:12 PM`.

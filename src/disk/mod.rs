@@ -22,6 +22,9 @@ use std::path::{Path, PathBuf};
 /// The name of the file that [`Disk::lock`] locks.
 pub(crate) const LOCK_FILE: &str = "lock";
 
+/// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
+pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
+
 /// Proof that a sync of a file or directory has completed.
 ///
 /// Only implementations of [`Disk`] and [`DiskFile`] may create one. `tests/architecture.rs` checks the
@@ -85,7 +88,7 @@ pub trait Disk: Clone + Send + 'static {
 
     /// Opens an existing file for reading.
     fn open_read(&self, path: &Path) -> io::Result<Self::File>;
-    /// Opens an existing file for reading and writing.
+    /// Opens an existing file for reading and writing. The writes do not show under other hard links to it.
     fn open_write(&self, path: &Path) -> io::Result<Self::File>;
     /// Creates a file and opens it for reading and writing. Fails if the file exists.
     fn create_new(&self, path: &Path) -> io::Result<Self::File>;
@@ -121,6 +124,18 @@ pub trait Disk: Clone + Send + 'static {
     /// Returns the free and total space of the file system that contains `path`, or `None` if it does not
     /// report a size. That is the case for ramfs and for many FUSE and network file systems.
     fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>>;
+
+    /// Like [`DiskFile::release`], for a file that is not open. Its modification time is kept.
+    fn release(&self, path: &Path, from: u64) {
+        if let Ok(mut file) = self.open_write(path) {
+            file.release(from);
+        }
+    }
+
+    /// Returns a number that survives a reboot and differs for a copy, if the file system has one.
+    fn identity(&self, _path: &Path) -> Option<u64> {
+        None
+    }
 
     /// Runs `job` on a new thread that helps to load a snapshot. If there is no such thread, as on a simulated
     /// disk, the job is dropped and the caller does all the work.
@@ -184,6 +199,8 @@ pub trait DiskFile: Send + 'static {
     /// Hints that the preallocated space after offset `from` can be freed. The length of the file does not
     /// change, and that part still reads as zeros.
     fn release(&mut self, from: u64);
+    /// Hints that the file should have its present modification time again when it is closed.
+    fn keep_modification_time(&mut self) {}
     /// Hints that a range will not be read again soon and can be dropped from the page cache.
     fn evict_from_cache(&self, _at: u64, _len: u64) {}
     /// Makes the contents and the length of the file durable.

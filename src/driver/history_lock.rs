@@ -52,7 +52,7 @@ impl HistoryLock {
     }
 
     /// Acquires the lock, blocking until it is available.
-    pub(super) fn lock(&self) -> HistoryGuard<'_> {
+    pub(crate) fn lock(&self) -> HistoryGuard<'_> {
         HistoryGuard(self.0.lock())
     }
 

@@ -5,6 +5,7 @@
 use crate::disk::Disk;
 use crate::lineage::{Conflict, Fingerprint, Lineage};
 use crate::storage::{Result, Storage};
+use crate::txn::kind;
 use crate::types::{Zxid, mutant};
 use crate::zab::Proposal;
 
@@ -15,6 +16,8 @@ pub(super) struct LineageWriter {
     /// Whether a snapshot has been installed since the lineage was last written.
     has_installed: bool,
     unwritten_lineage: Option<Lineage>,
+    /// The last transaction that set an ACL, which recovery cannot derive from a snapshot.
+    unwritten_change: Option<Zxid>,
     /// The inner `None` removes the record.
     unwritten_conflict: Option<Option<Box<Conflict>>>,
 }
@@ -44,13 +47,31 @@ impl LineageWriter {
         true
     }
 
+    pub(super) fn record_appends(&mut self, group: &[Proposal]) {
+        if let Some(last) = group.iter().rfind(|txn| kind::of_encoded(&txn.bytes) == Some(kind::SET_ACL)) {
+            self.unwritten_change = Some(last.zxid);
+        }
+    }
+
     pub(super) fn snapshot_installed(&mut self, zxid: Zxid, is_standalone: bool) {
         self.before_standalone = is_standalone.then(|| Lineage::ending_at(zxid));
         self.has_installed = true;
+        self.unwritten_change = None;
         self.unwritten_lineage = None;
     }
 
     pub(super) fn flush<D: Disk>(&mut self, storage: &Storage<D>) -> Result<()> {
+        if let Some(zxid) = self.unwritten_change {
+            // A lineage that cannot be read, for example for lack of descriptors, must not be replaced by a blank one.
+            let stored = || {
+                Some(storage.read_lineage()).filter(|stored| stored.last() > Zxid::ZERO || zxid.epoch() == 0)
+            };
+            self.unwritten_lineage = self.unwritten_lineage.take().or_else(stored);
+            if let Some(lineage) = &mut self.unwritten_lineage {
+                lineage.record_change(zxid);
+                self.unwritten_change = None;
+            }
+        }
         if let Some(lineage) = &self.unwritten_lineage {
             // In these two cases, recovery could not derive the spans from the log.
             storage.write_lineage(lineage, self.has_installed || lineage.has_standalone_tail())?;

@@ -10,7 +10,7 @@ use crate::lineage::{Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
-use crate::storage::lineage_files::{clear_lineage, is_lineage_outdated, read_lineage};
+use crate::storage::lineage_files::{is_lineage_outdated, read_lineage, sync_lineage, write_lineage};
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
@@ -18,7 +18,7 @@ use crate::storage::{
 };
 use crate::tree::{Spawn, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
-use crate::txn::{DIGEST_VERSION, Record};
+use crate::txn::{DIGEST_VERSION, Record, kind};
 use crate::types::Zxid;
 use crate::zab::{DurableState, Proposal};
 use std::collections::VecDeque;
@@ -100,6 +100,11 @@ pub(super) struct DiskLoader<'a> {
     /// The total size of `window`, which is at most [`WINDOW_BYTES`].
     window_bytes: usize,
     stored_lineage: Lineage,
+    is_lineage_outdated: bool,
+    /// The latest zxid in the znodes of the snapshot.
+    last_change: Zxid,
+    /// The transactions in the log that lead up to the snapshot.
+    covered: LineageTracker,
     lineage: LineageTracker,
     /// The maximum number of transactions in `window`.
     window_limit: usize,
@@ -117,6 +122,9 @@ impl<'a> DiskLoader<'a> {
             rebuild: Rebuild::new(tree),
             spawn,
             stored_lineage: Lineage::default(),
+            is_lineage_outdated: false,
+            last_change: Zxid::ZERO,
+            covered: LineageTracker::default(),
             lineage: LineageTracker::default(),
             window: VecDeque::new(),
             window_bytes: 0,
@@ -158,6 +166,7 @@ impl SnapshotVisitor for DiskLoader<'_> {
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Znodes);
+        self.last_change = self.last_change.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
         self.rebuild.node(node)
     }
 }
@@ -167,6 +176,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         // Recovery may try several snapshots, so anything left from an earlier attempt is discarded.
         self.rebuild.begin_snapshot();
         self.rebuild.use_thread(self.spawn);
+        self.last_change = Zxid::ZERO;
         self.window.clear();
         self.window_bytes = 0;
         self.count = 0;
@@ -178,7 +188,10 @@ impl DatabaseLoader for DiskLoader<'_> {
         let exact = self.exact.filter(|exact| exact.snapshot == info.zxid).map(|exact| exact.digest);
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
-        self.lineage = LineageTracker::at_snapshot(self.stored_lineage.clone(), info.zxid);
+        self.lineage = LineageTracker::recovered(self.stored_lineage.clone(), info.zxid, self.last_change);
+        if self.is_lineage_outdated {
+            self.lineage.forget_stored_spans();
+        }
         self.count = 0;
         if let Some(notify) = &mut self.on_progress {
             notify(LoadProgress::Loaded);
@@ -194,11 +207,23 @@ impl DatabaseLoader for DiskLoader<'_> {
         EmptySnapshot { head, nodes, digest }
     }
 
+    fn covered(&mut self, zxid: Zxid, transaction: &[u8]) {
+        let kind = kind::of_encoded(transaction).unwrap_or_default();
+        self.covered.append(zxid, Fingerprint::of_encoded(transaction), kind);
+        if zxid == self.lineage.lineage().last() {
+            self.lineage.set_covered(std::mem::take(&mut self.covered));
+        }
+    }
+
     fn txn(&mut self, record: Record) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Transactions);
         self.rebuild.apply(&record);
         let header = &record.header;
-        self.lineage.append(header.zxid, Fingerprint::new(header.client_id, header.cxid, header.time));
+        self.lineage.append(
+            header.zxid,
+            Fingerprint::new(header.client_id, header.cxid, header.time),
+            header.kind,
+        );
         if self.window_limit > 0 {
             let mut bytes = record.to_bytes();
             bytes.shrink_to_fit();
@@ -233,7 +258,12 @@ pub(crate) fn start_with_progress<D: Disk>(
     notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<LoadedDatabase<D>> {
     let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0, D::spawn_loader) };
-    load_database(disk, dirs, rules, load).map(|begun| begun.start)
+    let mut start = load_database(disk, dirs, rules, load)?.start;
+    // No other server can have what a standalone server lacks.
+    if start.storage.previous_last().is_some() {
+        start.storage.clear_doubtful()?;
+    }
+    Ok(start)
 }
 
 /// Recovers the state of an ensemble member from `dirs`: the database, the epochs, and up to `window` of the
@@ -333,19 +363,20 @@ fn load_database<D: Disk>(
 ) -> Result<DatabaseWithWindow<D>> {
     load.exact = ExactFrom::load(disk, dirs);
     let stored = read_lineage(disk, &dirs.snap());
-    let is_outdated = stored != Lineage::default() && is_lineage_outdated(disk, dirs);
-    if !is_outdated {
-        load.stored_lineage = stored.clone();
-    }
+    let is_outdated = stored != Lineage::default() && is_lineage_outdated(disk, dirs, &stored);
+    load.is_lineage_outdated = is_outdated;
+    load.stored_lineage = stored.clone();
     let found = recover(disk, dirs, rules, &mut load)?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
-    let lineage = if read_lineage(disk, &dirs.snap()) == stored {
+    let mut lineage = if read_lineage(disk, &dirs.snap()) == stored {
         std::mem::take(&mut load.lineage)
     } else {
-        LineageTracker::at_snapshot(Lineage::default(), found.last)
+        LineageTracker::at_snapshot(Lineage::ending_at(found.last), found.last)
     };
+    lineage.set_previous_last(found.storage.previous_last());
     if is_outdated {
-        clear_lineage(disk, dirs)?;
+        write_lineage(disk, &dirs.snap(), lineage.lineage())?;
+        sync_lineage(disk, &dirs.snap())?;
     }
     let divergence = load.rebuild.divergence().cloned();
     let differences = load.rebuild.differences().to_vec();

@@ -341,6 +341,7 @@ impl<D: Disk> MemberWorker<D> {
         if let Some((_, last)) = &mut self.installed {
             *last = group.last().cloned();
         }
+        self.lineage.record_appends(group);
         let completion = self.worker.append(group);
         self.report_logged(completion)
     }

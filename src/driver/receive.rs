@@ -18,6 +18,7 @@ use crate::disk::Disk;
 use crate::jute::{JuteError, Reader};
 use crate::limits::SNAPSHOT_RECORD_BYTES;
 use crate::replica::{Rebuild, RebuildError, RecoveredDatabase};
+use crate::storage::snapshot::SnapshotKind;
 use crate::storage::{SnapshotTrailers, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::tree::TreeConfig;
 use crate::txn::DIGEST_VERSION;
@@ -115,8 +116,14 @@ impl<D: Disk> SnapshotReceiver<D> {
     ) -> Result<SnapshotReceiver<D>, StorageError> {
         // The file name includes the link, because a transfer on an abandoned link may still be writing its
         // own file.
-        let writer =
-            SnapshotWriter::begin_tagged(disk, dir, zxid, &format!("{}.", link.0), rules.compression)?;
+        let writer = SnapshotWriter::begin_tagged(
+            disk,
+            dir,
+            zxid,
+            &format!("{}.", link.0),
+            SnapshotKind::Regular,
+            rules.compression,
+        )?;
         let mut rebuild = Rebuild::new(tree);
         rebuild.begin_snapshot();
         Ok(SnapshotReceiver {

@@ -11,6 +11,7 @@ use super::history_lock::HistoryLock;
 use crate::disk::{Disk, Durable};
 use crate::replica::{Shared, SnapshotTask};
 use crate::storage::lineage_files::sync_lineage;
+use crate::storage::snapshot::SnapshotKind;
 use crate::storage::{Result, SnapshotFile, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::txn::DIGEST_VERSION;
 use crate::types::Zxid;
@@ -43,6 +44,17 @@ impl<D: Disk> SnapshotJob<D> {
         rules: &StorageRules,
         history_lock: &HistoryLock,
     ) -> Result<Option<SnapshotJob<D>>> {
+        SnapshotJob::begin_as(SnapshotKind::Regular, shared, disk, dir, rules, history_lock)
+    }
+
+    pub(crate) fn begin_as(
+        kind: SnapshotKind,
+        shared: &Arc<Shared>,
+        disk: &D,
+        dir: &Path,
+        rules: &StorageRules,
+        history_lock: &HistoryLock,
+    ) -> Result<Option<SnapshotJob<D>>> {
         // The version is read before the view is opened. If the history is replaced in between, `finish` sees
         // a different version and discards the snapshot.
         let Some(history_version) = history_lock.version() else { return Err(history_replaced_error()) };
@@ -55,7 +67,8 @@ impl<D: Disk> SnapshotJob<D> {
             ZxidDigest { zxid, version: DIGEST_VERSION, digest }
         });
         let last_zxid = rules.serialize_last_zxid.then_some(zxid);
-        match SnapshotWriter::begin(disk, dir, zxid, &head, rules.compression) {
+        let writer = SnapshotWriter::begin_tagged(disk, dir, zxid, "", kind, rules.compression);
+        match writer.and_then(|mut writer| writer.chunk(&head).map(|()| writer)) {
             Ok(writer) => {
                 let shared = shared.clone();
                 let history_lock = history_lock.clone();

@@ -132,6 +132,7 @@ pub(super) fn append(folder: &Path, series: Series, lines: &[u8]) -> io::Result<
     if fs::metadata(&current).is_ok_and(|file| file.len() + lines.len() as u64 > JOURNAL_FILE_BYTES) {
         fs::rename(&current, older)?;
     }
+    crate::os::private_copy::ensure(&current)?;
     OpenOptions::new().create(true).append(true).open(current)?.write_all(lines)
 }
 

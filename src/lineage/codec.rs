@@ -5,12 +5,18 @@
 //! span:      first (8)   last (8)   origin (1)   unless the origin is unknown: time (8), hash (4)
 //! summary:   "OXH1"   epoch (4)   committed (8)   last hash or -1 (8)   has diverged (1)   lineage
 //! conflict:  is a refusal (1)   server (8)   local summary   other summary
+//!
+//! message:   summary   last change (8)   doubt (1)   hash of the last change or -1 (8)
+//! file:      lineage   last change (8)   is the wait waived (1)
 //! ```
 //!
+//! Release 0.2.0 has no fields after the summary or the lineage, so all of its transactions count as changes.
 //! An ensemble id or a "chosen at" epoch of 0 means that there is none. The decoders return `None` for
 //! malformed input, and ignore trailing bytes so that a later version can add fields.
 
-use super::{Conflict, ConflictKind, Fingerprint, HistorySummary, Lineage, MAX_SPANS, Span, SpanOrigin};
+use super::{
+    Conflict, ConflictKind, Doubt, Fingerprint, HistorySummary, Lineage, MAX_SPANS, Span, SpanOrigin,
+};
 use crate::jute::{Reader, Writer};
 use crate::types::{ServerId, Zxid};
 use std::num::NonZeroU64;
@@ -55,7 +61,20 @@ impl Span {
 }
 
 impl Lineage {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_file(&self, out: &mut Vec<u8>) {
+        self.encode(out);
+        let mut w = Writer::new(out);
+        w.i64(self.last_change.0);
+        w.bool(self.is_wait_waived);
+    }
+
+    pub(crate) fn read_file(r: &mut Reader<'_>) -> Option<Lineage> {
+        let lineage = Lineage::read(r)?;
+        let last_change = read_zxid(r).unwrap_or(lineage.last());
+        Some(Lineage { last_change, is_wait_waived: r.bool().unwrap_or(false), ..lineage })
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         w.i64(self.ensemble_id.map_or(0, NonZeroU64::get).cast_signed());
         w.i32(self.chosen_at.unwrap_or(0).cast_signed());
@@ -64,22 +83,48 @@ impl Lineage {
         self.spans.iter().for_each(|span| span.encode(out));
     }
 
-    pub(crate) fn read(r: &mut Reader<'_>) -> Option<Lineage> {
+    fn read(r: &mut Reader<'_>) -> Option<Lineage> {
         let mut lineage = Lineage {
             ensemble_id: NonZeroU64::new(r.i64().ok()?.cast_unsigned()),
             chosen_at: Some(read_u32(r)?).filter(|epoch| *epoch > 0),
             base: read_zxid(r)?,
-            spans: Vec::new(),
+            ..Lineage::default()
         };
         for _ in 0..r.u8().ok().filter(|count| usize::from(*count) <= MAX_SPANS)? {
             lineage.push(Span::read(r).filter(|span| span.first > lineage.last())?);
         }
-        Some(lineage)
+        Some(Lineage { last_change: lineage.last(), ..lineage })
     }
 }
 
 impl HistorySummary {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_base(out);
+        let mut w = Writer::new(out);
+        w.i64(self.lineage.last_change.0);
+        w.u8(match self.doubt {
+            None => 0,
+            Some(Doubt::Tail) => 1,
+            Some(Doubt::Shortened) => 2,
+        });
+        w.i64(self.change_hash.map_or(-1, i64::from));
+    }
+
+    pub(crate) fn read(r: &mut Reader<'_>) -> Option<HistorySummary> {
+        let mut summary = HistorySummary::read_base(r)?;
+        if let Some((last_change, doubt)) = read_zxid(r).zip(r.u8().ok()) {
+            summary.lineage.last_change = last_change;
+            summary.doubt = match doubt {
+                0 => None,
+                1 => Some(Doubt::Tail),
+                _ => Some(Doubt::Shortened),
+            };
+            summary.change_hash = r.i64().ok().and_then(|hash| u32::try_from(hash).ok());
+        }
+        Some(summary)
+    }
+
+    fn encode_base(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         w.raw(SUMMARY_MARKER);
         w.i32(self.epoch.cast_signed());
@@ -89,13 +134,15 @@ impl HistorySummary {
         self.lineage.encode(out);
     }
 
-    pub(crate) fn read(r: &mut Reader<'_>) -> Option<HistorySummary> {
+    fn read_base(r: &mut Reader<'_>) -> Option<HistorySummary> {
         r.take(SUMMARY_MARKER.len()).ok().filter(|marker| *marker == SUMMARY_MARKER)?;
         Some(HistorySummary {
             epoch: read_u32(r)?,
             committed: read_zxid(r)?,
             last_hash: u32::try_from(r.i64().ok()?).ok(),
             has_diverged: r.bool().ok()?,
+            change_hash: None,
+            doubt: None,
             lineage: Lineage::read(r)?,
         })
     }
@@ -106,16 +153,16 @@ impl Conflict {
         let mut w = Writer::new(out);
         w.bool(self.kind == ConflictKind::RefusedLeader);
         w.i64(self.server.0);
-        self.local.encode(out);
-        self.other.encode(out);
+        self.local.encode_base(out);
+        self.other.encode_base(out);
     }
 
     pub(crate) fn read(r: &mut Reader<'_>) -> Option<Conflict> {
         Some(Conflict {
             kind: if r.bool().ok()? { ConflictKind::RefusedLeader } else { ConflictKind::Voter },
             server: ServerId(r.i64().ok()?),
-            local: HistorySummary::read(r)?,
-            other: HistorySummary::read(r)?,
+            local: HistorySummary::read_base(r)?,
+            other: HistorySummary::read_base(r)?,
         })
     }
 }

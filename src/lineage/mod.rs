@@ -17,17 +17,20 @@
 //! * A lineage may cover only the end of a history. Nothing is concluded about the part before it.
 
 mod codec;
+mod relation;
 mod summary;
 mod tracker;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use relation::{Comparison, Relation};
+pub(crate) use summary::Doubt;
 pub use summary::{Conflict, ConflictKind, HistorySummary};
 pub use tracker::LineageTracker;
 
 use crate::jute::Reader;
-use crate::types::Zxid;
+use crate::types::{Zxid, mutant};
 use std::num::NonZeroU64;
 
 /// The number of spans that a lineage keeps, which makes its encoding about 2 KiB long. Histories that are
@@ -106,12 +109,17 @@ pub struct Lineage {
     /// The last zxid before the first span.
     base: Zxid,
     spans: Vec<Span>,
+    /// No later transaction has changed a znode. The stored value can be outdated, and recovery raises it to the
+    /// latest zxid in the snapshot's znodes. It is stored because a znode does not show when its ACL was set.
+    last_change: Zxid,
+    /// Whether an operator has told this member not to wait for absent voters. This is not sent to other members.
+    is_wait_waived: bool,
 }
 
 impl Lineage {
     /// Describes a history of which only the last zxid is known.
     pub(crate) fn ending_at(last: Zxid) -> Lineage {
-        Lineage { base: last, ..Lineage::default() }
+        Lineage { base: last, last_change: last, ..Lineage::default() }
     }
 
     /// Describes a history of which only the ensemble is known.
@@ -127,12 +135,39 @@ impl Lineage {
         self.spans.last().map_or(self.base, |span| span.last)
     }
 
+    /// Returns the transaction on which the last writer has built, or its first one if it had no predecessor.
+    pub(crate) fn foundation(&self) -> Zxid {
+        match self.spans[..] {
+            [.., previous, _] => previous.last,
+            [only] if self.base == Zxid::ZERO => only.first,
+            _ => self.base,
+        }
+    }
+
     pub(crate) fn spans(&self) -> &[Span] {
         &self.spans
     }
 
     pub(crate) fn ensemble_id(&self) -> Option<NonZeroU64> {
         self.ensemble_id
+    }
+
+    pub(crate) fn last_change(&self) -> Zxid {
+        if mutant::on("sessions-count-as-data") { self.last() } else { self.last_change }
+    }
+
+    pub(crate) fn record_change(&mut self, zxid: Zxid) {
+        if !mutant::on("changes-count-as-sessions") {
+            self.last_change = self.last_change.max(zxid);
+        }
+    }
+
+    pub(crate) fn is_wait_waived(&self) -> bool {
+        self.is_wait_waived
+    }
+
+    pub(crate) fn waive_wait(&mut self) {
+        self.is_wait_waived = true;
     }
 
     /// Records that an operator has chosen this history over those of all epochs before `epoch`.
@@ -159,17 +194,62 @@ impl Lineage {
     /// Compares the latest spans that have a zxid in common. Earlier spans need no comparison, because a
     /// writer starts from one history only.
     pub(crate) fn overlap(&self, other: &Lineage) -> Overlap {
-        for own in self.spans.iter().rev() {
-            let latest = other.spans.iter().rev().find(|theirs| theirs.first <= own.last);
-            let Some(theirs) = latest.filter(|theirs| theirs.last >= own.first) else { continue };
-            let are_known = own.origin != SpanOrigin::Unknown && theirs.origin != SpanOrigin::Unknown;
-            return if are_known && own.origin != theirs.origin {
-                Overlap::Different
-            } else {
-                Overlap::EqualUpTo(own.last.min(theirs.last))
-            };
+        let Some((own, theirs)) = self.overlapping_spans(other).next() else { return Overlap::Disjoint };
+        let are_known = own.origin != SpanOrigin::Unknown && theirs.origin != SpanOrigin::Unknown;
+        if are_known && own.origin != theirs.origin {
+            Overlap::Different
+        } else {
+            Overlap::EqualUpTo(own.last.min(theirs.last))
         }
-        Overlap::Disjoint
+    }
+
+    /// Returns all pairs of spans that have a zxid in common, latest first.
+    fn overlapping_spans<'a>(&'a self, other: &'a Lineage) -> impl Iterator<Item = (&'a Span, &'a Span)> {
+        self.spans.iter().rev().flat_map(move |own| {
+            let earlier = other.spans.iter().rev().skip_while(move |theirs| theirs.first > own.last);
+            earlier.take_while(move |theirs| theirs.last >= own.first).map(move |theirs| (own, theirs))
+        })
+    }
+
+    fn differs_from(&self, other: &Lineage) -> bool {
+        self.overlap(other) == Overlap::Different
+    }
+
+    fn has_other_id_than(&self, other: &Lineage) -> bool {
+        self.ensemble_id.zip(other.ensemble_id).is_some_and(|(own, theirs)| own != theirs)
+    }
+
+    /// Returns the highest zxid up to which the spans suggest that both histories are equal.
+    ///
+    /// An unknown writer is presumed to be the epoch's leader, so it shares nothing with a standalone server.
+    fn shared_up_to(&self, other: &Lineage) -> Zxid {
+        let shared = self.overlapping_spans(other).find(|(own, theirs)| match (own.origin, theirs.origin) {
+            (SpanOrigin::Unknown, SpanOrigin::Epoch(_)) | (SpanOrigin::Epoch(_), SpanOrigin::Unknown) => true,
+            (own, theirs) => own == theirs,
+        });
+        let base = self.base.max(other.base);
+        let is_standalone = |span: &Span| {
+            matches!(span.origin, SpanOrigin::Standalone(_)) && (span.first..=span.last).contains(&base)
+        };
+        let has_base = |lineage: &Lineage| {
+            lineage.contains(base) == Some(true) && !lineage.spans.iter().any(is_standalone)
+        };
+        match shared {
+            Some((own, theirs)) => own.last.min(theirs.last),
+            None if has_base(self) && has_base(other) && !self.has_other_id_than(other) => base,
+            None => Zxid::ZERO,
+        }
+    }
+
+    /// Like [`Lineage::shared_up_to`], but presumes nothing about unknown writers, or about who has extended the last
+    /// span of this history.
+    fn proven_up_to(&self, other: &Lineage) -> Zxid {
+        let mut pairs = self.overlapping_spans(other);
+        match pairs.find(|(own, theirs)| own.origin == theirs.origin && own.origin != SpanOrigin::Unknown) {
+            Some((own, _)) if own.last == self.last() => own.first,
+            Some((own, theirs)) => own.last.min(theirs.last),
+            None => Zxid::ZERO,
+        }
     }
 
     /// Adds the first transaction that a standalone server appends.
@@ -189,6 +269,7 @@ impl Lineage {
     /// A stored lineage is updated only when a span begins, so its last span may have grown since. If `last`
     /// is in another epoch, the transactions in between are unknown, and the lineage starts again at `last`.
     fn set_last(&mut self, last: Zxid) {
+        self.last_change = self.last_change.min(last);
         self.spans.retain(|span| span.first <= last);
         match self.spans.last_mut() {
             Some(span) if span.first.epoch() == last.epoch() => span.last = last,

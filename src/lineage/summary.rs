@@ -3,6 +3,15 @@
 use super::{Lineage, Overlap};
 use crate::types::{ServerId, Zxid, mutant};
 
+/// Why a member's readable files may lack transactions that it has acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Doubt {
+    /// The end of the log may be missing. A power failure can cause this on all members at once.
+    Tail,
+    /// The member has had a longer history.
+    Shortened,
+}
+
 /// The state of a member's history. It is appended to election notifications and to the packets that start a
 /// synchronization, where ZooKeeper ignores it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -13,15 +22,21 @@ pub struct HistorySummary {
     pub(crate) committed: Zxid,
     /// The hash of the last transaction's fingerprint, if the member knows it.
     pub(crate) last_hash: Option<u32>,
+    /// The same for the last transaction that changed a znode.
+    pub(crate) change_hash: Option<u32>,
     /// Whether the member's tree does not match the digests in its log.
     pub(crate) has_diverged: bool,
+    pub(crate) doubt: Option<Doubt>,
     pub(crate) lineage: Lineage,
 }
 
 impl HistorySummary {
     /// Returns the values by which an election ranks this history.
     pub(crate) fn rank(&self) -> (u32, Zxid) {
-        (self.epoch, self.lineage.last())
+        let last = self.lineage.last();
+        // `currentEpoch` claims the whole history of that epoch's leader, which a shortened log may not have.
+        let is_overstated = self.doubt == Some(Doubt::Shortened);
+        (if is_overstated { self.epoch.min(last.epoch()) } else { self.epoch }, last)
     }
 
     /// Returns whether this history has every transaction that `other` knows to be committed, or `None` if
@@ -34,9 +49,8 @@ impl HistorySummary {
         }
         // The ids are the last resort, because they are weaker evidence than the transactions: two
         // prospective leaders of one ensemble may each have assigned an id.
-        let ids = self.lineage.ensemble_id.zip(other.lineage.ensemble_id);
         let is_foreign = other.lineage.last() < self.lineage.base
-            && ids.is_some_and(|(own, theirs)| own != theirs)
+            && self.lineage.has_other_id_than(&other.lineage)
             && !mutant::on("ensemble-id-ignored");
         if is_foreign { Some(false) } else { self.lineage.contains(other.committed) }
     }
@@ -55,13 +69,6 @@ impl HistorySummary {
             && !is_restored(other)
             && (1..self.epoch).contains(&other.epoch)
             && !mutant::on("minority-restore-wins")
-    }
-
-    /// Returns whether nothing shows that this history continues the one of `other`: its lineage begins too
-    /// late, and it lacks the ensemble id that `other` has. Files from ZooKeeper can look like this.
-    pub(crate) fn is_unidentified_to(&self, other: &HistorySummary) -> bool {
-        let lacks_id = self.lineage.ensemble_id.is_none() && other.lineage.ensemble_id.is_some();
-        lacks_id && self.has_commits_of(other).is_none() && !mutant::on("unidentified-history-stands")
     }
 }
 

@@ -1,6 +1,7 @@
 //! Compares lineages with the complete histories that they describe.
 
 use super::*;
+use crate::txn::kind;
 use proptest::prelude::*;
 
 type Log = Vec<(Zxid, Fingerprint)>;
@@ -14,7 +15,7 @@ fn log(writer: i64, lengths: &[u32]) -> Log {
 
 fn replay(mut tracker: LineageTracker, log: &[(Zxid, Fingerprint)]) -> LineageTracker {
     for (zxid, fingerprint) in log {
-        tracker.append(*zxid, *fingerprint);
+        tracker.append(*zxid, *fingerprint, kind::CREATE);
     }
     tracker
 }
@@ -30,7 +31,9 @@ fn all_committed(tracker: &LineageTracker) -> HistorySummary {
         epoch: last.epoch(),
         committed: last,
         last_hash: tracker.last_hash(),
+        change_hash: tracker.change_hash(),
         has_diverged: false,
+        doubt: None,
         lineage,
     }
 }
@@ -79,6 +82,80 @@ fn ensemble_ids_decide_only_where_the_spans_do_not_reach() {
     assert_eq!(with_id(2, 100).has_commits_of(&with_id(1, 1)), Some(false));
 }
 
+/// Returns a history whose transactions after the fifth are of one `kind`, and were written standalone.
+fn branch(writer: i64, length: u32, kind: i32) -> LineageTracker {
+    let tail = &log(writer, &[length])[5..];
+    let mut stored = track(&log(1, &[5])).lineage().clone();
+    stored.begin_standalone(tail[0].0, tail[0].1);
+    let mut tracker = LineageTracker::at_snapshot(stored, Zxid::new(1, 5));
+    for (zxid, fingerprint) in tail {
+        tracker.append(*zxid, *fingerprint, kind);
+    }
+    tracker
+}
+
+fn relation(own: &LineageTracker, theirs: &HistorySummary) -> Relation {
+    Comparison { log: own, own: &all_committed(own), theirs }.relation(true)
+}
+
+#[test]
+fn only_changes_to_znodes_make_branches_conflict() {
+    for (own, theirs, expected) in [
+        (kind::CREATE_SESSION, kind::CLOSE_SESSION, Relation::Interchangeable),
+        (kind::SET_ACL, kind::ERROR, Relation::Prevails),
+        (kind::CLOSE_SESSION, kind::DELETE, Relation::GivesWay),
+        (kind::MULTI, kind::SET_DATA, Relation::Conflicts),
+    ] {
+        for length in 8..=10 {
+            assert_eq!(relation(&branch(2, 9, own), &all_committed(&branch(3, length, theirs))), expected);
+        }
+    }
+}
+
+#[test]
+fn a_longer_epoch_prevails_only_if_it_provably_has_the_other_changes() {
+    mutant::assert_detects(&["zxids-prove-changes"], || {
+        let mut ensemble = track(&log(1, &[20]));
+        ensemble.append(Zxid::new(2, 1), Fingerprint::new(1, 0, 0), kind::CREATE_SESSION);
+        let ensemble = all_committed(&ensemble);
+        let stray = track(&[&log(1, &[5])[..], &log(2, &[50])[5..]].concat());
+        assert_eq!(relation(&track(&log(1, &[50])), &ensemble), Relation::Prevails);
+        assert_eq!(relation(&stray, &ensemble), Relation::Conflicts);
+        assert_eq!(relation(&stray, &HistorySummary { change_hash: None, ..ensemble }), Relation::Conflicts);
+    });
+}
+
+#[test]
+fn files_from_zookeeper_do_not_give_way_to_a_standalone_server_with_the_same_zxids() {
+    let stray = branch(2, 50, kind::CREATE);
+    for snapshot in 1..=20 {
+        let zxid = Zxid::new(1, snapshot);
+        let loaded = LineageTracker::recovered(Lineage::default(), zxid, zxid);
+        let mut ensemble = replay(loaded, &log(1, &[20])[snapshot as usize..]);
+        ensemble.append(Zxid::new(2, 1), Fingerprint::new(1, 0, 0), kind::CREATE_SESSION);
+        assert_eq!(relation(&ensemble, &all_committed(&stray)), Relation::Conflicts, "{snapshot}");
+        assert_eq!(relation(&stray, &all_committed(&ensemble)), Relation::Conflicts, "{snapshot}");
+    }
+}
+
+#[test]
+fn logs_that_were_copied_without_their_lineage_do_not_conflict_with_the_original() {
+    let original = branch(2, 9, kind::CREATE);
+    let copy = track(&[&log(1, &[5])[..], &log(2, &[9])[5..]].concat());
+    assert_eq!(relation(&original, &all_committed(&copy)), Relation::Compatible);
+    assert_eq!(relation(&copy, &all_committed(&original)), Relation::Compatible);
+}
+
+#[test]
+fn every_transaction_in_a_summary_of_release_0_2_counts_as_a_change() {
+    let mut bytes = Vec::new();
+    all_committed(&branch(3, 9, kind::CREATE_SESSION)).encode(&mut bytes);
+    let own = branch(2, 9, kind::CREATE);
+    let compare = |bytes: &[u8]| relation(&own, &HistorySummary::read(&mut Reader::new(bytes)).unwrap());
+    assert_eq!(compare(&bytes), Relation::Prevails);
+    assert_eq!(compare(&bytes[..bytes.len() - 17]), Relation::Conflicts);
+}
+
 proptest! {
     /// The stored lineage may be older or newer than the snapshot, for example after ZooKeeper has run.
     #[test]
@@ -109,7 +186,7 @@ proptest! {
             kind: ConflictKind::RefusedLeader,
             server: crate::types::ServerId(3),
             local: HistorySummary::default(),
-            other: all_committed(&tracker),
+            other: HistorySummary { change_hash: None, ..all_committed(&tracker) },
         };
         let mut bytes = Vec::new();
         conflict.encode(&mut bytes);

@@ -1,6 +1,7 @@
 //! Keeps the lineage of the local log up to date.
 
-use super::{Fingerprint, HistorySummary, Lineage, Overlap, Span, SpanOrigin};
+use super::{Fingerprint, HistorySummary, Lineage, Span, SpanOrigin};
+use crate::txn::kind;
 use crate::types::{Zxid, mutant};
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -19,6 +20,12 @@ pub struct LineageTracker {
     /// The hashes of the last transactions, which all belong to the last epoch. They reveal a writer that
     /// started no span, such as a standalone ZooKeeper server.
     recent: VecDeque<u32>,
+    /// The zxid and the hash of the last change to a znode that was appended or replayed.
+    change: Option<(Zxid, u32)>,
+    /// Whether another program has appended to the log since the ensemble id was stored.
+    has_unknown_writer: bool,
+    /// The last zxid that the member once had, if recovery has found less.
+    previous_last: Option<Zxid>,
 }
 
 impl LineageTracker {
@@ -27,7 +34,52 @@ impl LineageTracker {
         let mut expected = known.spans.clone();
         expected.retain(|span| span.first > snapshot && matches!(span.origin, SpanOrigin::Standalone(_)));
         known.set_last(snapshot);
-        LineageTracker { lineage: known, expected, recent: VecDeque::new() }
+        LineageTracker { lineage: known, expected, ..LineageTracker::default() }
+    }
+
+    /// Like [`LineageTracker::at_snapshot`], for the lineage in the local files. `last_change` is the latest zxid
+    /// in the snapshot's znodes.
+    pub(crate) fn recovered(mut stored: Lineage, snapshot: Zxid, last_change: Zxid) -> LineageTracker {
+        // If such a change still exists, the replay finds it.
+        if stored.last_change > snapshot {
+            stored.last_change = Zxid::ZERO;
+        }
+        stored.record_change(last_change);
+        LineageTracker::at_snapshot(stored, snapshot)
+    }
+
+    /// Forgets the spans that the replay cannot verify, because another program has written the log.
+    pub(crate) fn forget_stored_spans(&mut self) {
+        self.has_unknown_writer = true;
+        self.lineage.base = self.lineage.last();
+        self.lineage.spans.clear();
+        self.lineage.chosen_at = None;
+    }
+
+    pub(super) fn has_unknown_writer(&self) -> bool {
+        self.has_unknown_writer
+    }
+
+    pub(crate) fn previous_last(&self) -> Option<Zxid> {
+        self.previous_last
+    }
+
+    pub(crate) fn set_previous_last(&mut self, previous_last: Option<Zxid>) {
+        self.previous_last = previous_last;
+    }
+
+    /// Forgets what recovery has found out about the files, because the log is now a leader's history.
+    pub(crate) fn confirm(&mut self) {
+        self.has_unknown_writer = false;
+        self.previous_last = None;
+        self.lineage.is_wait_waived = false;
+    }
+
+    /// Records the consecutive transactions that end at the snapshot, before any later one is appended.
+    pub(crate) fn set_covered(&mut self, covered: LineageTracker) {
+        self.lineage.record_change(covered.lineage.last_change);
+        self.change = covered.change;
+        self.recent = covered.recent;
     }
 
     pub(crate) fn lineage(&self) -> &Lineage {
@@ -35,7 +87,12 @@ impl LineageTracker {
     }
 
     /// Records the next transaction. Returns whether it begins a span.
-    pub(crate) fn append(&mut self, zxid: Zxid, fingerprint: Fingerprint) -> bool {
+    pub(crate) fn append(&mut self, zxid: Zxid, fingerprint: Fingerprint, kind: i32) -> bool {
+        // The ephemerals of a session that is closed on only one branch are deleted on the other when it expires.
+        if !matches!(kind, kind::CREATE_SESSION | kind::CLOSE_SESSION | kind::ERROR) {
+            self.lineage.record_change(zxid);
+            self.change = Some((zxid, fingerprint.hash));
+        }
         if zxid.0 != self.lineage.last().0.wrapping_add(1) {
             self.recent.clear();
         } else if self.recent.len() == RECENT_HASHES {
@@ -68,7 +125,7 @@ impl LineageTracker {
     pub(crate) fn adopt(&mut self, leader: &Lineage) {
         let theirs = LineageTracker::at_snapshot(leader.clone(), self.lineage.last());
         let own = &mut self.lineage;
-        if theirs.lineage.base < own.base {
+        if theirs.lineage.base < own.base || theirs.lineage.differs_from(own) {
             own.base = theirs.lineage.base;
             own.spans = theirs.lineage.spans;
         }
@@ -86,13 +143,29 @@ impl LineageTracker {
         self.recent.back().copied()
     }
 
+    pub(crate) fn change_hash(&self) -> Option<u32> {
+        self.change.filter(|(zxid, _)| *zxid == self.lineage.last_change()).map(|(_, hash)| hash)
+    }
+
     /// Returns whether the other history has a different transaction under a zxid of the local one. This
     /// never happens within one ensemble, whether or not the transactions were committed.
     pub(crate) fn contradicts(&self, other: &HistorySummary) -> bool {
-        let own_hash = self.recent_index(other.lineage.last()).map(|index| self.recent[index]);
-        let last_differs = own_hash.zip(other.last_hash).is_some_and(|(own, theirs)| own != theirs);
-        let spans_differ = self.lineage.overlap(&other.lineage) == Overlap::Different;
-        (last_differs && !mutant::on("last-hash-ignored")) || (spans_differ && !mutant::on("spans-ignored"))
+        match self.has_last_of(other) {
+            Some(is_equal) => !is_equal,
+            None => self.lineage.differs_from(&other.lineage) && !mutant::on("spans-ignored"),
+        }
+    }
+
+    /// Returns whether the local log has the other history's last transaction, if the hashes show that. This is
+    /// better evidence than the spans, which lack a standalone writer if the logs were copied without the lineage.
+    pub(super) fn has_last_of(&self, other: &HistorySummary) -> Option<bool> {
+        let own = self.recent[self.recent_index(other.lineage.last())?];
+        Some(own == other.last_hash?).filter(|_| !mutant::on("last-hash-ignored"))
+    }
+
+    /// Like [`LineageTracker::has_last_of`], for the other history's last change to a znode.
+    pub(super) fn has_change_of(&self, other: &HistorySummary) -> Option<bool> {
+        Some(self.recent[self.recent_index(other.lineage.last_change())?] == other.change_hash?)
     }
 
     fn recent_index(&self, zxid: Zxid) -> Option<usize> {

@@ -87,6 +87,8 @@ own! {
          counted once for each rule.";
     relearning Gauge "1 while this member has no trustworthy data, otherwise 0. Such a member does not vote until it \
          has resynchronized from a leader.";
+    history_incomplete Gauge "1 if this server started with fewer transactions than it once had, and no leader could supply \
+         them, otherwise 0.";
     damaged_sets_kept Gauge "Number of sets of damaged files that were moved aside and are still in the data directories \
          (`version-2.damaged-*`).";
     damaged_tails_kept Gauge "Number of `oxkeeper/cut/damaged.*` files. Each holds the damaged end of a transaction log, which \

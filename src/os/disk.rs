@@ -11,19 +11,24 @@
 //! * Once a sync has failed, every later sync through the same handle fails too.
 
 use super::append::Appender;
-use super::medium;
 use super::rlimit::{is_shortage, retry_during_shortage};
+use super::{medium, private_copy};
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, LOCK_FILE, OutOfDescriptors, Synced};
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
 /// Minimum size, in bytes, of a deleted file that is closed on a background thread. The last close frees the
 /// file's blocks, which can be slow for a large file.
 const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
+
+/// The types of ext4, XFS, Btrfs and ZFS. Other file systems, such as many that use FUSE, may assign new inode numbers
+/// at each mount.
+const STABLE_INODES: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1];
 
 /// The local file system.
 #[derive(Clone, Default)]
@@ -59,7 +64,21 @@ impl Disk for RealDisk {
     }
 
     fn open_write(&self, path: &Path) -> io::Result<RealFile> {
+        with_path(path, private_copy::ensure(path))?;
         with_path(path, OpenOptions::new().read(true).write(true).open(path)).map(RealFile::new)
+    }
+
+    fn release(&self, path: &Path, from: u64) {
+        // The contents do not change, so a file with other hard links need not be copied.
+        if let Ok(mut file) = OpenOptions::new().write(true).open(path).map(RealFile::new) {
+            file.keep_modification_time();
+            file.release(from);
+        }
+    }
+
+    fn identity(&self, path: &Path) -> Option<u64> {
+        let kind = rustix::fs::statfs(path).ok()?.f_type as u32;
+        Some(path.metadata().ok()?.ino()).filter(|_| STABLE_INODES.contains(&kind))
     }
 
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
@@ -68,8 +87,9 @@ impl Disk for RealDisk {
     }
 
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
-        let file = self.create_new(path)?;
-        Ok(RealFile { appender: Appender::open(path), ..file })
+        let mut file = self.create_new(path)?;
+        file.appender = Appender::open(path);
+        Ok(file)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -137,7 +157,8 @@ impl Disk for RealDisk {
     fn lock(&self, folder: &Path) -> io::Result<()> {
         let path = folder.join(LOCK_FILE);
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
-        let file = with_path(&path, file)?;
+        // A lock file that root has copied here can be locked without permission to write it.
+        let file = with_path(&path, file.or_else(|e| File::open(&path).map_err(|_| e)))?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
         with_path(&path, locked.map_err(io::Error::from))?;
         // The lock lasts only as long as the file stays open.
@@ -160,11 +181,21 @@ pub struct RealFile {
     appender: Option<Appender>,
     /// Whether a sync of this file has failed.
     failed: bool,
+    /// The modification time to restore.
+    modified: Option<SystemTime>,
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        if let Some(time) = self.modified {
+            let _ = self.file.set_modified(time);
+        }
+    }
 }
 
 impl RealFile {
     fn new(file: File) -> RealFile {
-        RealFile { file, appender: None, failed: false }
+        RealFile { file, appender: None, failed: false, modified: None }
     }
 }
 
@@ -229,6 +260,10 @@ impl DiskFile for RealFile {
             // Errors are ignored. If the file system cannot punch holes, the space merely stays allocated.
             let _ = rustix::fs::fallocate(&self.file, flags, from, len - from);
         }
+    }
+
+    fn keep_modification_time(&mut self) {
+        self.modified = self.file.metadata().and_then(|metadata| metadata.modified()).ok();
     }
 
     fn evict_from_cache(&self, at: u64, len: u64) {
@@ -301,5 +336,23 @@ mod tests {
         assert!(disk.space(dir.path()).unwrap().is_some());
         assert_eq!(disk.space(Path::new("/proc")).unwrap(), None, "procfs reports zero blocks");
         assert!(disk.writable(dir.path()).unwrap());
+    }
+
+    #[test]
+    fn hard_links_keep_their_contents_and_old_files_their_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let [path, link] = ["file", "link"].map(|name| dir.path().join(name));
+        std::fs::write(&path, [&b"old"[..], &[0; 9000]].concat()).unwrap();
+        File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        std::fs::hard_link(&path, &link).unwrap();
+        RealDisk::new().release(&path, 3);
+        let mut file = RealDisk::new().open_write(&path).unwrap();
+        file.keep_modification_time();
+        file.write_all_at(b"new", 0).unwrap();
+        drop(file);
+        for (name, start) in [(path, b"new"), (link, b"old")] {
+            assert!(std::fs::read(&name).unwrap().starts_with(start));
+            assert_eq!(name.metadata().unwrap().modified().unwrap(), SystemTime::UNIX_EPOCH);
+        }
     }
 }

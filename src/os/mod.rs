@@ -10,6 +10,7 @@ pub mod log;
 pub(crate) mod medium;
 pub(crate) mod memory;
 pub(crate) mod notify;
+pub(crate) mod private_copy;
 pub(crate) mod process;
 pub(crate) mod rlimit;
 pub(crate) mod secrecy;

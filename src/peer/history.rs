@@ -1,9 +1,11 @@
 //! Oxkeeper's additions to the packets of discovery and synchronization. ZooKeeper and earlier releases read
 //! only the first four bytes of LEADERINFO and ACKEPOCH, and ignore the payload of DIFF, TRUNC and SNAP.
 
+use super::payload::{decode_number, encode_number};
 use super::{Packet, PacketKind};
 use crate::jute::Reader;
 use crate::lineage::HistorySummary;
+use crate::types::Zxid;
 
 /// The size of the number that ZooKeeper sends in LEADERINFO and ACKEPOCH.
 const NUMBER_BYTES: usize = 4;
@@ -21,6 +23,12 @@ impl Packet {
     pub(crate) fn history(&self) -> Option<HistorySummary> {
         let start = if self.kind == PacketKind::LeaderInfo { NUMBER_BYTES } else { 0 };
         HistorySummary::read(&mut Reader::new(self.data.as_deref()?.get(start..)?))
+    }
+
+    /// Lowers the `currentEpoch` and the last zxid in ACKEPOCH. Either stays -1, which has a meaning of its own.
+    pub(crate) fn with_position_at_most(self, (epoch, last): (u32, Zxid)) -> Packet {
+        let current = decode_number(self.data.as_deref().unwrap_or_default()).unwrap_or(-1);
+        Packet::with(self.kind, self.zxid.min(last), encode_number(current.min(epoch.cast_signed())))
     }
 
     /// Makes ACKEPOCH ask for a snapshot. Unlike a zxid of -1, this still counts towards the leader's quorum.

@@ -189,6 +189,13 @@ impl ServerState {
         }
     }
 
+    /// Schedules the snapshot that follows a start or an election.
+    pub(crate) fn serving_began(&self) {
+        if let Some(serving) = self.serving.get() {
+            serving.snapshots.serving_began();
+        }
+    }
+
     /// Returns the status of this ensemble member, or `None` on a standalone server or before the core has
     /// started.
     pub(crate) fn ensemble_status(&self) -> Option<&Arc<EnsembleStatus>> {

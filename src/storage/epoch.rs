@@ -54,53 +54,32 @@ impl<D: Disk> Epochs<D> {
     ///
     /// Fails if a file cannot be read or written, or if the epochs contradict each other or `last`.
     pub fn load(disk: &D, dirs: &Dirs, last: Zxid) -> Result<Epochs<D>> {
-        // A negative zxid can only come from a malformed file. Clamp it to zero, because this function would
-        // otherwise write an epoch that it cannot read back.
-        let of_zxid = last.max(Zxid::ZERO).epoch();
         let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
-        let accepted = files.read(names::ACCEPTED_EPOCH)?;
-        let current = files.read(names::CURRENT_EPOCH)?;
-        let mut known = current.unwrap_or(of_zxid);
-        let mut write_current = current.is_none();
-        // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted. In that
-        // case, the server crashed while it was synchronizing with that epoch's leader.
-        let interrupted = accepted.is_some_and(|a| a >= of_zxid);
-        // `currentEpoch.tmp` is left by a crash during an update of `currentEpoch`. It may be incomplete, so
-        // it is ignored if it cannot be parsed or does not fit the log and the accepted epoch.
-        let adopted = files.read(names::CURRENT_EPOCH_TEMP).ok().flatten();
-        let adopted = adopted.filter(|t| *t >= of_zxid && accepted.is_none_or(|a| *t <= a));
-        if of_zxid > known
-            && let Some(adopted) = adopted
-        {
-            // The server crashed between writing the temporary file and renaming it. That file is written
-            // only after the leader's history is durable, so it is safe to finish the update.
-            (known, write_current) = (adopted, true);
-        } else if of_zxid > known && !interrupted {
-            return Err(StorageError::epochs(
-                format!(
-                    "currentEpoch is {known}, but the last transaction {last} belongs to the later \
-                     epoch {of_zxid}"
-                ),
-                "the snapshots or logs come from another server or are newer than the epoch files: \
-                 restore the whole data directory from a single source, or empty it so that this member \
-                 fetches all data from the leader",
-            ));
-        }
-        let accepted_epoch = accepted.unwrap_or(of_zxid.max(known));
-        if accepted_epoch < known {
-            return Err(StorageError::epochs(
-                format!("acceptedEpoch is {accepted_epoch}, which is less than currentEpoch {known}"),
-                "restore both files from the same source; nothing was changed",
-            ));
-        }
-        let accepted_epoch = if mutant::on("accepted-forgotten") { known } else { accepted_epoch };
+        let StoredEpochs { current, accepted, write_current, write_accepted } = files.examine(last)?;
+        let accepted = if mutant::on("accepted-forgotten") { current } else { accepted };
         let write =
             |name, epoch, changed| if changed { files.write(name, epoch) } else { files.sync(name, epoch) };
         // `acceptedEpoch` goes first, so that a crash between the two steps cannot leave it below
         // `currentEpoch`.
-        let accepted = write(names::ACCEPTED_EPOCH, accepted_epoch, accepted.is_none())?;
-        let current = write(names::CURRENT_EPOCH, known, write_current)?;
+        let accepted = write(names::ACCEPTED_EPOCH, accepted, write_accepted)?;
+        let current = write(names::CURRENT_EPOCH, current, write_current)?;
         Ok(Epochs { files, current, accepted })
+    }
+
+    /// Fails if [`Epochs::load`] would reject the files, but changes nothing.
+    pub(crate) fn check(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {
+        EpochFiles { disk: disk.clone(), dirs: dirs.clone() }.examine(last).map(drop)
+    }
+
+    /// Replaces files that [`Epochs::load`] rejects. The member then claims only the history that it has, but keeps
+    /// any promise that can still be read.
+    pub(crate) fn repair(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {
+        let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
+        let readable =
+            [names::ACCEPTED_EPOCH, names::CURRENT_EPOCH].map(|name| files.read(name).ok().flatten());
+        let accepted = readable.into_iter().flatten().fold(last.epoch(), u32::max);
+        let _accepted = files.write(names::ACCEPTED_EPOCH, accepted)?;
+        files.write(names::CURRENT_EPOCH, last.epoch()).map(drop)
     }
 
     /// Returns the epoch of the last leader whose history this server has adopted.
@@ -144,6 +123,14 @@ impl<D: Disk> Epochs<D> {
     }
 }
 
+/// The epochs with which a member starts, and which of their files have to be written for that.
+struct StoredEpochs {
+    current: u32,
+    accepted: u32,
+    write_current: bool,
+    write_accepted: bool,
+}
+
 /// Reads and writes the epoch files, which are in the snapshot directory.
 struct EpochFiles<D: Disk> {
     disk: D,
@@ -151,6 +138,53 @@ struct EpochFiles<D: Disk> {
 }
 
 impl<D: Disk> EpochFiles<D> {
+    fn examine(&self, last: Zxid) -> Result<StoredEpochs> {
+        // A negative zxid can only come from a malformed file. Clamp it to zero, because this function would
+        // otherwise write an epoch that it cannot read back.
+        let of_zxid = last.max(Zxid::ZERO).epoch();
+        let accepted = self.read(names::ACCEPTED_EPOCH)?;
+        let current = self.read(names::CURRENT_EPOCH)?;
+        let mut known = current.unwrap_or(of_zxid);
+        let mut write_current = current.is_none();
+        // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted. In that
+        // case, the server crashed while it was synchronizing with that epoch's leader.
+        let interrupted = accepted.is_some_and(|a| a >= of_zxid);
+        // `currentEpoch.tmp` is left by a crash during an update of `currentEpoch`. It may be incomplete, so
+        // it is ignored if it cannot be parsed or does not fit the log and the accepted epoch.
+        let adopted = self.read(names::CURRENT_EPOCH_TEMP).ok().flatten();
+        let adopted = adopted.filter(|t| *t >= of_zxid && accepted.is_none_or(|a| *t <= a));
+        if of_zxid > known
+            && let Some(adopted) = adopted
+        {
+            // The server crashed between writing the temporary file and renaming it. That file is written
+            // only after the leader's history is durable, so it is safe to finish the update.
+            (known, write_current) = (adopted, true);
+        } else if of_zxid > known && !interrupted {
+            return Err(StorageError::epochs(
+                format!(
+                    "currentEpoch is {known}, but the last transaction {last} belongs to the later \
+                     epoch {of_zxid}"
+                ),
+                "the snapshots or logs come from another server or are newer than the epoch files: \
+                 restore the whole data directory from a single source, or empty it so that this member \
+                 fetches all data from the leader",
+            ));
+        }
+        let accepted_epoch = accepted.unwrap_or(of_zxid.max(known));
+        if accepted_epoch < known {
+            return Err(StorageError::epochs(
+                format!("acceptedEpoch is {accepted_epoch}, which is less than currentEpoch {known}"),
+                "restore both files from the same source; nothing was changed",
+            ));
+        }
+        Ok(StoredEpochs {
+            current: known,
+            accepted: accepted_epoch,
+            write_current,
+            write_accepted: accepted.is_none(),
+        })
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         self.dirs.snap().join(name)
     }
@@ -228,11 +262,12 @@ impl<D: Disk> EpochFiles<D> {
         let io = |e: std::io::Error| StorageError::io("cannot sync", &path, &e);
         // If the sync of an update in place has failed, the kernel may regard the digit as written. Writing it
         // again makes this sync cover it. A full disk must not prevent the start, though.
-        if let Some(mut file) = self.open_in_place(name, epoch)
-            && let Err(e) = write_last_digit(&mut file, epoch)
-            && !is_full(&e)
-        {
-            return Err(io(e));
+        if let Some(mut file) = self.open_in_place(name, epoch) {
+            file.keep_modification_time();
+            match write_last_digit(&mut file, epoch) {
+                Err(e) if !is_full(&e) => return Err(io(e)),
+                _ => {}
+            }
         }
         let _contents = self.disk.open_read(&path).map_err(io)?.sync().map_err(io)?;
         let synced = self.disk.sync_dir(&self.dirs.snap()).map_err(io)?;

@@ -194,8 +194,8 @@ impl StorageError {
     }
 }
 
-const DAMAGE_REMEDY: &str = "restore the data directory from another member or a backup, or run `oxkeeper fsck` to see which \
-     data is still intact; nothing was changed";
+const DAMAGE_REMEDY: &str = "restore the data directory from another member or a backup, or run `oxkeeper resolve` to see what \
+     would be lost without that; nothing was changed";
 
 /// Displays a [`StorageError`] without its remedy.
 pub(crate) struct WithoutRemedy<'a>(pub &'a StorageError);

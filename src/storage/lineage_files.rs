@@ -41,40 +41,40 @@ fn read<D: Disk, T>(disk: &D, path: &Path, decode: fn(&mut Reader<'_>) -> Option
 /// Returns the lineage that is stored in the snapshot directory `dir`, or else an empty one with the ensemble id
 /// of the last checkpoint.
 pub(crate) fn read_lineage<D: Disk>(disk: &D, dir: &Path) -> Lineage {
-    read(disk, &dir.join(LINEAGE), Lineage::read).unwrap_or_else(|| {
+    read(disk, &dir.join(LINEAGE), Lineage::read_file).unwrap_or_else(|| {
         Lineage::of_ensemble(Checkpoint::read(disk, dir).and_then(|last| last.ensemble_id))
     })
 }
 
-/// Returns whether ZooKeeper has appended to the log since Oxkeeper last did, which shows as a segment without
-/// a mark. ZooKeeper may have run standalone or replaced the history, so the stored lineage is void.
-pub(crate) fn is_lineage_outdated<D: Disk>(disk: &D, dirs: &Dirs) -> bool {
+/// Returns whether ZooKeeper has appended to the log since Oxkeeper last did. It may have run standalone or replaced
+/// the history, so the `stored` spans are void.
+///
+/// This shows as a segment without a mark. But the marks stay behind when `version-2` is copied to another member,
+/// so a segment also counts as Oxkeeper's if the lineage file knows of it.
+pub(crate) fn is_lineage_outdated<D: Disk>(disk: &D, dirs: &Dirs, stored: &Lineage) -> bool {
     let Some(marks) = MarkFiles::load(disk, dirs) else { return false };
-    let has_records =
-        |path| SegmentReader::open(disk, path).is_ok_and(|mut log| matches!(log.next_entry(), Ok(Some(_))));
-    let logs = names::logs(disk, &dirs.log()).unwrap_or_default();
-    logs.last().is_some_and(|newest| {
-        marks.segments.iter().all(|mark| mark.name != newest.first) && has_records(&newest.path)
-    })
+    let Some(newest) = names::logs(disk, &dirs.log()).unwrap_or_default().pop() else { return false };
+    let first_checksum = SegmentReader::open(disk, &newest.path)
+        .ok()
+        .and_then(|mut log| Some(log.next_entry().ok()??.checksum));
+    let Some(first_checksum) = first_checksum else { return false };
+    let is_marked = marks.get(newest.first).is_some_and(|mark| [0, first_checksum].contains(&mark.first));
+    let committed = Checkpoint::read(disk, &dirs.snap()).map(|checkpoint| checkpoint.committed);
+    let is_known = stored.contains(newest.first) == Some(true)
+        || committed.is_some_and(|zxid| zxid >= newest.first && zxid.epoch() == newest.first.epoch());
+    !is_marked && !is_known
 }
 
 /// Overwrites the lineage in place, without a sync.
 pub(crate) fn write_lineage<D: Disk>(disk: &D, dir: &Path, lineage: &Lineage) -> Result<()> {
     let path = dir.join(LINEAGE);
-    let bytes = frame(|out| lineage.encode(out));
+    let bytes = frame(|out| lineage.encode_file(out));
     assert!(bytes.len() as u64 <= PAGE_BYTES, "the lineage would overwrite a checkpoint");
     let write = || {
         let mut file = if disk.exists(&path)? { disk.open_write(&path)? } else { disk.create_new(&path)? };
         file.write_all_at(&bytes, 0)
     };
     write().map_err(|e| StorageError::io("cannot write", &path, &e))
-}
-
-/// Empties an existing lineage and removes its checkpoints. This needs no free space.
-pub(crate) fn clear_lineage<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
-    write_lineage(disk, &dirs.snap(), &Lineage::default())?;
-    Checkpoint::remove(disk, dirs)
-        .map_err(|e| StorageError::io("cannot write", &dirs.snap().join(LINEAGE), &e))
 }
 
 /// A checkpoint that has been written, but not synced.
@@ -110,7 +110,7 @@ pub(crate) fn begin_checkpoint<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Opt
 /// Replaces the lineage atomically and durably, and removes its checkpoints.
 pub(crate) fn replace_lineage<D: Disk>(disk: &D, dir: &Path, lineage: &Lineage) -> Result<()> {
     let path = dir.join(LINEAGE);
-    let written = disk.replace(&path, &frame(|out| lineage.encode(out)));
+    let written = disk.replace(&path, &frame(|out| lineage.encode_file(out)));
     written.map(drop).map_err(|e| StorageError::io("cannot write", &path, &e))
 }
 

@@ -58,7 +58,10 @@ pub(crate) enum MarkVerdict {
     /// Another server has truncated the file at a record boundary or recreated it, so the mark no longer
     /// applies.
     Foreign,
-    /// Data that the mark covers is missing or corrupt.
+    /// The records end before the marked offset, and none is corrupt. The file may be an earlier copy, or the
+    /// file of the same name from a member that began its next segment sooner.
+    Shorter,
+    /// Data that the mark covers is corrupt.
     Damaged,
 }
 
@@ -97,9 +100,12 @@ impl SegmentMark {
             return if r.sum_at_mark.is_some() { MarkVerdict::Intact } else { MarkVerdict::Foreign };
         }
         // The valid records end before the marked offset. ZooKeeper's truncation leaves a file that ends
-        // exactly at the end of a record, without padding. Anything else is treated as damage.
-        let cut = r.clean_end && r.len == r.end && r.end > HEADER as u64;
-        if cut { MarkVerdict::Foreign } else { MarkVerdict::Damaged }
+        // exactly at the end of a record, without padding.
+        match r.clean_end {
+            true if r.len == r.end && r.end > HEADER as u64 => MarkVerdict::Foreign,
+            true => MarkVerdict::Shorter,
+            false => MarkVerdict::Damaged,
+        }
     }
 }
 
@@ -108,7 +114,7 @@ impl SegmentMark {
 pub struct MarkSet {
     /// Sequence number, incremented on every write.
     pub number: u64,
-    /// Snapshots and logs together are durable at least up to this zxid.
+    /// Snapshots and logs together are durable at least up to this zxid. While `doubtful` is set, they once were.
     pub floor: Zxid,
     /// The zxid of a leader's snapshot that is being installed. Once a snapshot with this zxid exists, all
     /// logs are obsolete.
@@ -389,7 +395,7 @@ mod tests {
         assert_eq!(m.check(&reading(1000, 500)), MarkVerdict::Intact);
         assert_eq!(m.check(&reading(1000, 700)), MarkVerdict::Intact);
         assert_eq!(m.check(&reading(300, 300)), MarkVerdict::Foreign, "cut");
-        assert_eq!(m.check(&reading(1000, 300)), MarkVerdict::Damaged, "zeros where records were");
+        assert_eq!(m.check(&reading(1000, 300)), MarkVerdict::Shorter, "zeros where records were");
         assert_eq!(m.check(&SegmentScan { clean_end: false, ..reading(300, 300) }), MarkVerdict::Damaged);
         assert_eq!(m.check(&SegmentScan { first: Some(1), ..reading(300, 200) }), MarkVerdict::Foreign);
         assert_eq!(
@@ -397,6 +403,6 @@ mod tests {
             MarkVerdict::Foreign
         );
         assert_eq!(m.check(&SegmentScan { sum_at_mark: None, ..reading(1000, 600) }), MarkVerdict::Foreign);
-        assert_eq!(m.check(&SegmentScan { first: None, ..reading(16, 16) }), MarkVerdict::Damaged);
+        assert_eq!(m.check(&SegmentScan { first: None, ..reading(16, 16) }), MarkVerdict::Shorter);
     }
 }

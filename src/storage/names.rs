@@ -33,8 +33,7 @@ pub(crate) const CONFLICT: &str = "oxkeeper.conflict";
 pub(super) const LOG_WITNESS: &str = "oxkeeper.has-log-dir";
 /// The file in the snapshot directory that holds the lineage and its checkpoints.
 pub(super) const LINEAGE: &str = "oxkeeper.lineage";
-/// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
-pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
+pub(crate) const TEMP_PREFIX: &str = crate::disk::TEMP_PREFIX;
 
 // Entries of `oxkeeper`.
 pub(crate) const LOCK: &str = crate::disk::LOCK_FILE;

@@ -142,7 +142,7 @@ fn remove_files_in<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
     disk.list(folder)?.iter().try_for_each(|entry| disk.remove(&folder.join(&entry.name)))
 }
 
-pub(super) fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
+pub(crate) fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
     let from = disk.open_read(file)?;
     let mut to = disk.create_new(&folder.join(file.file_name().unwrap_or_default()))?;
     let mut buffer = vec![0; STORAGE_READ_BUFFER];

@@ -7,8 +7,9 @@
 //! * A crash at any point of a purge leaves a directory that recovers to the same state.
 
 use super::error::{Notice, Result, StorageError};
-use super::names::{self, Dirs};
-use super::snapshot::find_valid;
+use super::names::{self, Dirs, SnapshotFile};
+use super::snapshot::read::kind_of;
+use super::snapshot::{SnapshotKind, looks_valid};
 use crate::disk::Disk;
 use crate::types::Zxid;
 use std::path::PathBuf;
@@ -26,8 +27,22 @@ pub(crate) struct Outdated {
 /// Lists the files that can be removed if the newest `keep` valid snapshots are kept. Does not change
 /// anything.
 pub(crate) fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated> {
-    let kept = find_valid(disk, &dirs.snap(), keep.max(MIN_KEPT))?;
+    let kept = regular_snapshots(disk, dirs, keep.max(MIN_KEPT))?;
     kept.last().map_or(Ok(Outdated::default()), |oldest| older_than(disk, dirs, oldest.zxid))
+}
+
+/// Returns up to `count` valid snapshots that are not [interim](super::interim), newest first.
+///
+/// The oldest snapshot is the base of the whole history, so it counts even if it was copied or restored from an
+/// interim one.
+pub(super) fn regular_snapshots<D: Disk>(disk: &D, dirs: &Dirs, count: usize) -> Result<Vec<SnapshotFile>> {
+    let snapshots = names::snapshots(disk, &dirs.snap())?;
+    let oldest = snapshots.last().map(|snapshot| snapshot.zxid);
+    let counts = |snapshot: &SnapshotFile| {
+        looks_valid(disk, &snapshot.path, snapshot.compression).unwrap_or(false)
+            && (Some(snapshot.zxid) == oldest || kind_of(disk, snapshot) == SnapshotKind::Regular)
+    };
+    Ok(snapshots.into_iter().filter(counts).take(count).collect())
 }
 
 /// Lists the files that are not needed to recover from the snapshot at `oldest`.

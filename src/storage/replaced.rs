@@ -181,11 +181,32 @@ pub(super) fn trim<D: Disk>(disk: &D, dirs: &Dirs, min_free: u64) -> KeptBytes {
         if let Some(kept) = fitting(remaining).filter(|_| remaining.len() <= KEPT_SETS) {
             return kept;
         }
-        for root in [oldest.data_log(), oldest.data()] {
-            let _ = remove_copy(disk, root);
-        }
+        remove_set(disk, oldest);
     }
     KeptBytes::default()
+}
+
+/// Deletes what ZooKeeper's purge would have deleted if the files had stayed in `version-2`: each set counts as one
+/// of the `keep` snapshots. The final state of the newest set is always kept.
+pub(crate) fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) {
+    let live = super::purge::regular_snapshots(disk, dirs, keep).unwrap_or_default();
+    let kept_sets = keep.saturating_sub(live.len()).max(1);
+    let sets = numbers(disk, dirs).unwrap_or_default().into_iter().rev().map(|number| set_dirs(dirs, number));
+    // A running server may still be filling a set that has no README.
+    let complete = sets.filter(|set| disk.exists(&set.data().join(names::README)).unwrap_or(false));
+    for (age, set) in complete.enumerate() {
+        if age >= kept_sets {
+            remove_set(disk, &set);
+        } else if age > 0 || live.len() >= keep {
+            let _ = reduce(disk, &set);
+        }
+    }
+}
+
+fn remove_set<D: Disk>(disk: &D, set: &Dirs) {
+    for root in [set.data_log(), set.data()] {
+        let _ = remove_copy(disk, root);
+    }
 }
 
 /// Deletes all files of a set except the newest snapshot and the logs after it.
@@ -218,6 +239,17 @@ mod tests {
         assert_eq!(numbers(&disk, &dirs).unwrap(), [3, 4, 5]);
         let disk = disk.crash_losing_all();
         assert_eq!(disk.read_small(&set_dirs(&dirs, 5).log().join("log.1"), 1000).unwrap(), [5; 1000]);
+    }
+
+    #[test]
+    fn a_purge_counts_sets_as_snapshots_but_keeps_the_newest() {
+        let (disk, dirs) = after_installations(3);
+        for (snapshot, left) in [("snapshot.9", &[2, 3][..]), ("snapshot.a", &[3]), ("snapshot.b", &[3])] {
+            let bytes = [&[0; 9][..], &crate::storage::snapshot::SEAL].concat();
+            let _written = disk.replace(&dirs.snap().join(snapshot), &bytes).unwrap();
+            purge(&disk, &dirs, 3);
+            assert_eq!(numbers(&disk, &dirs).unwrap(), left);
+        }
     }
 
     #[test]

@@ -237,6 +237,10 @@ impl<D: Disk> Storage<D> {
         }
     }
 
+    pub(crate) fn read_lineage(&self) -> Lineage {
+        lineage_files::read_lineage(&self.disk, &self.dirs.snap())
+    }
+
     /// Durably records a conflict with another member's history, or that there is none.
     pub(crate) fn write_conflict(&self, conflict: Option<&Conflict>) -> Result<()> {
         match self.damaged {
@@ -405,6 +409,11 @@ impl<D: Disk> Storage<D> {
         })
     }
 
+    /// Returns the last zxid that the server once had, if recovery has found less.
+    pub(crate) fn previous_last(&self) -> Option<Zxid> {
+        Some(self.log.marks_set().floor).filter(|floor| *floor > self.last())
+    }
+
     /// Durably clears the `doubtful` flag in the marks.
     ///
     /// Call this after adopting a leader's epoch. The member then holds that leader's history, so it no
@@ -414,7 +423,8 @@ impl<D: Disk> Storage<D> {
             return Ok(());
         }
         self.guarded(|s| {
-            s.log.marks().change(|m| m.doubtful = false);
+            let last = s.last();
+            s.log.marks().change(|m| (m.floor, m.doubtful) = (m.floor.min(last), false));
             s.log.marks().sync()
         })
     }
@@ -428,6 +438,8 @@ impl<D: Disk> Storage<D> {
         }
         self.guarded(|s| {
             let removed = purge::purge(&s.disk, &s.dirs, keep)?;
+            replaced::purge(&s.disk, &s.dirs, keep);
+            s.replaced = None;
             let left = names::logs(&s.disk, &s.dirs.log())?;
             let stays = |name| left.iter().any(|l| l.first == name);
             // The marks need not be written right away, because recovery ignores the marks of old segments

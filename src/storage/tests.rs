@@ -228,18 +228,79 @@ fn an_interrupted_group_commit_with_a_hole_is_cut_where_the_segment_is_ours() {
 
 #[test]
 fn a_missing_log_is_noticed_and_an_emptied_folder_is_not() {
+    crate::types::mutant::assert_detects(&["marks-outlive-files"], remove_the_log_and_then_all_files);
+}
+
+fn remove_the_log_and_then_all_files() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
     r.storage.sync_marks().unwrap();
     let empty = MemDisk::with(disk.state());
     disk.remove(&at("log.1")).unwrap();
-    let e = open(&disk).map(|_| ()).unwrap_err();
-    assert!(e.remedy.contains("--accept-older --data-dir /z "), "{e}");
+    for _start in 0..2 {
+        let (_, r) = open(&disk).unwrap();
+        assert_eq!((r.doubtful, r.storage.previous_last()), (true, Some(Zxid(2))));
+    }
     for n in version_2(&empty) {
         empty.remove(&at(&n)).unwrap();
     }
     assert!(open(&empty).unwrap().0.fresh);
+    assert!(!open(&empty).unwrap().1.doubtful, "the old marks do not apply to the new snapshot");
+}
+
+#[test]
+fn a_peers_logs_may_be_divided_differently() {
+    let [own, peer] = [4, 2].map(|rolled_at| {
+        let disk = MemDisk::new();
+        let (_, mut r) = open(&disk).unwrap();
+        append(&mut r.storage, 1..=rolled_at);
+        r.storage.roll();
+        append(&mut r.storage, rolled_at + 1..=6);
+        r.storage.sync_marks().unwrap();
+        disk
+    });
+    for mark in ["mark.0", "mark.1"].map(|name| dirs().oxkeeper().join(name)) {
+        let _written = peer.replace(&mark, own.state().read(&mark).unwrap()).unwrap();
+    }
+    let (list, r) = open(&peer).unwrap();
+    assert_eq!((list.zxids.len(), r.doubtful), (6, false));
+}
+
+/// Starts, appends the transaction `last`, writes the snapshot that follows a start, and purges.
+fn restart_with_snapshot(disk: &MemDisk, last: i64) {
+    let (_, mut r) = open(disk).unwrap();
+    append(&mut r.storage, last..=last);
+    let next_kind = || interim::next_kind(disk, &dirs(), Zxid(last)).unwrap();
+    let kind = next_kind().unwrap();
+    let mut w = SnapshotWriter::begin_tagged(disk, &dirs().snap(), Zxid(last), "", kind, rules().compression)
+        .unwrap();
+    w.chunk(&[head(), nodes(&(1..=last).collect::<Vec<_>>())].concat()).unwrap();
+    w.finish(None, None).unwrap();
+    assert_eq!(next_kind(), None, "nothing has changed");
+    interim::remove_superseded(disk, &dirs()).unwrap();
+    r.storage.purge(3).unwrap();
+}
+
+#[test]
+fn an_interim_snapshot_is_kept_if_the_history_begins_with_it() {
+    let disk = MemDisk::new();
+    let oldest = || names::snapshots(&disk, &dirs().snap()).unwrap().pop().unwrap();
+    restart_with_snapshot(&disk, 1);
+    disk.remove(&oldest().path).unwrap();
+    (2..=15).for_each(|last| restart_with_snapshot(&disk, last));
+    assert_eq!(oldest().zxid, Zxid(1));
+}
+
+#[test]
+fn restarts_neither_accumulate_snapshots_nor_purge_the_recent_history() {
+    let disk = MemDisk::new();
+    for last in 1..=60 {
+        restart_with_snapshot(&disk, last);
+        assert!(names::snapshots(&disk, &dirs().snap()).unwrap().len() <= 5);
+        let logs = names::logs(&disk, &dirs().log()).unwrap().len() as i64;
+        assert!((last.min(18)..=30).contains(&logs), "{logs} logs after {last} starts");
+    }
 }
 
 #[test]
@@ -482,4 +543,29 @@ fn an_empty_database_that_is_not_trusted_takes_its_first_transaction() {
     let mut r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
     assert_eq!((r.storage.database(), r.storage.last()), (super::Database::Missing, Zxid(0)));
     append(&mut r.storage, [1]);
+}
+
+#[test]
+fn a_repair_of_the_epoch_files_keeps_the_highest_promise() {
+    let disk = MemDisk::new();
+    open(&disk).unwrap();
+    for (name, epoch) in [(names::ACCEPTED_EPOCH, b"3"), (names::CURRENT_EPOCH, b"7")] {
+        let _written = disk.replace(&at(name), epoch).unwrap();
+    }
+    Epochs::repair(&disk, &dirs(), Zxid::new(2, 5)).unwrap();
+    let epochs = Epochs::load(&disk, &dirs(), Zxid::new(2, 5)).unwrap();
+    assert_eq!((epochs.current(), epochs.accepted()), (2, 7));
+}
+
+#[test]
+fn a_range_of_the_log_that_could_not_be_read_is_not_offered_again() {
+    let disk = MemDisk::new();
+    let (_, mut r) = open(&disk).unwrap();
+    append(&mut r.storage, 1..=3);
+    // A ZooKeeper leader names its snapshot after the start of the epoch, which is not a transaction.
+    let until = Zxid::new(2, 0);
+    let floor = || r.storage.reader().position(r.storage.marks(), Zxid(3), until).unwrap().floor;
+    assert_eq!(floor(), Some(Zxid(3)));
+    assert!(r.storage.reader().after(Zxid(3), until).unwrap().next_entry().is_err());
+    assert_eq!(floor(), None);
 }

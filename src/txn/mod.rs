@@ -50,6 +50,11 @@ pub mod kind {
     pub const CREATE_TTL: i32 = 21;
     pub const CREATE_SESSION: i32 = -10;
     pub const CLOSE_SESSION: i32 = -11;
+
+    /// Returns the type in the header of an encoded transaction.
+    pub(crate) fn of_encoded(transaction: &[u8]) -> Option<i32> {
+        Some(i32::from_be_bytes(transaction.get(28..32)?.try_into().ok()?))
+    }
 }
 
 /// The body of a transaction that creates a znode.

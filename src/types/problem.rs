@@ -100,7 +100,7 @@ kinds! {
         "check the devices that hold dataDir and dataLogDir";
     LeaderRefused "leader_refused" Critical Unreliable
         "the leader lacks committed transactions that this member has",
-        "decide which data to keep; this member's log explains how";
+        "run oxkeeper resolve on its host to see both histories and choose one";
     SiteUnconfirmed "site_unconfirmed" Critical Unreliable
         "the other site does not respond and may have been promoted",
         "restore the connection between the sites, or run oxkeeper promote --dry-run to assess the situation";
@@ -109,8 +109,7 @@ kinds! {
         "run oxkeeper doctor tls, and renew the certificate or the revocation list that it names";
     Relearning "relearning" Warning Unreliable
         "this member has no data that it can trust",
-        "check that a majority of the other members is serving; if all members were restored from an older \
-         snapshot, see oxkeeper restore --accept-older";
+        "check that a majority of the other members is serving; otherwise its log says what it waits for";
     CertificateExpired "certificate_expired" Critical Degraded
         "a certificate has expired",
         "replace the certificate in its file; the server loads it without a restart";
@@ -138,6 +137,9 @@ kinds! {
     DamagedFilesKept "damaged_files_kept" Warning Degraded
         "damaged files were set aside",
         "check the disk, then remove version-2.damaged-*";
+    HistoryIncomplete "history_incomplete" Critical Advisory
+        "transactions that this server once had are missing from the data that it serves",
+        "check the data, unless older files were restored on purpose; the log has the zxids, and a restart ends this warning";
     CertificateExpiring "certificate_expiring" Warning Advisory
         "a certificate expires soon",
         "replace the certificate in its file; the server loads it without a restart";
@@ -219,6 +221,8 @@ impl From<ProblemKind> for Problem {
 pub(crate) const REPORT_HEADING: &str = "Problems:\n";
 /// Precedes the checksum of the access rules, in a line after the [`report`] of a server that has such rules.
 pub(crate) const ACCESS_RULES_LABEL: &str = "Access rules: ";
+/// Precedes the reason why a member cannot help to elect a leader, in a line after the [`report`].
+pub(crate) const ABSTENTION_LABEL: &str = "Waiting: ";
 /// Replaces the name of a confidential problem in a public [`report`].
 pub(crate) const UNDISCLOSED: &str = "undisclosed";
 

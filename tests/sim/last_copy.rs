@@ -2,7 +2,7 @@
 //! the loss of disks.
 //!
 //! All checkers are enabled, and every member must serve the same history at the end of a run. The exception
-//! is [`abandoned_last_copy`], which ends with two histories.
+//! is [`abandoned_last_copy`], which has two histories.
 //!
 //! This module also provides [`scripted`] and [`run_each`], which the other scripted scenarios use.
 
@@ -123,7 +123,7 @@ fn the_last_copy_survives_the_loss_of_all_other_disks() {
 }
 
 #[test]
-fn the_last_copy_refuses_a_new_ensemble() {
+fn a_new_ensemble_gives_way_to_the_last_copy() {
     run_each(&[abandoned_last_copy]);
 }
 

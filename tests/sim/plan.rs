@@ -317,6 +317,8 @@ pub struct Plan {
     pub longest_outage: Option<Time>,
     /// The longest time for which a connected majority may be without a leader (I17).
     pub leader_within: Option<Time>,
+    /// Whether a member writes a snapshot when it begins to serve, as a server with enough disk space does.
+    pub snapshots_after_elections: bool,
     /// The time from which no member may change its role (I18).
     pub stable_from: Option<Time>,
     pub allowed_disruption: Disruption,
@@ -349,6 +351,7 @@ impl Plan {
             starts: Vec::new(),
             longest_outage: None,
             leader_within: None,
+            snapshots_after_elections: false,
             stable_from: None,
             allowed_disruption: Disruption::Timeouts,
             expectations: Vec::new(),
@@ -364,6 +367,7 @@ impl Plan {
     /// build, it has a server's default settings in seven seeds out of ten.
     pub fn searched(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
+        plan.snapshots_after_elections = !seed.is_multiple_of(3);
         match SplitMix64::new(seed ^ 0x5ea2).below(20) {
             0..6 => {
                 plan.shape.guards_data = seed % 4 >= 2;

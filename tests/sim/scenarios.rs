@@ -388,11 +388,13 @@ pub const ALL: &[Scenario] = &[
     .shaped(emptied_majority),
     row("the member with the data sleeps in its redial back-off", "call-back-waits", &["I2", "I3", "I14"], 0)
         .shaped(last_copy_sleeps_unawaited),
-    row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2"], 0)
+    row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2", "I8"], 0)
+        .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
+    row("a new ensemble without znodes keeps the last copy out", "late-voter-left-out", &["I15"], 0)
         .shaped(abandoned_last_copy),
     row("a standalone server's transactions look like the ensemble's", "standalone-unmarked", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
-    row("histories are compared only by zxid", "spans-ignored", &["I1", "I2", "I8", "I14"], 4)
+    row("histories are compared only by zxid", "spans-ignored", &["I1", "I2", "I6", "I8", "I14"], 6)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
     row(
         "an earlier release's standalone start goes unnoticed",
@@ -517,8 +519,6 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::slow_disks_elect),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 45),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
-    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 316)
-        .shaped(leader_restarts_unnoticed),
     row("CORDS (FAST '17): a leader without a quorum leads on", "leads-without-quorum", &["I15"], 1),
     row("one suspicious follower leaves its leader", "suspicion-ends-role", &["I18"], 0)
         .shaped(disturbances::blips),
@@ -768,4 +768,9 @@ fn delayed_requests_do_not_outlive_their_sessions() {
         shape(&mut plan);
         crate::runs::run(&plan).unwrap_or_else(|what| panic!("{what}"));
     }
+}
+
+#[test]
+fn a_leader_that_restarts_unnoticed_loses_no_commit() {
+    crate::last_copy::run_each(&[leader_restarts_unnoticed]);
 }

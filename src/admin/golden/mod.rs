@@ -60,6 +60,10 @@ impl StatusSource for Fixture {
         Vec::new()
     }
 
+    fn abstention(&self) -> Option<String> {
+        None
+    }
+
     fn access_checksum(&self) -> Option<u32> {
         None
     }

@@ -18,7 +18,7 @@
 use crate::disk::Disk;
 use crate::limits::LOG_REPEATS;
 use crate::storage::log::follows;
-use crate::storage::log::format::{FRAME, HEADER, entry_kind};
+use crate::storage::log::format::{FRAME, HEADER};
 use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
 use crate::storage::log::tail::scan_tail;
 use crate::storage::names::SegmentFile;
@@ -167,7 +167,7 @@ impl OrderChecker {
             return Ok(true);
         }
         // ZooKeeper may log a failed request with the same zxid as the request before it.
-        let failed = entry_kind(entry.bytes) == Some(kind::ERROR) && before == Some(zxid);
+        let failed = kind::of_encoded(entry.bytes) == Some(kind::ERROR) && before == Some(zxid);
         let position = self.recent.binary_search_by_key(&zxid, |(z, _)| *z).ok();
         let same = position.and_then(|i| self.recent.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
         if zxid <= last && (failed || same) {

@@ -13,6 +13,7 @@
 mod loader;
 mod repair;
 
+use super::error::CommandError;
 use super::exit::ExitStatus;
 use super::progress::Progress;
 use crate::cli::directories::owner::act_as_owner;
@@ -73,6 +74,15 @@ pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
             ExitStatus::Failure
         }
     }
+}
+
+/// Does the work of `--repair` for a caller that has locked and copied the directories. Returns whether a server
+/// would start.
+pub(super) fn discard_damage(disk: &RealDisk, dirs: &Dirs) -> Result<bool, CommandError> {
+    repair::discard_all_damage(disk, dirs, &[], &mut output::stdout()).map_err(|error| match error {
+        FsckError::Storage(e) => CommandError::Storage(e),
+        FsckError::Output(e) => CommandError::Output(e),
+    })
 }
 
 /// An error that aborts the check. Damage in a file is reported in the output instead.
@@ -233,7 +243,7 @@ fn describe_log(r: &LogReport) -> String {
 }
 
 /// Runs the server's recovery without changing any file, and prints the outcome. Returns whether a server
-/// would start.
+/// would start with everything that it once had.
 fn check_startup<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -256,7 +266,7 @@ fn check_startup<D: Disk>(
                 counted(x.replayed, "transaction"),
                 x.last
             )?;
-            Ok(true)
+            Ok(x.previous_last.is_none())
         }
         Err(e) => {
             writeln!(out, "A server would refuse to start: {}", describe_error(&e, repairing))?;

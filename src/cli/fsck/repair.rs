@@ -14,7 +14,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::storage::error::{DamageLocation, WithoutRemedy};
 use crate::storage::log::format::HEADER;
 use crate::storage::names::{self, Dirs, SnapshotFile, log_zxid, snapshot_zxid};
-use crate::storage::recover::{StorageRules, examine};
+use crate::storage::recover::{StorageRules, examine, forget_longer_history};
 use crate::storage::{Result, StorageError};
 use std::io::Write;
 use std::path::Path;
@@ -34,11 +34,28 @@ pub(super) fn repair<D: Disk>(
     out: &mut dyn Write,
 ) -> RepairResult<bool> {
     copy_all(disk, dirs, backup, out)?;
+    discard_all_damage(disk, dirs, damaged_snapshots, out)
+}
+
+pub(super) fn discard_all_damage<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    damaged_snapshots: &[SnapshotFile],
+    out: &mut dyn Write,
+) -> RepairResult<bool> {
     let most = names::logs(disk, &dirs.log())?.len() + names::snapshots(disk, &dirs.snap())?.len() + 2;
     let mut last_location = None;
     for _ in 0..=most {
         let e = match examine(disk, dirs, &StorageRules::default(), &mut FsckLoader::new()) {
             Ok(examined) => {
+                if let Some(previous_last) = examined.previous_last {
+                    writeln!(
+                        out,
+                        "giving up the transactions after {}, up to {previous_last}",
+                        examined.last
+                    )?;
+                    forget_longer_history(disk, dirs, examined.last)?;
+                }
                 // A snapshot that was reported as damaged because of a transient read error may have loaded
                 // this time. Recovery then depends on it, so it must not be removed.
                 let loaded = examined.snapshot.map(|info| info.zxid);

@@ -1,8 +1,8 @@
 //! `restore --accept-older`: completes a restore that a ZooKeeper backup tool started by copying a snapshot
 //! into `version-2`.
 //!
-//! Such tools do not know about Oxkeeper's records of how far the history reached, so the server mistakes the
-//! older snapshot for a loss of data. This command moves those records aside and starts a new epoch.
+//! Such tools do not know about Oxkeeper's records of how far the history reached, so the server takes the
+//! older snapshot for a loss of data, and lets any newer history win. This command moves those records aside and starts a new epoch.
 //!
 //! # Invariants
 //!
@@ -20,6 +20,7 @@ use crate::cli::error::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::log_witness;
 use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
+use crate::types::Zxid;
 use std::io::ErrorKind;
 
 /// Accepts the older state in the data directories as the server's history, giving up the later transactions.
@@ -44,6 +45,14 @@ pub(super) fn accept(args: &RestoreArgs, report: &mut Report) -> Result<(), Comm
         ));
         return Ok(());
     };
+    if last == Zxid::ZERO && had.epoch() > 0 && args.epoch.is_none() {
+        return Err(CommandError::Refused(format!(
+            "{} holds an empty tree, which would replace the data of the other members; start this member, and it \
+             fetches their data; if you do want an empty tree, add --epoch {}; nothing was changed",
+            dirs.snap().display(),
+            had.epoch()
+        )));
+    }
     // The zxids of a standalone server have epoch 0, and such a server needs no epoch files.
     let logged = Some(had.max(last).epoch()).filter(|epoch| *epoch > 0);
     let epoch = next_epoch(&dirs, [logged, args.epoch])?;

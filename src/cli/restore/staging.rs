@@ -55,7 +55,7 @@ impl<'a> Staging<'a> {
     }
 }
 
-pub(super) fn create_directory(dir: &Path) -> Result<(), CommandError> {
+pub(crate) fn create_directory(dir: &Path) -> Result<(), CommandError> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
     made.map_err(|e| CommandError::io("cannot create", dir, &e))
 }

@@ -5,10 +5,13 @@ use std::io::{self, ErrorKind};
 
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, Prober};
 use crate::client::{HostPort, sanitize};
-use crate::types::problem::{ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED};
+use crate::types::problem::{
+    ABSTENTION_LABEL, ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED,
+};
 
 /// Maximum number of problems that are read from one server.
 const MAX_PROBLEMS: usize = 100;
+const MAX_REASON_CHARS: usize = 1000;
 
 /// A server that does not know the word closes the connection.
 const CLOSED: [ErrorKind; 3] = [ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof, ErrorKind::BrokenPipe];
@@ -125,7 +128,14 @@ fn parse(report: &str) -> Option<Vec<MemberProblem>> {
     let lines = report.strip_prefix(REPORT_HEADING)?.lines().take(MAX_PROBLEMS);
     let problem =
         |(name, impact)| MemberProblem::new(name, Impact::parse(impact).unwrap_or(Impact::Unreliable));
-    Some(lines.filter_map(|line| line.split_once('\t')).map(problem).collect())
+    let waiting = abstention(report).map(|text| MemberProblem { impact: Impact::Unreliable, text });
+    Some(lines.filter_map(|line| line.split_once('\t')).map(problem).chain(waiting).collect())
+}
+
+/// Returns why the member cannot help to elect a leader.
+fn abstention(report: &str) -> Option<String> {
+    let reason = report.lines().find_map(|line| line.strip_prefix(ABSTENTION_LABEL))?;
+    Some(reason.escape_debug().take(MAX_REASON_CHARS).collect())
 }
 
 pub(super) fn from_metrics(probe: &ProbeResult) -> Vec<MemberProblem> {

@@ -5,7 +5,7 @@
 
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
-use super::last_copy::{CommittedBound, HistoryState, VoterHistories};
+use super::last_copy::{CommittedBound, HistoryState, Situation, VoterHistories};
 use super::links::MemberOutbox;
 use super::random::Random;
 use super::reasons::RoleChangeReason;
@@ -17,6 +17,7 @@ use crate::config::quorum::Ensemble;
 use crate::lineage::{Conflict, Fingerprint, HistorySummary, LineageTracker};
 use crate::peer::{Notification, Stance};
 use crate::replica::{DiskOp, Node};
+use crate::txn;
 use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
@@ -146,7 +147,8 @@ impl MemberContext {
 impl MemberContext {
     /// Submits a transaction to the local log.
     pub(crate) fn append(&mut self, proposal: Proposal) {
-        if self.lineage.append(proposal.zxid, Fingerprint::of_encoded(&proposal.bytes)) {
+        let kind = txn::kind::of_encoded(&proposal.bytes).unwrap_or_default();
+        if self.lineage.append(proposal.zxid, Fingerprint::of_encoded(&proposal.bytes), kind) {
             self.save_lineage();
         }
         self.outbox.disk(DiskOp::Append(proposal));
@@ -189,7 +191,9 @@ impl MemberContext {
             epoch: *self.promises.current_epoch.get(),
             committed: self.committed.upto(),
             last_hash: self.lineage.last_hash(),
+            change_hash: self.lineage.change_hash(),
             has_diverged: matches!(self.history, HistoryState::Diverged),
+            doubt: self.history.doubt(),
             lineage: self.lineage.lineage().clone(),
         }
     }
@@ -205,14 +209,28 @@ impl MemberContext {
     pub(crate) fn review_voters(&mut self, now: Instant) {
         let own = self.summary();
         let mut voters = std::mem::take(&mut self.voters);
-        let conflicts_with = |theirs: &HistorySummary| {
-            let endangers = |a: &HistorySummary, b| a.would_erase(b) || a.is_restored_without(b);
-            let loses_commits =
-                (endangers(theirs, &own) || endangers(&own, theirs)) && !mutant::on("commits-uncompared");
-            self.lineage.contradicts(theirs) || (loses_commits && self.must_keep_commits(theirs.epoch))
-        };
-        voters.review(self.config.me, &own, &self.membership.quorums(), conflicts_with, now);
+        let quorums = self.membership.quorums();
+        voters.review(
+            self.config.me,
+            &self.lineage,
+            own,
+            &quorums,
+            |epoch| self.must_keep_commits(epoch),
+            now,
+        );
         self.voters = voters;
+    }
+
+    /// Returns the facts that decide this member's vote, as of the last [`MemberContext::review_voters`].
+    pub(crate) fn situation(&self) -> Situation<'_> {
+        let quorums = self.membership.quorums();
+        Situation {
+            me: self.config.me,
+            history: &self.history,
+            voters: &self.voters,
+            quorums,
+            empty_voters_wait: self.config.self_repair,
+        }
     }
 
     pub(crate) fn record_conflict(&mut self, conflict: Option<Conflict>) {

@@ -66,6 +66,7 @@ mod tests;
 pub(crate) use config::Integrity;
 pub use config::{MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput, RoleChange};
+pub(crate) use last_copy::Abstention;
 pub use last_copy::LastCopyWarning;
 pub use links::OpenSnapshot;
 pub use machine::Member;

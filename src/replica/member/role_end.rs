@@ -87,6 +87,8 @@ pub enum RoleEnd {
          been promoted"
     )]
     SiteUnconfirmed,
+    #[error("{0} has started with newer data or a later epoch, and can join only after an election")]
+    VoterAhead(ServerId),
 }
 
 impl RoleEnd {
@@ -110,6 +112,7 @@ impl RoleEnd {
             | RoleEnd::WrongLeader { .. }
             | RoleEnd::LeaderAbstains(_)
             | RoleEnd::LeaderPassedOver(_)
+            | RoleEnd::VoterAhead(_)
             | RoleEnd::JoinFailed { .. }
             | RoleEnd::LinkLost { .. }
             | RoleEnd::MasterSilent { .. }

@@ -212,6 +212,10 @@ impl StatusSource for LiveSource<'_> {
         self.plain.problems()
     }
 
+    fn abstention(&self) -> Option<String> {
+        self.plain.abstention()
+    }
+
     fn access_checksum(&self) -> Option<u32> {
         self.plain.access_checksum()
     }

@@ -13,7 +13,7 @@ use tracing::{info, warn};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::peer::PacketKind;
-use crate::replica::member::RoleChange;
+use crate::replica::member::{Abstention, RoleChange};
 use crate::replica::{ApplyLag, LagLevel};
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
@@ -21,9 +21,9 @@ use crate::zab::sites::SiteStatus;
 /// Interval at which the warning about a stalled disk is repeated.
 const STALL_REMINDER: Duration = Duration::from_secs(30);
 
-/// How long a member that needs repair may be without a leader before it logs a warning. The warning is
-/// repeated at the same interval.
-const REPAIR_REMINDER: Duration = Duration::from_secs(60);
+/// How long the reason for an abstention must have lasted before it is logged. Most pass within an election.
+const ABSTENTION_DELAY: Duration = Duration::from_secs(2);
+const ABSTENTION_REMINDER: Duration = Duration::from_secs(60);
 
 /// A period in which the disk does not complete its operations.
 struct Stall {
@@ -46,8 +46,8 @@ pub(crate) struct MemberMetrics {
     committed: Zxid,
     /// Whether the member has no trustworthy data and must get a full copy from a leader.
     needs_repair: bool,
-    /// When the member last warned that there is no leader to repair it.
-    repair_reminded: Option<Instant>,
+    /// Why the member abstains, and when that is logged next.
+    reminder: Option<(Abstention, Instant)>,
     stall: Option<Stall>,
     lag: ApplyLag,
 }
@@ -68,7 +68,7 @@ impl MemberMetrics {
             syncing_since: None,
             committed,
             needs_repair: false,
-            repair_reminded: None,
+            reminder: None,
             stall: None,
             lag: ApplyLag::default(),
         }
@@ -105,6 +105,7 @@ impl MemberMetrics {
             }
             // Synchronization is complete, and the member serves.
             role => {
+                self.reminder = None;
                 if let Some(ms) = took(self.syncing_since.take()) {
                     match role {
                         ServerRole::Follower => metrics.follower_sync_time.record_ms(ms),
@@ -166,16 +167,11 @@ impl MemberMetrics {
         own.site_standby_away.set(sites.standby_away as u64);
     }
 
-    /// Records whether the member needs repair, and warns if the repair is stuck for lack of a leader.
+    pub(crate) fn record_incomplete_history(&self) {
+        self.metrics.own.history_incomplete.set(1);
+    }
+
     pub(crate) fn update_repair_state(&mut self, relearns: bool) {
-        if relearns && self.take_repair_reminder(clock::mono()) {
-            warn!(
-                "this member is not being repaired: it has no trustworthy data, and the other members \
-                 have not elected a leader. Start any members that are down. If every member rejected \
-                 its files at startup because an older snapshot was copied into version-2, stop them \
-                 all and run oxkeeper restore --accept-older on each"
-            );
-        }
         if relearns == self.needs_repair {
             return;
         }
@@ -187,12 +183,13 @@ impl MemberMetrics {
         }
     }
 
-    /// Returns `true` once for every [`REPAIR_REMINDER`] that the current election has lasted.
-    fn take_repair_reminder(&mut self, now: Instant) -> bool {
-        let Some(looking) = self.looking_since else { return false };
-        let is_due = now.since(self.repair_reminded.map_or(looking, |at| at.max(looking))) >= REPAIR_REMINDER;
+    /// Returns whether the reason for an abstention should be logged now.
+    pub(crate) fn take_reminder(&mut self, reason: &Abstention, now: Instant) -> bool {
+        self.reminder.take_if(|(known, _)| known != reason);
+        let (_, due) = self.reminder.get_or_insert_with(|| (reason.clone(), now + ABSTENTION_DELAY));
+        let is_due = now >= *due;
         if is_due {
-            self.repair_reminded = Some(now);
+            *due = now + ABSTENTION_REMINDER;
         }
         is_due
     }
@@ -296,13 +293,13 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_without_a_leader_is_reported_once_a_minute() {
+    fn a_lasting_abstention_is_reported_once_a_minute() {
         let at = |seconds: u64| Instant::from_millis(seconds * 1000);
         let mut figures = MemberMetrics::new(Arc::new(Metrics::default()), at(0));
-        let due = [59, 60, 119, 120].map(|seconds| figures.take_repair_reminder(at(seconds)));
+        let due = [0, 2, 61, 62].map(|seconds| figures.take_reminder(&Abstention::Unreadable, at(seconds)));
         assert_eq!(due, [false, true, false, true]);
-        figures.record_role_change(&change(ServerRole::Follower, false), at(130));
-        assert!(!figures.take_repair_reminder(at(500)), "a leader is sending its snapshot");
+        let due = [63, 65].map(|seconds| figures.take_reminder(&Abstention::AwaitsLeader, at(seconds)));
+        assert_eq!(due, [false, true], "a new reason does not wait for the reminder");
     }
 
     #[test]

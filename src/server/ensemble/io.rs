@@ -76,6 +76,10 @@ impl<D: Disk + Sync> MemberIo<D> {
             MemberOutput::Warning(warning @ (LastCopyWarning::Refused(_) | LastCopyWarning::Rival(_))) => {
                 error!("{warning}")
             }
+            MemberOutput::Warning(warning @ LastCopyWarning::Incomplete(_)) => {
+                error!("{warning}");
+                self.metrics.record_incomplete_history();
+            }
             MemberOutput::Warning(warning) => warn!("{warning}"),
             MemberOutput::Disk(_) => {}
             output => self.send_to_peers(output),
@@ -206,6 +210,9 @@ impl<D: Disk + Sync> MemberIo<D> {
             opened.into_iter().filter_map(Result::err).for_each(|why| error!("{why}"));
         }
         self.status.set_role(change);
+        if serving && role != ServerRole::Looking {
+            self.server.serving_began();
+        }
         self.metrics.record_role_change(change, clock::mono());
         // The status was updated first, so no new client is admitted while the existing ones are being
         // closed. If the node holds its connections open during the election (`electionHoldMs`), none are
@@ -229,6 +236,13 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
         self.metrics.record_commits(member.node().committed());
         self.metrics.update_repair_state(member.needs_repair());
+        let abstention = member.abstention();
+        if let Some(reason) =
+            abstention.as_ref().filter(|reason| self.metrics.take_reminder(reason, clock::mono()))
+        {
+            warn!("this member cannot help to elect a leader: {reason}");
+        }
+        self.status.set_abstention(abstention);
         self.metrics.update_lag(member.node().apply_lag());
         self.metrics.update_cut_off(member.is_cut_off());
         self.metrics.update_disk_stall(member.is_disk_stalled());

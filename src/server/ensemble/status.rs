@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
 use crate::os::clock;
-use crate::replica::member::{MemberStatus, RoleChange, TransferError};
+use crate::replica::member::{Abstention, MemberStatus, RoleChange, TransferError};
 use crate::types::ServerRole;
 use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::sites::PromotionReport;
@@ -64,6 +64,7 @@ pub(crate) struct EnsembleStatus {
     serving: AtomicBool,
     role: Mutex<CurrentRole>,
     status: Mutex<Option<MemberStatus>>,
+    abstention: Mutex<Option<Abstention>>,
     ensemble: Mutex<Arc<Ensemble>>,
     /// Empty unless this member is the leader.
     learners: Mutex<Vec<LearnerSummary>>,
@@ -85,6 +86,7 @@ impl EnsembleStatus {
             serving: AtomicBool::new(false),
             role: Mutex::new(role),
             status: Mutex::default(),
+            abstention: Mutex::default(),
             ensemble: Mutex::new(Arc::new(ensemble.clone())),
             learners: Mutex::default(),
             transfer_waiters: Mutex::default(),
@@ -104,6 +106,14 @@ impl EnsembleStatus {
     /// Publishes the member's statistics. Called after each batch of the core loop.
     pub(crate) fn set_status(&self, status: MemberStatus) {
         *self.status.lock() = Some(status);
+    }
+
+    pub(crate) fn set_abstention(&self, abstention: Option<Abstention>) {
+        *self.abstention.lock() = abstention;
+    }
+
+    pub(crate) fn abstention(&self) -> Option<Abstention> {
+        self.abstention.lock().clone()
     }
 
     /// Publishes a newly activated configuration.

@@ -38,7 +38,7 @@ use super::executor::{EventLoop, LoopThread};
 use super::log_activity::update_storage_state;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
-use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
+use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome, SnapshotCause};
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
@@ -70,7 +70,7 @@ pub(crate) struct Core<M, D: Disk> {
     pub inbox: Arc<Queue<CoreMessage>>,
     pub disk: Arc<DiskService<D>>,
     /// The snapshot thread's inbox. Pushing an item requests a snapshot.
-    pub snapshots: Arc<Queue<()>>,
+    pub snapshots: Arc<Queue<SnapshotCause>>,
     /// Set while messages or committed transactions are left over for the next batch. The snapshot thread
     /// then yields to the core loop.
     pub behind: Arc<AtomicBool>,
@@ -218,7 +218,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
                     state = Some(*is);
                     self.unwritten = self.unwritten.saturating_sub(written.0);
                     if *snapshot_due {
-                        self.core.snapshots.push(());
+                        self.core.snapshots.push(SnapshotCause::Due);
                     }
                 }
                 DiskDone::Failed(why) => failure = Some(why.clone()),

@@ -25,8 +25,8 @@ use std::sync::mpsc::channel;
 
 use super::disk_thread::DiskService;
 use super::snapshot_service::{
-    PendingRestore, RestoreError, SnapshotError, SnapshotService, SnapshotWaiters, UploadError,
-    WrittenSnapshot,
+    PendingRestore, RestoreError, SnapshotCause, SnapshotError, SnapshotService, SnapshotWaiters,
+    UploadError, WrittenSnapshot,
 };
 use super::{CoreMessage, Queue};
 use crate::config::settings::Compression;
@@ -36,6 +36,7 @@ use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::replica::{Rebuild, RebuildError, RecoveredDatabase, Shared};
 use crate::storage::names::{SnapshotFile, TEMP_PREFIX};
+use crate::storage::snapshot::SnapshotKind;
 use crate::storage::snapshot::read_snapshot;
 use crate::storage::{
     Dirs, SnapshotTrailers, SnapshotVisitor, SnapshotWriter, StorageError, StorageRules, ZxidDigest,
@@ -53,7 +54,7 @@ const RESTORE_ZXIDS: i64 = 1_000_000;
 /// The [`SnapshotService`] of a running server.
 pub(crate) struct SnapshotRequests {
     /// The snapshot thread's inbox.
-    pub snapshots: Arc<Queue<()>>,
+    pub snapshots: Arc<Queue<SnapshotCause>>,
     /// Callers that are waiting for the next snapshot.
     pub waiting: Arc<SnapshotWaiters>,
     /// `None` on a member of an ensemble.
@@ -65,10 +66,14 @@ impl SnapshotService for SnapshotRequests {
         let (reply_to, written) = channel();
         // Register first, so that the snapshot thread finds this caller when it picks up the request.
         self.waiting.push(reply_to);
-        if !self.snapshots.push(()) {
+        if !self.snapshots.push(SnapshotCause::Due) {
             return Err(SnapshotError::ShuttingDown);
         }
         written.recv().unwrap_or(Err(SnapshotError::ShuttingDown))
+    }
+
+    fn serving_began(&self) {
+        self.snapshots.push(SnapshotCause::Serving);
     }
 
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, RestoreError> {
@@ -172,7 +177,14 @@ impl Restorer {
         let zxid = recovered.tree.last_zxid();
         let dir = self.dirs.snap();
         let compression = self.rules.compression;
-        let mut writer = SnapshotWriter::begin_tagged(&RealDisk::new(), &dir, zxid, "restore.", compression)?;
+        let mut writer = SnapshotWriter::begin_tagged(
+            &RealDisk::new(),
+            &dir,
+            zxid,
+            "restore.",
+            SnapshotKind::Regular,
+            compression,
+        )?;
         let sessions: Vec<(i64, i32)> =
             recovered.sessions.iter().map(|(id, timeout)| (*id, *timeout)).collect();
         encode_snapshot(&mut recovered.tree, &sessions, |bytes| writer.chunk(bytes))?;

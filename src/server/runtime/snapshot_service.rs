@@ -19,6 +19,14 @@ use crate::types::{Instant, Now, Zxid};
 /// without changing anything.
 const RESTORE_QUIET_MS: u64 = 30_000;
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SnapshotCause {
+    /// The log has grown enough, or an operator has asked.
+    Due,
+    /// The server has begun to serve, after its start or after an election.
+    Serving,
+}
+
 /// The reason why a requested snapshot was not written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
@@ -105,6 +113,9 @@ pub(crate) trait SnapshotService: Send + Sync {
     ///
     /// Fails if the snapshot cannot be written or the server is shutting down.
     fn take(&self) -> Result<WrittenSnapshot, SnapshotError>;
+
+    /// Schedules the snapshot that follows a start or an election.
+    fn serving_began(&self);
 
     /// Replaces the database with the snapshot read from `body`, and returns the server's new last zxid.
     /// Blocks until the restore is complete.

@@ -11,17 +11,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use tracing::{debug, error, info};
+use tracing::{debug, error, info, warn};
 
 use super::queue::{Queue, TakeOutcome};
-use super::snapshot_service::{SnapshotError, SnapshotWaiters, WrittenSnapshot};
+use super::snapshot_service::{SnapshotCause, SnapshotError, SnapshotWaiters, WrittenSnapshot};
 use crate::disk::Disk;
 use crate::driver::{HistoryLock, SnapshotJob};
 use crate::limits::SNAPSHOT_STEP;
 use crate::metrics::Metrics;
-use crate::os::clock;
+use crate::os::{clock, entropy};
 use crate::replica::Shared;
-use crate::storage::{Dirs, Result, StorageRules};
+use crate::storage::snapshot::SnapshotKind;
+use crate::storage::{Dirs, Result, StorageErrorKind, StorageRules, interim};
 use crate::types::Instant;
 
 /// Maximum rate at which a snapshot is written, in bytes per second. It leaves disk bandwidth for the
@@ -31,6 +32,14 @@ const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 << 20;
 /// Maximum time for which a snapshot pauses before each step while the log is syncing or the core has a
 /// backlog, in milliseconds. It then continues anyway, so that writes cannot starve it.
 const SNAPSHOT_YIELD_MS: u64 = 20;
+
+const INTERIM_DELAY_MICROS_PER_ZNODE: u64 = 3;
+const MAX_INTERIM_DELAY_MICROS: u64 = 30_000_000;
+
+/// The bytes that a znode takes in a snapshot, apart from its path and its data.
+const ZNODE_OVERHEAD_BYTES: u64 = 76;
+
+type Waiters = Vec<Sender<std::result::Result<WrittenSnapshot, SnapshotError>>>;
 
 /// The operations on the transaction log that the snapshot thread and the shutdown code need.
 pub(crate) trait LogService: Send + Sync {
@@ -54,7 +63,7 @@ pub(crate) struct SnapshotThread<D: Disk> {
     /// Settings for writing snapshot files.
     pub rules: StorageRules,
     /// Each item requests a snapshot. One snapshot satisfies all requests that are queued when it begins.
-    pub inbox: Arc<Queue<()>>,
+    pub inbox: Arc<Queue<SnapshotCause>>,
     /// Callers that are waiting for the next snapshot.
     pub waiting: Arc<SnapshotWaiters>,
     /// The transaction log, which has priority on the disk. Its thread also performs the purges.
@@ -73,6 +82,7 @@ impl<D: Disk> SnapshotThread<D> {
     /// Runs until the inbox is closed. As in ZooKeeper, the first purge happens at startup.
     pub(crate) fn run(self) {
         let mut due = Vec::new();
+        let mut next_interim: Option<Instant> = None;
         let mut next_purge = self.purge_every.map(|_| clock::mono());
         loop {
             if let (Some(at), Some(every)) = (next_purge, self.purge_every)
@@ -81,35 +91,76 @@ impl<D: Disk> SnapshotThread<D> {
                 self.log.purge();
                 next_purge = Some(clock::mono() + every);
             }
-            let patience = next_purge.map(|at| at.since(clock::mono()));
-            match self.inbox.take(&mut due, patience) {
-                TakeOutcome::Closed => return,
-                TakeOutcome::Empty => continue,
-                TakeOutcome::Items => due.clear(),
+            let patience = next_purge.into_iter().chain(next_interim).min().map(|at| at.since(clock::mono()));
+            if let TakeOutcome::Closed = self.inbox.take(&mut due, patience) {
+                return;
             }
-            let begun = clock::mono();
-            let waiting = self.waiting.take();
-            let outcome = self.snapshot(begun);
-            notify_waiters(waiting, &outcome);
-            match outcome {
-                Ok(Some((WrittenSnapshot { zxid, .. }, bytes))) => {
-                    let millis = clock::mono().since(begun).as_millis();
-                    self.metrics.snapshottime.record(i64::try_from(millis).unwrap_or(i64::MAX));
-                    info!(%zxid, bytes, took_ms = millis as u64, "snapshot written");
+            if due.contains(&SnapshotCause::Due) {
+                next_interim = None;
+                self.write(SnapshotKind::Regular, self.waiting.take());
+            } else if !due.is_empty() {
+                next_interim = Some(clock::mono() + self.interim_delay());
+            } else if next_interim.take_if(|at| *at <= clock::mono()).is_some()
+                && let Some(kind) = self.interim_kind()
+            {
+                self.write(kind, Vec::new());
+            }
+            due.clear();
+        }
+    }
+
+    /// All members begin to serve at once, just when their clients return. A large tree therefore waits, and for
+    /// a different time on each member.
+    fn interim_delay(&self) -> Duration {
+        let znodes = self.shared.store().tree.node_count() as u64;
+        let least = (znodes * INTERIM_DELAY_MICROS_PER_ZNODE).clamp(1, MAX_INTERIM_DELAY_MICROS);
+        Duration::from_micros(least + entropy::seed() % least)
+    }
+
+    /// Returns `None` if no snapshot is needed, or if it might leave too little space for a regular one and the log.
+    fn interim_kind(&self) -> Option<SnapshotKind> {
+        let store = self.shared.store();
+        let zxid = store.tree.last_zxid();
+        let size = store.tree.approximate_data_size() + store.tree.node_count() as u64 * ZNODE_OVERHEAD_BYTES;
+        drop(store);
+        let needed = 3 * size + self.rules.room.good_from;
+        if self.disk.space(&self.dirs.snap()).ok()?.is_some_and(|space| space.free < needed) {
+            info!("no snapshot follows this start or election, because dataDir has little free space");
+            return None;
+        }
+        interim::next_kind(&self.disk, &self.dirs, zxid).ok()?
+    }
+
+    fn write(&self, kind: SnapshotKind, waiting: Waiters) {
+        let begun = clock::mono();
+        let outcome = self.snapshot(kind, begun);
+        notify_waiters(waiting, &outcome);
+        match outcome {
+            Ok(Some((WrittenSnapshot { zxid, .. }, bytes))) => {
+                let millis = clock::mono().since(begun).as_millis();
+                self.metrics.snapshottime.record(i64::try_from(millis).unwrap_or(i64::MAX));
+                info!(%zxid, bytes, took_ms = millis as u64, "snapshot written");
+                // The disk thread must not be truncating the history or moving its files meanwhile.
+                let _unchanged = self.branch.lock();
+                if let Err(why) = interim::remove_superseded(&self.disk, &self.dirs) {
+                    warn!("{why}");
                 }
-                Ok(None) => debug!("abandoned the snapshot in progress because the server is shutting down"),
-                Err(why) => {
-                    self.metrics.snapshot_error_count.inc();
-                    error!("{why}; this snapshot was skipped, but transactions are still being logged");
-                }
+            }
+            Ok(None) => debug!("abandoned the snapshot in progress because the server is shutting down"),
+            Err(why) if kind == SnapshotKind::Interim && why.kind == StorageErrorKind::Unavailable => {
+                debug!("{why}")
+            }
+            Err(why) => {
+                self.metrics.snapshot_error_count.inc();
+                error!("{why}; this snapshot was skipped, but transactions are still being logged");
             }
         }
     }
 
     /// Writes one snapshot and returns it with its size in bytes. Returns `None` if the server began to shut
     /// down in the meantime.
-    fn snapshot(&self, begun: Instant) -> Result<Option<(WrittenSnapshot, u64)>> {
-        let Some(mut job) = self.begin()? else { return Ok(None) };
+    fn snapshot(&self, kind: SnapshotKind, begun: Instant) -> Result<Option<(WrittenSnapshot, u64)>> {
+        let Some(mut job) = self.begin(kind)? else { return Ok(None) };
         loop {
             self.yield_to_writes();
             let more = job.step(SNAPSHOT_STEP)?;
@@ -129,10 +180,10 @@ impl<D: Disk> SnapshotThread<D> {
 
     /// Begins a snapshot, waiting if the tree is in the middle of a transaction. Returns `None` if the server
     /// begins to shut down in the meantime.
-    fn begin(&self) -> Result<Option<SnapshotJob<D>>> {
+    fn begin(&self, kind: SnapshotKind) -> Result<Option<SnapshotJob<D>>> {
         let dir = self.dirs.snap();
         loop {
-            let job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &self.branch)?;
+            let job = SnapshotJob::begin_as(kind, &self.shared, &self.disk, &dir, &self.rules, &self.branch)?;
             if job.is_some() || self.shutting_down.load(Ordering::Relaxed) {
                 return Ok(job);
             }
@@ -153,10 +204,7 @@ impl<D: Disk> SnapshotThread<D> {
 }
 
 /// Sends the result of a snapshot to the callers that are still waiting for it.
-fn notify_waiters(
-    waiting: Vec<Sender<std::result::Result<WrittenSnapshot, SnapshotError>>>,
-    outcome: &Result<Option<(WrittenSnapshot, u64)>>,
-) {
+fn notify_waiters(waiting: Waiters, outcome: &Result<Option<(WrittenSnapshot, u64)>>) {
     for reply_to in waiting {
         let _ = reply_to.send(match outcome {
             Ok(Some((written, _))) => Ok(written.clone()),

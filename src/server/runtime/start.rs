@@ -47,7 +47,7 @@ use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
 use crate::os::{clock, entropy};
-use crate::replica::member::{MemberConfig, MemberStart};
+use crate::replica::member::{LastCopyWarning, MemberConfig, MemberStart};
 use crate::replica::{Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
@@ -377,6 +377,10 @@ impl Starting {
                  this server and restore its server lines, because its writes will conflict with the ensemble's"
             );
         }
+        if let Some(previous_last) = start.lineage.previous_last() {
+            error!("{}", LastCopyWarning::Incomplete(previous_last));
+            self.metrics.own.history_incomplete.set(1);
+        }
         let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let node = Node::new(replica, start.recovered, clock::now(), self.observer());
@@ -392,6 +396,7 @@ impl Starting {
         // On a standalone server, connection threads do not run the core loop. The loop may write the log
         // itself there, but only on the core thread, because connection threads must not block on the disk.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
+        running.state.serving_began();
         info!("serving");
         Ok(running)
     }

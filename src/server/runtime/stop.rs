@@ -29,6 +29,7 @@ use tracing::{error, info, warn};
 use super::drain;
 use super::message::CoreMessage;
 use super::queue::Queue;
+use super::snapshot_service::SnapshotCause;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
 use crate::error::ExitCode;
@@ -68,7 +69,7 @@ pub(crate) struct RunningServer {
     pub inbox: Arc<Queue<CoreMessage>>,
     pub log: Arc<dyn LogService>,
     /// The snapshot thread's inbox.
-    pub snapshots: Arc<Queue<()>>,
+    pub snapshots: Arc<Queue<SnapshotCause>>,
     /// Makes the snapshot thread abandon a snapshot that is in progress.
     pub shutting_down: Arc<AtomicBool>,
     /// The core, disk and snapshot threads, in that order.

@@ -45,6 +45,7 @@ pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
         (ProblemKind::LeaderRefused, own.leader_refused.get()),
         (ProblemKind::SiteUnconfirmed, own.site_unconfirmed.get()),
         (ProblemKind::Relearning, own.relearning.get()),
+        (ProblemKind::HistoryIncomplete, own.history_incomplete.get()),
         (ProblemKind::AuditUnwritable, own.audit_unwritable.get()),
         (ProblemKind::AuditDroppedEarly, own.audit_dropped_early_until_seconds.get().saturating_sub(now)),
         (ProblemKind::Lagging, own.lagging.get()),

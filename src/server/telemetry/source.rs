@@ -173,6 +173,10 @@ impl StatusSource for WordSource<'_> {
         super::problems::kinds(self.monitor)
     }
 
+    fn abstention(&self) -> Option<String> {
+        Some(self.monitor.state().ensemble_status()?.abstention()?.to_string())
+    }
+
     fn access_checksum(&self) -> Option<u32> {
         self.monitor.state().shared()?.config().access.rules().checksum
     }

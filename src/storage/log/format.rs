@@ -44,12 +44,6 @@ pub(crate) fn entry_zxid(entry: &[u8]) -> Option<Zxid> {
     Some(Zxid(i64::from_be_bytes(bytes.try_into().ok()?)))
 }
 
-/// Returns the transaction type of an entry. It follows the zxid and the time in the transaction header.
-pub(crate) fn entry_kind(entry: &[u8]) -> Option<i32> {
-    let bytes = entry.get(28..32)?;
-    Some(i32::from_be_bytes(bytes.try_into().ok()?))
-}
-
 /// The result of [`parse`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ParsedRecord<'a> {

@@ -8,7 +8,7 @@
 //! * The scan takes time linear in the size of the tail, whatever the tail contains.
 //! * A record is reported only if its checksum matches.
 
-use super::format::{self, FRAME_HEAD, entry_kind, entry_zxid};
+use super::format::{self, FRAME_HEAD, entry_zxid};
 use super::range_sum::RangeSums;
 use super::read::SegmentReader;
 use crate::disk::DiskFile;
@@ -146,7 +146,7 @@ fn valid_record_at<F: DiskFile>(
     let mut entry = [0; LOG_ENTRY_MIN_BYTES];
     read(reader, &mut entry, entry_at)?;
     // All transaction types lie between `CLOSE_SESSION` (-11) and `CREATE_TTL` (21).
-    if !entry_kind(&entry).is_some_and(|k| (-11..=21).contains(&k)) {
+    if !crate::txn::kind::of_encoded(&entry).is_some_and(|k| (-11..=21).contains(&k)) {
         return Ok(None);
     }
     let sum = sums.checksum(entry_at, length as u64);

@@ -9,8 +9,9 @@
 //!   as they were.
 //! * The recovered history is durable when [`recover`] returns. This needs a sync, because a killed process
 //!   may have left records that exist only in the page cache.
-//! * The recovered history includes every transaction that a durable mark covers or that a damaged snapshot
-//!   contained. Otherwise recovery fails.
+//! * The recovered history includes every transaction that a damaged snapshot contained. Otherwise recovery fails.
+//! * The snapshots and logs are the truth. If they are valid but end earlier than Oxkeeper's own files say, they are
+//!   loaded, and the result is marked as doubtful.
 
 mod check;
 mod older;
@@ -19,9 +20,13 @@ mod repair;
 mod replay;
 
 pub(crate) use check::{check_restore_finished, lock_dirs, precheck_dirs};
-pub(crate) use older::{OlderState, find_older_state, history_metadata_files};
+pub(crate) use older::{
+    Extent, OlderState, find_older_state, forget_longer_history, history_metadata_files, measure_history,
+    record_longer_history, recorded_last,
+};
 pub use open::{RecoveredStorage, recover};
 
+use super::committed;
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::log::index::LogIndex;
 use super::log::read::SegmentReader;
@@ -104,6 +109,8 @@ pub trait DatabaseLoader: SnapshotVisitor {
     fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), Self::Error>;
     /// Called if there is no snapshot. Initializes an empty database and returns it in encoded form.
     fn fresh(&mut self) -> EmptySnapshot;
+    /// Shows an encoded transaction that the snapshot already includes. These precede the first call of `txn`.
+    fn covered(&mut self, _zxid: Zxid, _transaction: &[u8]) {}
     /// Applies the next transaction after the snapshot. An error is reported as damage to the log.
     fn txn(&mut self, record: Record) -> std::result::Result<(), Self::Error>;
 }
@@ -116,6 +123,8 @@ pub(crate) struct Examined {
     pub last: Zxid,
     /// Number of transactions replayed after the snapshot.
     pub replayed: u64,
+    /// The highest zxid that the server is known to have had, if that is after `last`.
+    pub previous_last: Option<Zxid>,
     /// Messages for the server log.
     pub notices: Vec<Notice>,
     file: Option<SnapshotFile>,
@@ -158,9 +167,13 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
     mut marks: Option<MarkSet>,
 ) -> Result<Examined> {
     let mut notices = Vec::new();
+    // Like the marks, this is read before the logs, to which a running server may be appending.
+    let committed = committed::read(disk, dirs);
     let installed = interrupted_install(disk, dirs, marks.as_ref())?;
     let mut found = load_snapshot(disk, dirs, installed, loader, &mut notices)?;
-    let mut logs = names::logs(disk, &dirs.log())?;
+    // A server creates a missing directory before it gets here, but the offline commands do not.
+    let has_log_dir = disk.exists(&dirs.log()).unwrap_or(true);
+    let mut logs = if has_log_dir { names::logs(disk, &dirs.log())? } else { Vec::new() };
     // The previous run crashed after renaming a leader's snapshot into place, but before it finished removing
     // the old history. The remaining logs and segment marks belong to that history and must be ignored.
     if let Some(z) = installed {
@@ -181,18 +194,26 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
     let base = found.info.map(|i| i.zxid);
     let expected =
         replay::SegmentExpectations { marks: marks.as_ref(), pre_alloc_size: rules.log.pre_alloc_size };
-    let replay = replay::replay(disk, dirs, base, &logs, expected, loader, index, &mut notices)?;
+    let replay = replay::replay(disk, base, &logs, expected, loader, index, &mut notices)?;
     // The replay has shown that the remaining records have no gaps. These checks detect data that is missing
     // without leaving a visible gap.
-    let reached = check_history_length(dirs, &found, &replay, marks.as_ref());
+    let reached = check_damaged_snapshot_is_reached(&found, replay.last);
     let judged = reached.and_then(|()| check_skipped_snapshots(disk, &found, &logs, replay.last));
     // If an I/O error made a snapshot unreadable, report that error instead. A failing disk has to be
     // replaced, whatever else is wrong.
     judged.map_err(|e| found.io_error.take().unwrap_or(e))?;
     let last = replay.last;
     let replayed = replay.delivered;
+    // ZooKeeper may have truncated the history legitimately since the marks were written, but not its committed part.
+    let floor = marks.as_ref().filter(|m| replay.marks_apply || m.doubtful).map(|m| m.floor);
+    let is_emptied = found.info.is_none() && logs.is_empty();
+    let previous_last =
+        floor.max(committed).filter(|zxid| *zxid > last && !is_emptied && !mutant::on("damage-cut"));
+    notices.extend(previous_last.map(|previous| {
+        Notice(format!("history was durable up to {previous}, but the snapshots and logs only reach {last}"))
+    }));
     let SnapshotSearch { info: snapshot, file, .. } = found;
-    Ok(Examined { snapshot, last, replayed, notices, file, replay, marks, installed, fresh })
+    Ok(Examined { snapshot, last, replayed, previous_last, notices, file, replay, marks, installed, fresh })
 }
 
 /// Returns the zxid of a snapshot whose installation was interrupted after its commit point, which is the
@@ -295,35 +316,11 @@ fn load_one<D: Disk, L: DatabaseLoader>(
     Ok(Some(info))
 }
 
-/// Checks that the recovered history is not shorter than the history that the server is known to have had,
-/// according to a damaged snapshot or to the marks.
-fn check_history_length(
-    dirs: &Dirs,
-    found: &SnapshotSearch,
-    replay: &replay::Replay,
-    marks: Option<&MarkSet>,
-) -> Result<()> {
-    let last = replay.last;
+fn check_damaged_snapshot_is_reached(found: &SnapshotSearch, last: Zxid) -> Result<()> {
     if let Some(s) = found.damaged.first().filter(|s| s.zxid > last) {
         let what =
             format!("the newest snapshot is damaged, and the older snapshots and the logs only reach {last}");
         return Err(StorageError::damage(&s.path, 0, Some(s.zxid), what));
-    }
-    // The marks do not apply if ZooKeeper has used the directory since they were written, because it may have
-    // truncated the history legitimately.
-    let counts = replay.marks_apply && !mutant::on("damage-cut");
-    if let Some(m) = marks.filter(|m| counts && m.floor > last) {
-        let mut what =
-            format!("history was durable up to {}, but the snapshots and logs only reach {last}", m.floor);
-        if replay.segments.is_empty() {
-            what.push_str(
-                ": version-2 contains an older snapshot and no transaction log, which is typical after \
-                 a restore with a ZooKeeper tool",
-            );
-        }
-        return Err(
-            StorageError::damage(&dirs.log(), 0, last.next(), what).with_remedy(lost_history_remedy(dirs))
-        );
     }
     Ok(())
 }
@@ -368,19 +365,4 @@ fn logs_contain<D: Disk>(disk: &D, logs: &[SegmentFile], zxid: Zxid) -> Result<b
         }
     }
     Ok(false)
-}
-
-/// Returns the remedy for files that contain less history than the marks record.
-pub(crate) fn lost_history_remedy(dirs: &Dirs) -> String {
-    let log_dir = if dirs.are_separate() {
-        format!(" --data-log-dir {}", dirs.data_log().display())
-    } else {
-        String::new()
-    };
-    format!(
-        "restore the data directory from another member or a backup; if you restored an older state on \
-         purpose, stop all members, run oxkeeper restore --accept-older --data-dir {}{log_dir} on each, \
-         and start them again; nothing was changed",
-        dirs.data().display()
-    )
 }

@@ -1,17 +1,15 @@
-//! Recognizes a database that is intact, but older than the one that this server had before.
+//! Compares the history in the files with the one that the server is known to have had, for the offline commands.
 //!
-//! Backup tools for ZooKeeper restore by emptying `version-2` and copying a snapshot into it. The durable
-//! marks are stored outside that directory and still describe the newer history, so recovery treats the files
-//! as damaged. Recovery must do so, because a member that lost its logs by accident looks exactly the same.
-//! Only an operator can distinguish the two cases. The operator confirms a deliberate restore with
-//! `oxkeeper restore --accept-older`.
+//! Backup tools for ZooKeeper restore by emptying `version-2` and copying a snapshot into it. A member that has lost
+//! its logs by accident looks exactly the same, so recovery lets any newer history win. An operator can make the
+//! older one prevail with `oxkeeper restore --accept-older`.
 
-use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine_against};
+use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine, examine_against};
 use crate::disk::Disk;
 use crate::storage::committed;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log::index::LogIndex;
-use crate::storage::mark::MarkFiles;
+use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor};
 use crate::txn::Record;
@@ -27,6 +25,39 @@ pub(crate) struct OlderState {
     pub last: Zxid,
     /// The highest zxid that the server is known to have had.
     pub previous_last: Zxid,
+}
+
+/// How far the files reach, and how far they once did if that was further.
+pub(crate) struct Extent {
+    pub last: Zxid,
+    pub previous_last: Option<Zxid>,
+}
+
+/// Verifies the files as recovery does, without building a tree or changing anything.
+pub(crate) fn measure_history<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Extent> {
+    let found = examine(disk, dirs, &StorageRules::default(), &mut NullLoader)?;
+    Ok(Extent { last: found.last, previous_last: found.previous_last })
+}
+
+/// Returns the highest zxid that Oxkeeper's own files mention.
+pub(crate) fn recorded_last<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
+    let marked = MarkFiles::load(disk, dirs)
+        .map(|marks| marks.segments.iter().map(|s| s.last).fold(marks.floor, Zxid::max));
+    marked.max(committed::read(disk, dirs))
+}
+
+/// Makes the next recovery find that the server has had a history up to `previous_last`.
+pub(crate) fn record_longer_history<D: Disk>(disk: &D, dirs: &Dirs, previous_last: Zxid) -> Result<()> {
+    let set =
+        MarkSet { floor: previous_last, doubtful: true, ..MarkFiles::load(disk, dirs).unwrap_or_default() };
+    MarkFiles::new(disk.clone(), dirs.clone(), set).sync()
+}
+
+/// Makes the next recovery accept a history that ends at `last`.
+pub(crate) fn forget_longer_history<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {
+    committed::remove_if_after(disk, dirs, last)?;
+    let Some(set) = MarkFiles::load(disk, dirs) else { return Ok(()) };
+    MarkFiles::new(disk.clone(), dirs.clone(), MarkSet { floor: last, doubtful: false, ..set }).sync()
 }
 
 /// Checks whether the files hold an older state than the server has recorded, without changing anything.
@@ -51,28 +82,21 @@ pub(crate) fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<
              snapshot.<zxid in hex>, and run the command again",
         ));
     }
-    // Recovery accepts logs that another program has written, whatever the marks say. Only the committed zxid
-    // shows that such logs are older.
-    let committed = committed::read(disk, dirs);
-    let lost = committed.filter(|zxid| *zxid > unmarked.last);
-    let older = lost.map(|previous_last| OlderState { last: unmarked.last, previous_last });
-    let Some(marks) = MarkFiles::load(disk, dirs) else {
-        // Without that directory, the checkpoint was copied here with the files and describes another server.
-        return Ok(older.filter(|_| disk.exists(&dirs.oxkeeper()).unwrap_or(false)));
+    // Without that directory, a checkpoint was copied here with the files and describes another server.
+    let has_run_here = disk.exists(&dirs.oxkeeper()).unwrap_or(false);
+    let is_older = match examine(MarkFiles::load(disk, dirs)) {
+        Ok(marked) => marked.previous_last.is_some() && has_run_here,
+        Err(e) if e.is_damage() => true,
+        Err(e) => return Err(e),
     };
-    let marked = marks.segments.iter().map(|segment| segment.last);
-    let had = marked.chain(committed).fold(marks.floor, Zxid::max);
-    match examine(Some(marks)) {
-        Ok(_) => Ok(older.map(|older| OlderState { previous_last: had, ..older })),
-        Err(e) if e.is_damage() => Ok(Some(OlderState { last: unmarked.last, previous_last: had })),
-        Err(e) => Err(e),
-    }
+    let previous_last = recorded_last(disk, dirs).filter(|_| is_older);
+    Ok(previous_last.map(|previous_last| OlderState { last: unmarked.last, previous_last }))
 }
 
 /// Returns the paths of Oxkeeper's files that describe the history and must be removed when it is replaced.
 /// Some of them may not exist.
 ///
-/// The marks come last in the list, so that the server still refuses the older state if the removal is
+/// The marks come last in the list, so that the server still doubts the older state if the removal is
 /// interrupted.
 pub(crate) fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
     let own = [names::RELEARN].into_iter().chain(names::HISTORY_METADATA.into_iter().rev());

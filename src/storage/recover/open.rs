@@ -5,7 +5,7 @@ use super::{DatabaseLoader, EmptySnapshot, Examined, StorageRules, examine_and_i
 use crate::disk::{Disk, Durable};
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::index::LogIndex;
-use crate::storage::mark::MarkFiles;
+use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::Dirs;
 use crate::storage::snapshot::{SnapshotInfo, SnapshotWriter};
 use crate::storage::store::{Database, Storage};
@@ -68,54 +68,43 @@ fn finish_recovery<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,
-    x: Examined,
+    mut x: Examined,
     index: LogIndex,
 ) -> Result<RecoveredStorage<D>> {
-    let Examined { snapshot, last, replayed, mut notices, .. } = x;
-    let mut known = x.marks;
-    let asked_to_install = x.installed.is_some() || known.as_ref().is_some_and(|m| m.installing.is_some());
+    let mut set = x.marks.take().unwrap_or_default();
     if x.replay.doubtful {
         // Store the flag before the log is truncated below. A truncated log looks intact, so with the
         // opposite order, a crash between the two steps would leave the next recovery with no reason to set
         // the flag.
-        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), known.unwrap_or_default());
-        marks.change(|m| m.doubtful = true);
-        marks.sync()?;
-        known = Some(marks.set().clone());
-        for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
-            match cut::save_damaged(disk, dirs, &segment.path, segment.end, last) {
-                Ok(path) => notices.push(Notice(format!(
-                    "a copy of the bytes removed from the end of the log is saved in {}",
-                    path.display()
-                ))),
-                // The server must be able to start on a full disk, so it continues without the copy.
-                Err(e) if e.is_full() => notices.push(Notice(format!(
-                    "cannot save a copy of the bytes removed from the end of the log: {e}"
-                ))),
-                Err(e) => return Err(e),
-            }
-        }
+        set.doubtful = true;
+        store_marks(disk, dirs, &mut set)?;
+        save_damaged_tails(disk, dirs, &mut x)?;
     }
-    let doubtful = known.as_ref().is_some_and(|m| m.doubtful);
-    let (mut set, synced) =
-        repair::repair_files(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
+    let Examined { snapshot, last, replayed, previous_last, mut notices, .. } = x;
+    // `installing` is cleared even if the installation never reached its rename. This server may later write a
+    // snapshot of its own with the same zxid, and the next recovery would then discard valid logs.
+    let was_installing = x.installed.is_some() || set.installing.is_some();
+    let MarkSet { floor: stored_floor, doubtful: was_doubtful, .. } = set;
+    let (mut set, synced) = repair::repair_files(disk, dirs, &x.replay, x.file.as_ref(), set, &mut notices)?;
+    let is_emptied = x.fresh.is_some() && x.replay.segments.is_empty();
+    let doubtful = previous_last.is_some() || (set.doubtful && !is_emptied);
     set.doubtful = doubtful;
+    // With `forceSync=no`, the operator has accepted that a power failure shortens the log.
+    set.floor = previous_last.filter(|_| rules.log.force_sync).unwrap_or(last);
     // Move the old history while the marks on disk still record the installation, so that after a crash
     // here the next recovery repeats the move.
     if let Some(z) = x.installed {
         replaced::set_aside(disk, dirs, z)?;
     }
-    if asked_to_install {
-        // Clear `installing` in both copies of the marks, even if the installation never reached its rename.
-        // This server may later write a snapshot of its own with the same zxid, and the next recovery would
-        // then discard valid logs.
-        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), set);
-        marks.sync()?;
-        set = marks.set().clone();
+    // The records of files that are gone must not outlast the creation of an empty database.
+    let are_outdated = stored_floor > last || was_doubtful != doubtful || previous_last.is_some();
+    if was_installing || (are_outdated && !mutant::on("marks-outlive-files")) {
+        store_marks(disk, dirs, &mut set)?;
     }
+    committed::remove_if_after(disk, dirs, last)?;
     let mut database = Database::Present;
     match x.fresh {
-        Some(fresh) if x.replay.segments.is_empty() => database = start_fresh(disk, dirs, rules, &fresh)?,
+        Some(fresh) if is_emptied => database = start_fresh(disk, dirs, rules, &fresh)?,
         // There are logs but no snapshot, which `snapshot.trust.empty` allowed. Write the empty snapshot that
         // the logs start from, so that later starts do not need the setting.
         Some(fresh) => write_empty(disk, dirs, rules, &fresh)?,
@@ -124,8 +113,6 @@ fn finish_recovery<D: Disk>(
     // Remove `initialize` only after the empty snapshot is durable. In the opposite order a crash could leave
     // neither.
     repair::remove_initialize(disk, dirs)?;
-    // A recorded commit point beyond the end of the log refers to files that have since been replaced.
-    committed::remove_if_after(disk, dirs, last)?;
     if database == Database::Present {
         let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), set);
         log_witness::record(disk, dirs, &mut marks)?;
@@ -135,6 +122,29 @@ fn finish_recovery<D: Disk>(
     let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
     let durable = Durable::new(last, &synced);
     Ok(RecoveredStorage { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
+}
+
+fn store_marks<D: Disk>(disk: &D, dirs: &Dirs, set: &mut MarkSet) -> Result<()> {
+    let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), set.clone());
+    marks.sync()?;
+    set.clone_from(marks.set());
+    Ok(())
+}
+
+fn save_damaged_tails<D: Disk>(disk: &D, dirs: &Dirs, x: &mut Examined) -> Result<()> {
+    for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
+        x.notices.push(Notice(match cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last) {
+            Ok(path) => {
+                format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())
+            }
+            // The server must be able to start on a full disk, so it continues without the copy.
+            Err(e) if e.is_full() => {
+                format!("cannot save a copy of the bytes removed from the end of the log: {e}")
+            }
+            Err(e) => return Err(e),
+        }));
+    }
+    Ok(())
 }
 
 /// Handles a server that has neither snapshots nor logs. Writes `snapshot.0` if `db.autocreate` or the file

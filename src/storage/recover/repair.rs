@@ -29,10 +29,9 @@ pub(super) fn repair_files<D: Disk>(
     dirs: &Dirs,
     replay: &Replay,
     snapshot: Option<&SnapshotFile>,
-    marks: Option<MarkSet>,
+    mut set: MarkSet,
     notices: &mut Vec<Notice>,
 ) -> Result<(MarkSet, Synced)> {
-    let mut set = marks.unwrap_or_default();
     let present = names::logs(disk, &dirs.log())?;
     // Drop the marks of segments that no longer exist, for example after a purge.
     set.segments.retain(|m| present.iter().any(|l| l.first == m.name));
@@ -65,7 +64,6 @@ pub(super) fn repair_files<D: Disk>(
     let _snapshots = names(&dirs.snap())?;
     let synced = names(&dirs.log())?;
     set.installing = None;
-    set.floor = replay.last;
     Ok((set, synced))
 }
 
@@ -81,6 +79,8 @@ fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<
     let unsure = s.marked < s.end && (s.marked > 0 || newest);
     if s.torn || unsure {
         let mut file = disk.open_write(&s.path).map_err(|e| StorageError::io("cannot open", &s.path, &e))?;
+        // Scripts choose the files to delete by their age.
+        file.keep_modification_time();
         if unsure && !mutant::on("failed-sync-forgotten") {
             rewrite_unmarked(&mut file, s)?;
         }
@@ -91,10 +91,7 @@ fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<
         let _contents = file.sync().map_err(|e| StorageError::io("cannot sync", &s.path, &e))?;
         return Ok(());
     }
-    // Freeing the space is optional, so it does not matter if the file cannot be opened for writing.
-    if let Ok(mut file) = disk.open_write(&s.path) {
-        file.release(s.end);
-    }
+    disk.release(&s.path, s.end);
     sync(disk, &s.path)
 }
 

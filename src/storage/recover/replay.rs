@@ -12,17 +12,16 @@
 //! * Any other gap, and any invalid record that cannot be explained by an interrupted final write, is
 //!   reported as damage together with its location.
 
-use super::lost_history_remedy;
 use crate::disk::Disk;
 use crate::limits::LOG_REPEATS;
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::follows;
-use crate::storage::log::format::{HEADER, RecordFlaw, entry_kind};
+use crate::storage::log::format::{HEADER, RecordFlaw};
 use crate::storage::log::index::LogIndex;
 use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
 use crate::storage::log::tail::scan_tail;
 use crate::storage::mark::{MarkSet, MarkVerdict, SegmentMark, SegmentScan};
-use crate::storage::names::{Dirs, SegmentFile, logs_after};
+use crate::storage::names::{SegmentFile, logs_after};
 use crate::txn;
 use crate::types::{Zxid, mutant};
 use std::collections::VecDeque;
@@ -59,8 +58,7 @@ pub(super) struct Replay {
     /// Number of transactions passed to the loader.
     pub(super) delivered: u64,
     pub(super) segments: Vec<ReplayedSegment>,
-    /// Whether the `floor` of the marks still applies. It does not if another server has changed the logs, or
-    /// if the directory has been emptied.
+    /// Whether the `floor` of the marks still applies. It does not if another server has changed the logs.
     pub(super) marks_apply: bool,
     /// Whether the end of the log could be either a torn write or damage, so that acknowledged transactions
     /// may be missing.
@@ -77,10 +75,8 @@ pub(super) struct SegmentExpectations<'a> {
 
 /// The state of a replay in progress.
 struct Replayer<'a, L> {
-    dirs: &'a Dirs,
     /// The zxid of the snapshot, or zero if there is none. Transactions up to this one are not applied.
     base: Zxid,
-    has_snapshot: bool,
     expected: SegmentExpectations<'a>,
     loader: &'a mut L,
     notices: &'a mut Vec<Notice>,
@@ -95,7 +91,6 @@ struct Replayer<'a, L> {
 /// Passes every transaction after `snapshot` to `loader`, in order. Does not change any file.
 pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
     disk: &D,
-    dirs: &Dirs,
     snapshot: Option<Zxid>,
     logs: &[SegmentFile],
     expected: SegmentExpectations<'_>,
@@ -107,9 +102,7 @@ pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
     let plan = logs_after(logs, base);
     let newest = newest_with_records(disk, plan)?;
     let mut pass = Replayer {
-        dirs,
         base,
-        has_snapshot: snapshot.is_some(),
         expected,
         loader,
         notices,
@@ -177,7 +170,9 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             first: reader.first_checksum(),
             sum_at_mark,
         };
-        let foreign = self.check_mark(log, mark, &reading)?;
+        let verdict = mark.map(|mark| self.check_mark(&reader, mark, &reading, next)).transpose()?;
+        let foreign = verdict == Some(MarkVerdict::Foreign);
+        let mark = mark.filter(|_| verdict == Some(MarkVerdict::Intact));
         let mut segment = ReplayedSegment {
             name: log.first,
             path: log.path.clone(),
@@ -187,14 +182,11 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             first: reader.first_checksum(),
             last,
             torn: false,
-            marked: mark.filter(|_| !foreign).map_or(0, |m| m.size),
+            marked: mark.map_or(0, |m| m.size),
             foreign,
         };
         match next {
-            None => {
-                let ours = mark.is_some() && !foreign;
-                segment.torn = self.check_newest_tail(&reader, end, last, ours)?;
-            }
+            None => segment.torn = self.check_newest_tail(&reader, end, last, mark)?,
             // The next segment starts with the very next zxid, so no transaction is missing, however this
             // segment ends.
             Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {}
@@ -241,6 +233,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         }
         self.recent.push_back((zxid, entry.checksum));
         if zxid <= self.base {
+            self.loader.covered(zxid, entry.bytes);
             return Ok(());
         }
         let damage = |what: String| StorageError::damage(path, entry.offset, Some(zxid), what);
@@ -257,39 +250,49 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// logs them a second time with identical bytes. ZooKeeper may also log a failed request under the zxid
     /// of the preceding request.
     fn is_duplicate(&self, entry: &SegmentRecord<'_>, before: Option<Zxid>) -> bool {
-        let failed = entry_kind(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
+        let failed =
+            txn::kind::of_encoded(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
         let position = self.recent.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
         let first = position.ok().and_then(|i| self.recent.get(i));
         failed || first.is_some_and(|(_, checksum)| *checksum == entry.checksum)
     }
 
-    /// Compares a segment with its mark. Returns whether another server has changed the segment, and fails if
-    /// marked data is missing.
-    fn check_mark(
+    /// Compares a segment with its mark, and fails if marked data is corrupt. `next` names the following segment.
+    fn check_mark<F: crate::disk::DiskFile>(
         &mut self,
-        log: &SegmentFile,
-        mark: Option<SegmentMark>,
+        reader: &SegmentReader<F>,
+        mark: SegmentMark,
         reading: &SegmentScan,
-    ) -> Result<bool> {
-        let Some(mark) = mark else { return Ok(false) };
-        match mark.check(reading) {
-            MarkVerdict::Intact => Ok(false),
+        next: Option<Zxid>,
+    ) -> Result<MarkVerdict> {
+        let verdict = mark.check(reading);
+        let is_damaged = match verdict {
+            MarkVerdict::Intact => false,
             MarkVerdict::Foreign => {
-                let text = format!(
-                    "{} was rewritten or truncated by another server, such as ZooKeeper",
-                    log.path.display()
-                );
-                self.notices.push(Notice(text));
-                Ok(true)
+                let path = reader.path().display();
+                self.notices.push(Notice(format!(
+                    "{path} was rewritten or truncated by another server, such as ZooKeeper"
+                )));
+                false
             }
-            MarkVerdict::Damaged if mutant::on("damage-cut") => Ok(true),
-            MarkVerdict::Damaged => {
+            MarkVerdict::Shorter => {
+                // The replay would not notice a gap before the first transaction of an epoch.
+                let is_own = |name| self.expected.marks.is_some_and(|marks| marks.get(name).is_some());
+                let leaves_gap = mark.last > self.last && next.is_some_and(is_own);
+                let tail = scan_tail(reader, reading.end, Zxid::ZERO)?;
+                leaves_gap || tail.dirty || tail.first.is_some()
+            }
+            MarkVerdict::Damaged => true,
+        };
+        match is_damaged {
+            false => Ok(verdict),
+            true if mutant::on("damage-cut") => Ok(MarkVerdict::Foreign),
+            true => {
                 let what = format!(
                     "part of the log is missing or corrupt: it had been synced up to offset {} (zxid {})",
                     mark.size, mark.last
                 );
-                Err(StorageError::damage(&log.path, reading.end, self.last.next(), what)
-                    .with_remedy(lost_history_remedy(self.dirs)))
+                Err(StorageError::damage(reader.path(), reading.end, self.last.next(), what))
             }
         }
     }
@@ -297,22 +300,24 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// Checks the bytes after the last valid record of the newest segment.
     ///
     /// Returns `true` if they are the remains of a torn write and `false` if they are only padding. Fails if
-    /// they show damage. `ours` is true if the segment has a valid mark, which means that Oxkeeper wrote it.
+    /// they show damage. If the segment has a valid `mark`, Oxkeeper wrote it.
     fn check_newest_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
         end: SegmentEnd,
         last: Option<Zxid>,
-        ours: bool,
+        mark: Option<SegmentMark>,
     ) -> Result<bool> {
+        let ours = mark.is_some();
         let from = end.offset.max(HEADER as u64);
         let behind = scan_tail(reader, from, last.unwrap_or(Zxid::ZERO))?;
         let foreign = reader.header() == HeaderState::Foreign;
         // The sectors of a group commit can reach the disk in any order, so a crash can leave valid records
         // after a hole, but only within one batch. A valid record further away proves that the invalid data
         // had been synced, so it is damage. Without a mark there is no record of what had been synced, so any
-        // valid record after invalid data is treated as damage.
-        let hidden = behind.far.or(behind.first.filter(|_| !ours || foreign));
+        // valid record after invalid data is treated as damage. With `forceSync=no`, a hole can be anywhere.
+        let far = behind.far.filter(|_| mark.is_none_or(|mark| mark.size > 0));
+        let hidden = far.or(behind.first.filter(|_| !ours || foreign));
         if let Some(hidden) = hidden.filter(|_| !mutant::on("damage-cut")) {
             let why = end.flaw.map_or("found zeros instead of a record", |f| f.text());
             let what = format!(
@@ -394,7 +399,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     }
 
     /// Returns whether the marks still apply, which is the case unless the files show signs of a deliberate
-    /// change by another server or by an operator.
+    /// change by another server.
     fn marks_still_apply(
         &mut self,
         marks: &MarkSet,
@@ -406,10 +411,9 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         let foreign = segments.iter().any(|s| s.foreign || (s.last.is_some() && marks.get(s.name).is_none()));
         let live = marks.segments.iter().rev().find(|m| m.size > HEADER as u64);
         let Some(live) = live.filter(|m| !logs.iter().any(|l| l.first == m.name)) else { return !foreign };
-        // The newest marked segment with records is gone. That is data loss, with two exceptions. A
-        // truncation by ZooKeeper removes the segment and leaves the previous one without padding. An
-        // operator who empties the directory leaves neither logs nor snapshots.
+        // The newest marked segment with records is gone. That is data loss, unless ZooKeeper has truncated the
+        // log, which removes the segment and leaves the previous one without padding.
         let cut = segments.iter().rev().find(|s| s.name < live.name).is_some_and(|s| s.len == s.end);
-        !(foreign || cut || logs.is_empty() && !self.has_snapshot)
+        !(foreign || cut)
     }
 }

@@ -49,7 +49,24 @@ pub struct ZxidDigest {
     pub digest: i64,
 }
 
-/// Returns the snapshot header: the magic number, the format version and the database id, which is always -1.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SnapshotKind {
+    Regular,
+    /// See [`super::interim`].
+    Interim,
+}
+
+impl SnapshotKind {
+    fn header(self) -> [u8; 16] {
+        let mut header = header();
+        if self == SnapshotKind::Interim {
+            header[8..].copy_from_slice(&(-2i64).to_be_bytes());
+        }
+        header
+    }
+}
+
+/// Returns the snapshot header: the magic number, the format version and the database id, which ZooKeeper sets to -1.
 pub fn header() -> [u8; 16] {
     let mut h = [0xff; 16];
     h[..4].copy_from_slice(&MAGIC);

@@ -10,7 +10,7 @@
 //! * Every checksum in the file is verified, and any bytes after the last seal are reported as damage.
 
 use super::unpack::SnapshotDecompressor;
-use super::{MAGIC, SEAL, VERSION, ZxidDigest};
+use super::{MAGIC, SEAL, SnapshotKind, VERSION, ZxidDigest};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
 use crate::limits::{SNAPSHOT_ACL_ENTRIES, SNAPSHOT_RECORD_BYTES, STORAGE_READ_BUFFER};
@@ -93,6 +93,12 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     w.seal()?;
     let (digest, last_zxid) = trailers(&mut w)?;
     Ok(SnapshotInfo { zxid: snapshot.zxid, digest, last_zxid, nodes, bytes: w.offset() })
+}
+
+/// Reads the kind from the header. A file that cannot be read counts as regular.
+pub(crate) fn kind_of<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> SnapshotKind {
+    let header = open(disk, snapshot, None).and_then(|mut w| w.array::<16>().copied());
+    if header == Ok(SnapshotKind::Interim.header()) { SnapshotKind::Interim } else { SnapshotKind::Regular }
 }
 
 fn open<'a, D: Disk>(

@@ -9,7 +9,7 @@
 //! * Dropping an unfinished writer removes the temporary file.
 
 use super::pack::SnapshotCompressor;
-use super::{SEAL, ZxidDigest, header};
+use super::{SEAL, SnapshotKind, ZxidDigest};
 use crate::config::settings::Compression;
 use crate::disk::{Disk, DiskFile, Durable};
 use crate::limits::SNAPSHOT_WRITE_BUFFER;
@@ -55,7 +55,8 @@ impl<D: Disk> SnapshotWriter<D> {
         head: &[u8],
         compression: Compression,
     ) -> Result<SnapshotWriter<D>> {
-        let mut writer = SnapshotWriter::begin_tagged(disk, dir, zxid, "", compression)?;
+        let mut writer =
+            SnapshotWriter::begin_tagged(disk, dir, zxid, "", SnapshotKind::Regular, compression)?;
         writer.chunk(head)?;
         Ok(writer)
     }
@@ -69,6 +70,7 @@ impl<D: Disk> SnapshotWriter<D> {
         dir: &Path,
         zxid: Zxid,
         tag: &str,
+        kind: SnapshotKind,
         compression: Compression,
     ) -> Result<SnapshotWriter<D>> {
         let tmp = dir.join(format!("{TEMP_PREFIX}{tag}{}", snapshot_name(zxid, compression)));
@@ -90,7 +92,7 @@ impl<D: Disk> SnapshotWriter<D> {
             synced_to: 0,
             complete: false,
         };
-        writer.chunk(&header())?;
+        writer.chunk(&kind.header())?;
         Ok(writer)
     }
 

@@ -81,6 +81,11 @@ impl VoteSet {
         self.0.insert(from, heard);
     }
 
+    /// Returns whether there was a vote.
+    pub(crate) fn remove(&mut self, from: ServerId) -> bool {
+        self.0.remove(&from).is_some()
+    }
+
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }

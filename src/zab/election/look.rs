@@ -275,6 +275,16 @@ impl Election {
         }
     }
 
+    /// Stops counting the earlier vote of a member that now abstains, or supports an unacceptable candidate.
+    pub(crate) fn retract_vote(&mut self, from: ServerId, now: Instant) {
+        if let ElectionState::Looking(round) = &mut self.state
+            && round.votes.remove(from)
+        {
+            round.finalize_at = None;
+            self.try_conclude(now);
+        }
+    }
+
     /// Ends a running round by joining the leader that has sent `note`, without a quorum's confirmation. Discovery
     /// rejects a leader that is out of date.
     pub(crate) fn join(&mut self, note: &Notification) {

@@ -99,15 +99,17 @@ fn a_new_round_drops_the_unsent_notifications_of_the_old_one() {
 /// A member that abstains must not become leader, even if the others report that they follow it.
 #[test]
 fn an_abstaining_member_does_not_lead_even_if_others_follow_it() {
-    let mut election = election();
-    election.start_round(DurableState { last_zxid: durable(Zxid(-1)), ..promises() }, Instant(0));
-    for from in [2, 3] {
-        let follows = Notification { state: PeerState::Following, zxid: Zxid(-1), ..note(1, 1) };
-        election.handle(ServerId(from), &follows, Instant(0));
-    }
-    election.lost(ServerId(2), Instant(0));
-    election.timeout(Instant::from_millis(1000));
-    assert_eq!(election.state(), PeerState::Looking);
+    crate::types::mutant::assert_detects(&["doubtful-leads"], || {
+        let mut election = election();
+        election.start_round(DurableState { last_zxid: durable(Zxid(-1)), ..promises() }, Instant(0));
+        for from in [2, 3] {
+            let follows = Notification { state: PeerState::Following, zxid: Zxid(-1), ..note(1, 1) };
+            election.handle(ServerId(from), &follows, Instant(0));
+        }
+        election.lost(ServerId(2), Instant(0));
+        election.timeout(Instant::from_millis(1000));
+        assert_eq!(election.state(), PeerState::Looking);
+    });
 }
 
 #[test]

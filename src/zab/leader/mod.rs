@@ -268,6 +268,17 @@ impl Leader {
         self.lag_limits = pace;
     }
 
+    pub(crate) fn can_exceed(&self, epoch: u32) -> bool {
+        epoch < self.last_epoch
+    }
+
+    /// Makes the leader choose a higher epoch than `used`, if that is still possible.
+    pub(crate) fn exceed_epoch(&mut self, used: u32) {
+        if self.stage == LeaderStage::CollectingEpochs && self.can_exceed(used) {
+            self.epoch = self.epoch.max(used + 1);
+        }
+    }
+
     /// Sets the highest epoch that this leader may choose. With two sites, higher epochs belong to the other
     /// site.
     pub(crate) fn set_last_epoch(&mut self, last: u32) {

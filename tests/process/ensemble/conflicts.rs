@@ -3,9 +3,12 @@
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::os::disk::RealDisk;
+use oxkeeper::storage::names;
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::run_exclusively;
+use super::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::{Kind, ox, process};
@@ -104,6 +107,30 @@ fn the_operator_can_keep_the_history_of_the_stray_member() {
         group.launch(id).unwrap();
     }
     assert_history(&mut group, &[1, 2, 3], "/stray49", "/ensemble0");
+}
+
+#[test]
+fn a_member_without_its_logs_says_whom_it_waits_for_and_can_be_told_to_stop_waiting() {
+    let _turn = run_exclusively();
+    let mut group = start();
+    create(&mut group, 1, "/kept", 1);
+    group.wait_in_sync().unwrap();
+    (1..=3).for_each(|id| _ = group.member(id).stop());
+    std::fs::remove_dir_all(group.member(2).home().join("txlog/version-2")).unwrap();
+    // An election during the shutdown may have been followed by a snapshot.
+    let snapshots =
+        names::snapshots(&RealDisk::new(), &group.member(2).data_dir().join("version-2")).unwrap();
+    snapshots.iter().rev().skip(1).for_each(|snapshot| std::fs::remove_file(&snapshot.path).unwrap());
+    (1..=2).for_each(|id| group.launch(id).unwrap());
+    wait_until(&mut group, "status names the absent voter", |group| {
+        let shown = run(group, 2, &["status"], 1);
+        shown.contains("it waits for server.3") && shown.contains("oxkeeper resolve")
+    });
+    assert!(run(&mut group, 2, &["resolve"], 1).contains("it once had transactions up to"));
+    group.member(2).stop();
+    run(&mut group, 2, &["resolve", "--keep", "local"], 0);
+    group.launch(2).unwrap();
+    assert_history(&mut group, &[1, 2], "/kept0", "/stray0");
 }
 
 #[test]

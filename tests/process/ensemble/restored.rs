@@ -241,16 +241,16 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
         assert!(plan["older"] == true && plan["epoch"].is_u64(), "{plan}");
     }
 
-    group.ids().into_iter().for_each(|id| group.launch(id).unwrap_or_else(|why| panic!("{why}")));
-    for id in group.ids() {
+    (1..=2).for_each(|id| group.launch(id).unwrap_or_else(|why| panic!("{why}")));
+    for id in 1..=2 {
         wait_until(&mut group, "the cause and the remedy are logged", |group| {
             let log = group.member(id).log();
-            log.contains("contains an older snapshot") && log.contains("oxkeeper restore --accept-older")
+            log.contains("history was durable up to") && log.contains("it waits for server.3")
         });
         assert_eq!(group.member(id).mode(), None);
     }
+    (1..=2).for_each(|id| _ = group.member(id).stop());
     for id in group.ids() {
-        group.member(id).stop();
         assert!(accept(&mut group, id, &[]).contains("accepted the state"));
     }
 

@@ -3,16 +3,22 @@
 //! * After its disk has failed, a member sends no more acknowledgements and gives up its role.
 //! * Recovery either detects that a disk is damaged, or restores everything that was durable on it.
 //! * A member that has lost its data does not vote until it has synchronized with a leader.
-//! * A member whose log may be incomplete waits for `initLimit` before it votes for itself.
+//! * A member whose log may be incomplete waits for `initLimit` before it votes for itself, unless all voters
+//!   have been running since it started.
 
 use super::{Check, Observation, View};
 use crate::book::{id, voters};
-use crate::heap::SECOND;
+use crate::heap::{SECOND, Time};
 use crate::history::z;
 use oxkeeper::peer::{PacketKind, PeerState};
 use oxkeeper::types::ServerRole;
+use std::collections::BTreeMap;
 
-pub struct DiskFaults;
+#[derive(Default)]
+pub struct DiskFaults {
+    /// When each member was last seen running.
+    up_at: BTreeMap<usize, Time>,
+}
 
 impl Check for DiskFaults {
     fn number(&self) -> u8 {
@@ -20,6 +26,10 @@ impl Check for DiskFaults {
     }
 
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
+        if let Observation::Voted { .. } = seen {
+            let running = view.book.members.iter().enumerate().filter(|(_, page)| page.up);
+            self.up_at.extend(running.map(|(who, _)| (who, view.now)));
+        }
         match seen {
             Observation::Sent { who, packet, .. } if view.book.members[*who].knows_disk_failed => {
                 match packet.kind {
@@ -87,7 +97,7 @@ impl Check for DiskFaults {
                 // The wait is reduced by 5% to allow for clock drift.
                 let patience = view.shape.ticks.init_time() * 19 / 20;
                 match view.book.members[*who].doubtful_since {
-                    Some(since) if view.now < since + patience => {
+                    Some(since) if view.now < since + patience && !have_all_run(view, &self.up_at, since) => {
                         Err(format!("{} votes for itself, although its log may be incomplete", id(*who)))
                     }
                     _ => Ok(()),
@@ -96,4 +106,9 @@ impl Check for DiskFaults {
             _ => Ok(()),
         }
     }
+}
+
+fn have_all_run(view: &View<'_>, up_at: &BTreeMap<usize, Time>, since: Time) -> bool {
+    let has_run = |who: &usize| up_at.get(who).is_some_and(|at| *at >= since);
+    view.book.ensembles.iter().any(|ensemble| voters(ensemble).iter().all(has_run))
 }

@@ -238,7 +238,7 @@ impl Checks {
             Box::new(i11_link_order::LinkOrder::default()),
             Box::new(i12_linearizable::Linearizable),
             Box::new(i13_watches::Watches),
-            Box::new(i14_disk_faults::DiskFaults),
+            Box::new(i14_disk_faults::DiskFaults::default()),
             Box::new(i15_recovers::Recovers),
             Box::new(i16_one_holder::OneHolder::default()),
             Box::new(i17_leader_in_time::LeaderInTime::default()),

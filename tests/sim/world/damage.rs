@@ -102,14 +102,13 @@ impl World {
         );
     }
 
-    /// Handles a warning from a member. A member may refuse its leader only if it has the last copy of a
-    /// history that the others have abandoned, or if an operator has made a mistake on it. Histories conflict
-    /// only in those cases, or after a member has lost the end of its log.
+    /// Handles a warning from a member. A member may refuse its leader only if an operator has made a mistake
+    /// on it. Histories branch only then, in a new ensemble, or after a member has lost the end of its log.
     pub(super) fn handle_warning(&mut self, who: MemberIndex, warning: &LastCopyWarning) {
         self.trace(|| format!("{} warns: {warning}", id(who)));
         let is_unfounded = match warning {
-            LastCopyWarning::Refused(_) => !self.note_refusal(who) && !self.note_stray_refusal(who),
-            LastCopyWarning::Rival(_) => {
+            LastCopyWarning::Refused(_) => !self.note_stray_refusal(who),
+            LastCopyWarning::Rival(_) | LastCopyWarning::GivesWay(_) => {
                 self.last_copy.is_none() && self.disk_copy.is_none() && self.summary.flips == 0
             }
             _ => false,

@@ -234,7 +234,7 @@ impl World {
         }
     }
 
-    fn begin_snapshot(&mut self, who: MemberIndex) {
+    pub(super) fn begin_snapshot(&mut self, who: MemberIndex) {
         let dir = self.dirs.snap();
         let life = self.machines[who].life;
         let disk = self.machines[who].disk.clone();

@@ -440,7 +440,12 @@ impl World {
                 }
                 MemberOutput::Disk(op) => self.queue_disk_op(who, op),
                 MemberOutput::Warning(warning) => self.handle_warning(who, &warning),
-                MemberOutput::Role(change) => self.handle_role_change(who, &change),
+                MemberOutput::Role(change) => {
+                    self.handle_role_change(who, &change);
+                    if change.serving && change.leader.is_some() && self.plan.snapshots_after_elections {
+                        self.begin_snapshot(who);
+                    }
+                }
                 MemberOutput::NewConfig { ensemble, active } => self.new_config(who, ensemble, active),
                 MemberOutput::Transferred(result) => {
                     self.trace(|| format!("{} hands over: {result:?}", id(who)));

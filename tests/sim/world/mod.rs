@@ -314,10 +314,9 @@ impl World {
         self.check_expectations();
         self.run_until(self.plan.length);
         self.finish_promotion();
-        // A run in which the last copy was abandoned has two histories, so the members cannot converge and
-        // the liveness phase is skipped.
+        // A run in which the last copy was abandoned has had two histories, so the liveness phase is skipped.
         match self.last_copy {
-            Some(copy) => self.report_stuck(self.missing_refusal(copy)),
+            Some(copy) => self.report_stuck(self.missing_takeover(copy)),
             None => self.run_liveness_phase(),
         }
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);

@@ -3,7 +3,7 @@
 //!
 //! If it starts much later, the empty members are right to form a new ensemble. From then on there are two
 //! histories, so the run continues without clients and has no liveness phase. It checks only that the member
-//! refuses the new leader and leaves the last copy of the old history unchanged.
+//! keeps the last copy of the old history, and that the new ensemble, which has no znodes, gives way to it.
 
 use super::{Event, World};
 use crate::book::id;
@@ -16,7 +16,6 @@ use oxkeeper::replica::DiskOp;
 #[derive(Clone, Copy)]
 pub struct LastCopy {
     who: MemberIndex,
-    has_refused: bool,
 }
 
 impl World {
@@ -56,14 +55,14 @@ impl World {
     pub(super) fn start_last_copy_late(&mut self, delay: Time) {
         let who = self.replace_other_disks(false);
         self.start_all(who, delay, 0);
-        self.last_copy = Some(LastCopy { who, has_refused: false });
+        self.last_copy = Some(LastCopy { who });
         // The safety checkers assume a single history, so only I15 stays enabled.
         self.checks = Checks::new(Some(15), self.plan.disabled_checks.clone());
     }
 
-    /// Panics if this disk operation would change the log of the last copy (I2).
+    /// Panics if this disk operation would remove a part of the last copy (I2).
     pub(super) fn guard_last_copy(&self, who: MemberIndex, op: &DiskOp) {
-        let changes_log = matches!(op, DiskOp::Append(_) | DiskOp::Truncate(_) | DiskOp::Install { .. });
+        let changes_log = matches!(op, DiskOp::Truncate(_) | DiskOp::Install { .. });
         assert!(
             !changes_log || self.last_copy.is_none_or(|copy| copy.who != who),
             "I2: {} gives up the last copy of committed transactions for a leader that lacks them",
@@ -71,18 +70,9 @@ impl World {
         );
     }
 
-    /// Records that a member has refused its leader. Returns whether the refusal is justified, which it is
-    /// only for the member with the last copy.
-    pub(super) fn note_refusal(&mut self, who: MemberIndex) -> bool {
-        let Some(copy) = self.last_copy.as_mut().filter(|copy| copy.who == who) else { return false };
-        copy.has_refused = true;
-        true
-    }
-
-    /// Returns a failure message unless the member with the last copy has reported that it refuses the new
-    /// leader, and is not serving.
-    pub(super) fn missing_refusal(&self, copy: LastCopy) -> Option<String> {
-        let is_reported = copy.has_refused && !self.book.members[copy.who].serving;
-        (!is_reported).then(|| format!("{} does not report that it refuses the new ensemble", id(copy.who)))
+    /// Returns a failure message unless all members serve under the member with the last copy.
+    pub(super) fn missing_takeover(&self, copy: LastCopy) -> Option<String> {
+        let leads = self.book.leader() == Some(copy.who) && self.book.members.iter().all(|page| page.serving);
+        (!leads).then(|| format!("the new ensemble does not give way to {}", id(copy.who)))
     }
 }

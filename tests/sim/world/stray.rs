@@ -18,7 +18,7 @@ use oxkeeper::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use oxkeeper::replica::{DiskDone, DiskOp, TreeSource};
 use oxkeeper::storage::{Epochs, names};
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::Zxid;
+use oxkeeper::types::{Acl, Zxid};
 use oxkeeper::zab::Proposal;
 use std::collections::BTreeSet;
 
@@ -81,6 +81,11 @@ impl World {
     pub(super) fn correct_mistake(&mut self, who: MemberIndex) {
         if let Some(stray) = &self.stray {
             let is_reported = stray.has_refused || stray.mistake == Mistake::InterruptedRestore;
+            assert!(
+                !self.is_idle(stray.mistake),
+                "I15: {} has nothing to lose, but has not rejoined",
+                id(who)
+            );
             assert!(is_reported, "I15: {} has neither rejoined nor reported a conflict", id(who));
         } else if self.machines[who].clone_of.is_none() {
             return;
@@ -112,6 +117,11 @@ impl World {
         epoch
     }
 
+    /// Returns whether the member changes no znode while it runs alone, so that it has to rejoin by itself.
+    fn is_idle(&self, mistake: Mistake) -> bool {
+        matches!(mistake, Mistake::Standalone | Mistake::EnsembleOfOne) && self.plan.seed / 9 % 3 == 2
+    }
+
     /// Appends transactions with the disk thread of a standalone server.
     fn run_alone(&mut self, who: MemberIndex, mistake: Mistake) {
         let disk = self.machines[who].disk.clone();
@@ -121,10 +131,21 @@ impl World {
         let base =
             if mistake == Mistake::EnsembleOfOne { Zxid::new(self.raise_epoch(who), 0) } else { found.last };
         let count = if mistake == Mistake::UnmarkedStandalone || self.rng.below(2) == 0 { 5000 } else { 3 };
+        // Without a span of its own, a change is told from the ensemble's only if its zxid is higher than those.
+        let changes_at = if mistake == Mistake::UnmarkedStandalone { count } else { 2 };
+        let is_idle = self.is_idle(mistake);
         let append = |n| {
             let zxid = Zxid(base.0 + n);
-            let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: n, kind: kind::ERROR };
-            let record = Record { header, txn: Txn::Error { err: 0 }, digest: None };
+            // This change is the hardest to notice, because it leaves no zxid in a snapshot.
+            let (kind, txn) = match n {
+                _ if n == changes_at && !is_idle => (
+                    kind::SET_ACL,
+                    Txn::SetAcl { path: "/zookeeper".into(), acl: vec![Acl::open()], version: 1 },
+                ),
+                _ => (kind::ERROR, Txn::Error { err: 0 }),
+            };
+            let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: n, kind };
+            let record = Record { header, txn, digest: None };
             DiskOp::Append(Proposal { zxid, bytes: record.to_bytes().into() })
         };
         let policy = SnapshotPolicy::new(&self.settings.storage, 0);
@@ -229,10 +250,13 @@ impl World {
         true
     }
 
-    /// Checks that a stray member changes its history only to replace a wrong tree, and keeps the old files.
+    /// Checks that a stray member changes its history only to replace a wrong tree or a branch without changes, and
+    /// keeps the old files.
     pub(super) fn check_stray_disk(&mut self, who: MemberIndex, done: &DiskDone) {
         match (self.mistake_on(who), done) {
-            (Some(Mistake::WrongSnapshot), DiskDone::Reloaded { source: TreeSource::Snapshot, .. }) => {
+            (Some(mistake), DiskDone::Reloaded { source: TreeSource::Snapshot, .. })
+                if mistake == Mistake::WrongSnapshot || self.is_idle(mistake) =>
+            {
                 let files = self.machines[who].disk.state().names;
                 let is_kept =
                     files.keys().any(|path| path.to_string_lossy().starts_with("/log/before-snapshot-"));

@@ -61,7 +61,8 @@ fn check_damage(state: &FsState, what: &str, may_lose: usize, count: &mut Outcom
             let whole: Vec<i64> = (1..=12).collect();
             assert!(whole.starts_with(&found.zxids), "{what}: {:?}", found.zxids);
             let lost = whole.len() - found.zxids.len();
-            assert!(lost <= may_lose, "{what}: lost {lost} without a word, {:?}", r.notices);
+            let is_reported = r.doubtful && format!("{:?}", r.notices).contains("history was durable up to");
+            assert!(lost <= may_lose || is_reported, "{what}: lost {lost} without a word, {:?}", r.notices);
             if lost == 0 {
                 count.same += 1
             } else {

@@ -208,7 +208,12 @@ fn audit_znode_explains_an_empty_result_and_merges_the_files_of_members() {
 }
 
 #[test]
-fn a_standalone_server_names_the_command_that_accepts_its_older_snapshot() {
+fn a_standalone_server_reports_its_older_snapshot_unless_it_was_accepted() {
+    start_without_logs(false);
+    start_without_logs(true);
+}
+
+fn start_without_logs(is_accepted: bool) {
     let home = Dir::new("older");
     let [data, log] = ["data", "log"].map(|name| home.path().join(name));
     let spec = spec(&data).cfg(&format!("dataLogDir={}", log.display()));
@@ -219,14 +224,12 @@ fn a_standalone_server_names_the_command_that_accepts_its_older_snapshot() {
     server.stop();
     std::fs::remove_dir_all(log.join("version-2")).unwrap();
 
-    let (code, said) = run(&["serve", path_str(server.config())]);
-    assert_ne!(code, 0, "{said}");
-    let command = said.split_once("run oxkeeper ").and_then(|(_, rest)| rest.split_once(" on each"));
-    let words: Vec<&str> = command.unwrap_or_else(|| panic!("{said}")).0.split(' ').collect();
-    let said = run_ok(&words);
-    assert!(said.contains("accepted the state at 0x0") && !said.contains("epoch"), "{said}");
-
+    if is_accepted {
+        let said = run_ok(&["restore", "--accept-older", "--config", path_str(server.config())]);
+        assert!(said.contains("accepted the state at 0x0") && !said.contains("epoch"), "{said}");
+    }
     let server = ox::start(&spec).unwrap();
+    assert_eq!(server.ask("hlth").contains("history_incomplete"), !is_accepted, "{}", server.log());
     assert!(!read_tree(&server.address()).contains_key("/given-up"));
 }
 

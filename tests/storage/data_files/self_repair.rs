@@ -49,10 +49,13 @@ fn newest(data: &Path, start: &str) -> PathBuf {
 /// A description and a function that damages the data directory of a stopped member.
 type Damage = (&'static str, fn(&Path));
 
+/// This leaves valid files, which the leader's snapshot replaces like those of a member that lags.
+const SHORTENED: &str = "the newest log is gone";
+
 const DAMAGES: &[Damage] = &[
     ("a record in the middle of the log", |data| flip(&newest(data, "log."))),
     ("every snapshot", |data| files_with_prefix(data, "snapshot.").iter().for_each(|path| flip(path))),
-    ("the newest log is gone", |data| fs::remove_file(newest(data, "log.")).expect("removed")),
+    (SHORTENED, |data| fs::remove_file(newest(data, "log.")).expect("removed")),
     ("the snapshots are gone", |data| {
         files_with_prefix(data, "snapshot.").iter().for_each(|path| fs::remove_file(path).expect("removed"));
     }),
@@ -96,7 +99,7 @@ fn a_member_with_damaged_files_comes_back_by_itself_and_loses_nothing() {
         // A clean shutdown leaves exact sync marks, so the damage cannot be mistaken for a torn write.
         group.member(id).stop();
         damage(&data);
-        let damaged = files(&data.join("version-2"));
+        let damaged = if *what == SHORTENED { BTreeMap::new() } else { files(&data.join("version-2")) };
         let begun = Instant::now();
         group.join(id).unwrap_or_else(|why| panic!("{what}: {why}"));
         println!("{what}: server {id} serves again after {} ms", begun.elapsed().as_millis());

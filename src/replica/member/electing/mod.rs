@@ -10,7 +10,7 @@
 //! The stages in parentheses are skipped when they have nothing to do. Any stage can lead to `DiskFull` or
 //! `Stopped`.
 //!
-//! This module decides when an election starts and with which vote the member enters it. [`HistoryState`]
+//! This module decides when an election starts and with which vote the member enters it. [`super::last_copy`]
 //! decides whether the member may vote at all, and [`crate::zab::election`] exchanges and counts the votes.
 //!
 //! # Invariants
@@ -26,7 +26,7 @@ pub(super) use early_learners::EarlyLearners;
 use super::config::MemberConfig;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
-use super::last_copy::{Eligibility, HistoryState, LastCopyWarning};
+use super::last_copy::{HistoryState, LastCopyWarning};
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::{MustNotLead, position};
@@ -491,14 +491,15 @@ fn is_ordinary_voter(cx: &MemberContext) -> bool {
 fn allowed_claim(cx: &MemberContext) -> ElectionClaim {
     // As long as the generation is unconfirmed, the other site might have been promoted. No member of this
     // site is allowed to be elected during that time.
-    let may_vote = !cx.second_site.is_unconfirmed() && cx.voters.eligibility() == Eligibility::Eligible;
-    match cx.history {
-        HistoryState::Diverged if may_vote => {
-            cx.voters.claim_with_wrong_tree(cx.config.me, &cx.summary(), &cx.membership.quorums())
-        }
-        _ if may_vote => cx.history.claim(),
+    let is_confirmed = !cx.second_site.is_unconfirmed();
+    let situation = cx.situation();
+    match (situation.decide(), &cx.history) {
+        (Ok(claim), _) if is_confirmed => claim,
         // An abstention still shows whether the member has data, which empty members need for their surveys.
-        HistoryState::Empty(_) | HistoryState::Missing => ElectionClaim::Empty,
+        (_, HistoryState::Empty(_) | HistoryState::Missing) => ElectionClaim::Empty,
+        (_, HistoryState::Unadopted(_)) if is_confirmed && situation.check_conflicts().is_ok() => {
+            ElectionClaim::Empty
+        }
         _ => ElectionClaim::Withheld,
     }
 }
@@ -511,8 +512,9 @@ fn abandon_election(why: impl Into<RoleChangeReason>, cx: &mut MemberContext, no
 }
 
 fn update_survey(cx: &mut MemberContext, now: Now) {
+    let is_wait_waived = cx.lineage.lineage().is_wait_waived();
     if let Some(survey) = cx.history.survey()
-        && let Some(warning) = survey.decide(cx.config.me, &cx.membership.quorums(), now.mono)
+        && let Some(warning) = survey.decide(cx.config.me, &cx.membership.quorums(), is_wait_waived, now.mono)
     {
         Rule::BestCopyElected.mark_if(matches!(warning, LastCopyWarning::BestCopy(_)));
         cx.outbox.push(MemberOutput::Warning(warning));
@@ -532,6 +534,6 @@ pub(super) fn may_serve_reads(cx: &MemberContext) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()
         && cx.history.claim() != ElectionClaim::Empty
-        && !matches!(cx.history, HistoryState::Diverged)
-        && cx.voters.eligibility() == Eligibility::Eligible
+        && !matches!(cx.history, HistoryState::Diverged | HistoryState::Damaged)
+        && cx.situation().check_conflicts().is_ok()
 }

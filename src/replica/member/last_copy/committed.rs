@@ -187,11 +187,13 @@ impl CommittedBound {
     }
 
     /// Decides whether the leader has every transaction up to the bound. `own` is this member's
-    /// `currentEpoch` and last zxid, and `refused` is the epoch of a leader that it is refusing.
+    /// `currentEpoch` and last zxid, and `refused` is the epoch of a leader that it is refusing. Transactions after
+    /// `last_change` concern only sessions, and are no reason to refuse.
     pub(crate) fn check_offer(
         &self,
         offer: SyncOffer,
         own: HistoryPosition,
+        last_change: Zxid,
         refused: Option<u32>,
     ) -> LeaderVerdict {
         let refusal = LeaderRefusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
@@ -213,11 +215,17 @@ impl CommittedBound {
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
             return LeaderVerdict::Follow;
         };
+        if last_change == Zxid::ZERO && !is_source {
+            return LeaderVerdict::Follow;
+        }
         // A history that was refused once stays refused, even if it later grows past the bound or gets a new
         // leader. This does not apply if the refused leader has the same epoch as the bound. After a restart,
         // this member may refuse a ZooKeeper leader that is only slow to apply its commits, and it must
         // accept that leader once the leader has caught up.
-        if refused.is_some_and(|refused| refused > self.upto.epoch() && reach.epoch() >= refused) {
+        let is_same_history = |refused| {
+            reach.epoch() >= refused || (offer.epoch == refused && reach.epoch() > self.upto.epoch())
+        };
+        if refused.is_some_and(|refused| refused > self.upto.epoch() && is_same_history(refused)) {
             return refuse;
         }
         // The normal case: the leader can lack only transactions after the bound. This member does not know
@@ -231,7 +239,10 @@ impl CommittedBound {
         // wiped disks start again at epoch 1.
         let may_catch_up = is_source && reach.epoch() == offer.epoch;
         // A leader that is not established may never be, in which case this member's vote is still needed.
-        if may_catch_up || note.is_none() { LeaderVerdict::Retry(refusal) } else { refuse }
+        if may_catch_up || note.is_none() {
+            return LeaderVerdict::Retry(refusal);
+        }
+        if reach >= last_change { LeaderVerdict::Follow } else { refuse }
     }
 }
 
@@ -246,7 +257,7 @@ mod tests {
     fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> LeaderVerdict {
         let mut committed = CommittedBound::new(Zxid::new(5, 16), &Lineage::ending_at(Zxid::new(5, 20)));
         committed.elected_with.extend(elected_with.map(|note| (LEADER, note)));
-        committed.check_offer(SyncOffer { leader: LEADER, epoch, ends_at }, OWN, None)
+        committed.check_offer(SyncOffer { leader: LEADER, epoch, ends_at }, OWN, OWN.last, None)
     }
 
     fn refused(epoch: u32) -> LeaderVerdict {
@@ -264,6 +275,16 @@ mod tests {
         assert!(matches!(judge(6, None, Some(Zxid::new(5, 15))), LeaderVerdict::Retry(_)));
         assert_eq!(judge(6, Some((6, Zxid::new(5, 15))), Some(Zxid::new(6, 99))), refused(6));
         assert_eq!(judge(9, Some((9, Zxid::ZERO)), Some(Zxid::new(9, 1))), refused(9));
+    }
+
+    #[test]
+    fn the_successor_of_a_refused_leader_is_refused_every_time() {
+        let mut committed = CommittedBound::new(Zxid::new(5, 16), &Lineage::ending_at(OWN.last));
+        committed.elected_with.insert(LEADER, (7, Zxid::new(6, 9)));
+        let offer = || SyncOffer { leader: LEADER, epoch: 7, ends_at: Some(Zxid::new(7, 3)) };
+        for recorded in [6, 7] {
+            assert_eq!(committed.check_offer(offer(), OWN, OWN.last, Some(recorded)), refused(7));
+        }
     }
 
     #[test]
@@ -292,7 +313,12 @@ mod tests {
         committed.raise(Zxid::new(5, 16), (LEADER, 5));
         committed.elected_with.insert(LEADER, (5, Zxid::ZERO));
         let judge = |end| {
-            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN, None)
+            committed.check_offer(
+                SyncOffer { leader: LEADER, epoch: 5, ends_at: Some(end) },
+                OWN,
+                OWN.last,
+                None,
+            )
         };
         assert_eq!(judge(Zxid::new(5, 16)), LeaderVerdict::Follow);
         assert!(matches!(judge(Zxid::new(5, 15)), LeaderVerdict::Retry(_)));
@@ -304,7 +330,7 @@ mod tests {
         let mut committed = CommittedBound::new(Zxid::new(4, 23), &Lineage::ending_at(OWN.last));
         committed.elected_with.insert(LEADER, (5, Zxid::new(1, 22)));
         assert_eq!(
-            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: None }, OWN, None),
+            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: None }, OWN, OWN.last, None),
             LeaderVerdict::Follow
         );
     }

@@ -22,20 +22,17 @@
 //!
 //! # Exceptions
 //!
-//! If too many members abstain, no leader can be elected. Members in some states therefore stop abstaining
-//! without a leader:
+//! If too many members abstain, no leader can be elected. [`super::decision`] therefore lets them vote once the
+//! other voters have shown that no better copy of the data exists.
 //!
-//! * A member in [`HistoryState::Suspect`] votes with its own log after `initLimit` ticks without a leader.
-//!   This is needed because a power failure can put every member into this state at once. If the member is
-//!   suspect only because its tree in memory was wrong, or because it lost a write that it never
-//!   acknowledged, its log is complete. Otherwise a transaction is lost only if every member that still has
-//!   it stays unreachable for the whole wait.
-//! * A member in [`HistoryState::Empty`] or [`HistoryState::Unadopted`] votes once the notifications of the
-//!   other voters show that no better copy of the data exists. [`VoterSurvey`] implements these rules.
-//! * A member in [`HistoryState::Diverged`] may vote for another member, from which it then gets a snapshot
-//!   (see [`claim_with_wrong_tree`](super::VoterHistories::claim_with_wrong_tree)).
+//! In addition, a member that is [`HistoryState::Suspect`] without proof of a loss votes with its own log after
+//! `initLimit` ticks without a leader. A power failure can put every member into this state at once, and one of them
+//! may not come back. If its tree in memory was wrong, or if it lost a write that it never acknowledged, its log is
+//! complete. Otherwise a transaction is lost only if every member that still has it stays unreachable for the whole
+//! wait.
 
 use super::survey::{SurveyOutcome, VoterSurvey};
+use crate::lineage::Doubt;
 use crate::replica::TreeSource;
 use crate::replica::member::config::Integrity;
 use crate::types::{Instant, Zxid, mutant};
@@ -60,6 +57,8 @@ pub(crate) enum HistoryState {
     /// The end of the log may have been lost, a truncation has failed, or the tree has diverged from the
     /// ensemble's.
     Suspect {
+        /// `None` if the member has to rebuild its tree before it can vote.
+        doubt: Option<Doubt>,
         /// When the member stops waiting for a leader and votes with its own log. This is set when an
         /// election starts.
         trust_at: Option<Instant>,
@@ -72,9 +71,11 @@ impl HistoryState {
     /// Returns the state after recovery.
     ///
     /// An empty member waits for unresponsive voters until `wait_until`. If `wait_until` is `None`, the
-    /// member skips the survey and votes immediately, as a ZooKeeper server does.
+    /// member skips the survey and votes immediately, as a ZooKeeper server does. `doubt` applies to
+    /// [`Integrity::Doubtful`].
     pub(crate) fn from_recovery(
         integrity: Integrity,
+        doubt: Option<Doubt>,
         promises: &DurableState,
         wait_until: Option<Instant>,
     ) -> HistoryState {
@@ -87,7 +88,7 @@ impl HistoryState {
             // zxids, that vote would lose against members that have fewer transactions, and would not protect
             // the transactions in this log.
             _ if promises.is_unadopted() => HistoryState::Unadopted(VoterSurvey::for_existing_ensemble()),
-            (Integrity::Doubtful, _) => HistoryState::Suspect { trust_at: None },
+            (Integrity::Doubtful, _) => HistoryState::Suspect { doubt, trust_at: None },
             (Integrity::Diverged, _) if mutant::on("wrong-tree-trusted") => HistoryState::Trusted,
             (Integrity::Diverged, _) => HistoryState::Diverged,
             (Integrity::Intact, Some(until)) if is_empty => HistoryState::Empty(VoterSurvey::new(until)),
@@ -95,7 +96,14 @@ impl HistoryState {
         }
     }
 
-    /// Returns the initial vote with which the member enters an election, or the reason why it abstains.
+    pub(crate) fn doubt(&self) -> Option<Doubt> {
+        match self {
+            HistoryState::Suspect { doubt, .. } => *doubt,
+            _ => None,
+        }
+    }
+
+    /// Returns the vote that this state allows by itself. [`super::decision`] has the last word.
     pub(crate) fn claim(&self) -> ElectionClaim {
         match self {
             HistoryState::Trusted => ElectionClaim::Own,
@@ -140,24 +148,22 @@ impl HistoryState {
     /// Called when the tree or the log has turned out to be wrong.
     pub(crate) fn mark_suspect(&mut self) {
         match self {
-            HistoryState::Trusted => *self = HistoryState::Suspect { trust_at: None },
+            HistoryState::Trusted => *self = HistoryState::Suspect { doubt: None, trust_at: None },
+            HistoryState::Suspect { doubt, .. } => *doubt = None,
             // `Suspect` eventually votes with its own log. A member in these states has never had a complete
             // history, so it must wait for a leader however long that takes.
             HistoryState::Empty(_) | HistoryState::Unadopted(_) => *self = HistoryState::Missing,
-            HistoryState::Missing
-            | HistoryState::Damaged
-            | HistoryState::Suspect { .. }
-            | HistoryState::Diverged => {}
+            HistoryState::Missing | HistoryState::Damaged | HistoryState::Diverged => {}
         }
     }
 
     /// Called when the tree has been rebuilt from the member's own log. A suspect member trusts that log from
     /// now on, because nothing better is available. It does not trust the tree if that is still wrong.
     pub(crate) fn reloaded(&mut self, source: TreeSource, promises: &DurableState) {
-        if let HistoryState::Suspect { .. } = self {
+        if matches!(self, HistoryState::Suspect { .. }) && self.doubt() != Some(Doubt::Shortened) {
             let is_wrong = source == TreeSource::MismatchingFiles;
             let integrity = if is_wrong { Integrity::Diverged } else { Integrity::Intact };
-            *self = HistoryState::from_recovery(integrity, promises, None);
+            *self = HistoryState::from_recovery(integrity, None, promises, None);
         }
     }
 
@@ -175,7 +181,9 @@ impl HistoryState {
             {
                 *self = HistoryState::Unadopted(VoterSurvey::for_existing_ensemble());
             }
-            HistoryState::Suspect { trust_at: at } => *at = Some(trust_at),
+            HistoryState::Suspect { doubt, trust_at: at } if *doubt != Some(Doubt::Shortened) => {
+                *at = Some(trust_at)
+            }
             HistoryState::Empty(_) | HistoryState::Missing | HistoryState::Damaged
                 if was_filled && mutant::on("unadopted-trusted") =>
             {
@@ -191,13 +199,13 @@ impl HistoryState {
 
     /// Returns whether a suspect member has reached the end of its wait for a leader.
     pub(crate) fn is_wait_over(&self, now: Instant) -> bool {
-        matches!(self, HistoryState::Suspect { trust_at: Some(at) } if now >= *at)
+        matches!(self, HistoryState::Suspect { trust_at: Some(at), .. } if now >= *at)
     }
 
     /// Returns the time at which the state may change during an election even if no message arrives.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         match self {
-            HistoryState::Suspect { trust_at } => *trust_at,
+            HistoryState::Suspect { trust_at, .. } => *trust_at,
             HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => survey.poll_timeout(),
             HistoryState::Trusted
             | HistoryState::Missing

@@ -1,27 +1,28 @@
 //! Protects the data from members that have lost their files, or have the wrong ones.
 //!
 //! ZAB assumes that a member keeps what it has written to disk, and that only the ensemble writes there. In
-//! practice, disks are replaced, files get damaged and operators make mistakes, so Oxkeeper adds four rules:
+//! practice, disks are replaced, files get damaged, and operators copy and restore them. [`decision`] therefore
+//! determines how a member may vote, or why it may not, from these facts:
 //!
-//! | rule | module |
+//! | fact | module |
 //! |---|---|
-//! | A member that may have lost acknowledged data does not vote. | [`history`] |
-//! | A member without data votes only after it has found out whether the other voters have data. | [`survey`] |
-//! | Members whose histories conflict do not elect each other. | [`rivals`] |
-//! | A member does not follow a leader that lacks committed transactions. | [`committed`] |
+//! | How far the member can trust its own files | [`history`] |
+//! | What the other voters have, and how that relates to the local history | [`voters`] |
+//! | For a member without data: whether the ensemble is new | [`survey`] |
 //!
-//! The first three rules prevent a member without the data from being elected. The last limits the damage if
-//! that happens anyway, for example because ZooKeeper servers elected it, or because the member with the data
-//! was down.
+//! A member without the data can be elected nevertheless, by ZooKeeper servers or while the member with the data is
+//! down. A learner therefore also checks its leader, with the help of [`committed`].
 
 mod committed;
+mod decision;
 mod history;
-mod rivals;
 mod survey;
+mod voters;
 mod warning;
 
 pub(super) use committed::{CommittedBound, LeaderVerdict, SyncOffer};
+pub(super) use decision::Situation;
 pub(super) use history::HistoryState;
-pub(super) use rivals::{Eligibility, VoterHistories};
+pub(super) use voters::VoterHistories;
 pub use warning::LastCopyWarning;
-pub(crate) use warning::LeaderRefusal;
+pub(crate) use warning::{Abstention, LeaderRefusal};

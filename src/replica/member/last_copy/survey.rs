@@ -131,11 +131,12 @@ impl VoterSurvey {
     }
 
     /// Applies the rules to the collected claims. Returns a warning if the operator should know about the
-    /// outcome.
+    /// outcome. `is_wait_waived` makes rule 3 apply without the voters that are absent or abstain.
     pub(crate) fn decide(
         &mut self,
         me: ServerId,
         quorums: &Quorums,
+        is_wait_waived: bool,
         now: Instant,
     ) -> Option<LastCopyWarning> {
         // `wait_ends` is true in only one call, so the warning about missing voters is logged only once.
@@ -145,7 +146,7 @@ impl VoterSurvey {
         let mut silent = quorums.voters();
         silent.retain(|voter| *voter != me && !self.claims.contains_key(voter));
         let before = self.outcome;
-        self.outcome = self.next_outcome(me, quorums, silent.is_empty());
+        self.outcome = self.next_outcome(me, quorums, silent.is_empty(), is_wait_waived);
         match self.outcome {
             // A non-voter has no influence on the election, so there is nothing to warn about.
             _ if !quorums.is_voter(me) => None,
@@ -163,7 +164,13 @@ impl VoterSurvey {
     }
 
     /// Returns the outcome for the current claims. `heard_all` is true if every other voter has answered.
-    fn next_outcome(&self, me: ServerId, quorums: &Quorums, heard_all: bool) -> SurveyOutcome {
+    fn next_outcome(
+        &self,
+        me: ServerId,
+        quorums: &Quorums,
+        heard_all: bool,
+        is_wait_waived: bool,
+    ) -> SurveyOutcome {
         // Other members may already have counted this vote, so the member keeps it for as long as the
         // candidate is reachable and does not abstain.
         if let SurveyOutcome::Supporting(vote) = self.outcome
@@ -190,12 +197,15 @@ impl VoterSurvey {
         }
         // Rule 3. If the voters with data form a quorum, they can elect a leader by themselves, and a vote
         // from this member would only add risk.
+        let voting =
+            holders.iter().copied().filter(|voter| self.claims[voter] != ElectionClaim::Withheld).collect();
         let is_needed =
-            quorums.is_voter(me) && !quorums.contains_quorum(&holders) && !mutant::on("last-copy-unelected");
+            quorums.is_voter(me) && !quorums.contains_quorum(&voting) && !mutant::on("last-copy-unelected");
         let is_uncertain = self
             .claims
             .iter()
             .any(|(voter, claim)| *claim == ElectionClaim::Withheld || self.founders.contains(voter));
+        let is_informed = (heard_all && !is_uncertain) || is_wait_waived;
         let votes = self.claims.values().filter_map(|claim| match claim {
             ElectionClaim::For(vote) => Some(*vote),
             _ => None,
@@ -204,7 +214,7 @@ impl VoterSurvey {
         // candidate itself must also claim to have data, because a vote for it may date from before it lost
         // its disk.
         match votes.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader)) {
-            Some(best) if heard_all && is_needed && !is_uncertain && holders.contains(&best.leader) => {
+            Some(best) if is_informed && is_needed && voting.contains(&best.leader) => {
                 SurveyOutcome::Supporting(best)
             }
             // Rule 4.

@@ -29,12 +29,48 @@ pub enum LastCopyWarning {
     Refused(LeaderRefusal),
     /// The history of this voter conflicts with the local one.
     Rival(ServerId),
+    /// The member gives up a branch without changes to znodes, and follows this leader.
+    GivesWay(ServerId),
+    /// The member once had transactions up to this zxid, and the leader does not have them either.
+    Incomplete(Zxid),
+}
+
+/// Why a member does not vote.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum Abstention {
+    #[error(
+        "its history conflicts with that of {}. Run oxkeeper resolve on this host to see both and choose one",
+        list(.0)
+    )]
+    Conflict(BTreeSet<ServerId>),
+    #[error(
+        "its files cannot be read, so the other voters have to elect a leader without it. If they cannot, run \
+         oxkeeper resolve on this host"
+    )]
+    Unreadable,
+    #[error(
+        "it waits for {}, which may have transactions that it lacks. Start every voter, with an empty data \
+         directory if the disk was lost. If you cannot, run oxkeeper resolve on this host",
+        list(.0)
+    )]
+    AwaitsVoters(BTreeSet<ServerId>),
+    #[error(
+        "it waits for {}, whose unreadable files may have transactions that it lacks. Run oxkeeper resolve there",
+        list(.0)
+    )]
+    AwaitsRepair(BTreeSet<ServerId>),
+    #[error("it may lack transactions, and waits for the other voters to elect a leader. Check their logs")]
+    AwaitsLeader,
+    #[error("the other voters cannot verify its history, so it lets them go first for up to initLimit ticks")]
+    Unconfirmed,
+}
+
+fn list(ids: &BTreeSet<ServerId>) -> String {
+    ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(", ")
 }
 
 impl fmt::Display for LastCopyWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list =
-            |ids: &BTreeSet<ServerId>| ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(", ");
         match self {
             LastCopyWarning::NewEnsemble(silent) => write!(
                 f,
@@ -59,6 +95,16 @@ impl fmt::Display for LastCopyWarning {
                 f,
                 "{refusal}. This member keeps its files, serves no clients and does not vote. Run oxkeeper \
                  resolve on this host to see both histories and choose one"
+            ),
+            LastCopyWarning::GivesWay(leader) => write!(
+                f,
+                "this member's history has branched from that of {leader}, but has not changed any znode since. \
+                 It is replaced by a snapshot"
+            ),
+            LastCopyWarning::Incomplete(previous_last) => write!(
+                f,
+                "this server once had transactions up to {previous_last}, but the history that it now serves does \
+                 not reach that zxid. Unless older files were restored on purpose, acknowledged writes may be missing"
             ),
             LastCopyWarning::Rival(voter) => write!(
                 f,

@@ -110,6 +110,11 @@ impl Leading {
         if let Some(sites) = cx.second_site.get() {
             leader.set_last_epoch(sites.generation().last_epoch());
         }
+        // Restored files can be older than the epoch of a voter, or than the zxids that clients have seen.
+        cx.voters
+            .epochs()
+            .chain(cx.lineage.previous_last().map(Zxid::epoch))
+            .for_each(|used| leader.exceed_epoch(used));
         report(cx, leader.epoch(), false, RoleChangeReason::Elected);
         // Replay the packets of the learners that connected before this member knew that it had won.
         for (link, packets) in learners.into_links() {
@@ -158,6 +163,11 @@ impl Leading {
 
     pub(crate) fn established_epoch(&self) -> Option<u32> {
         self.leader.is_serving().then(|| self.leader.epoch())
+    }
+
+    /// Returns whether this established leader has a lower epoch than `epoch`, and a successor could have a higher one.
+    pub(crate) fn is_superseded_by(&self, epoch: u32) -> bool {
+        self.established_epoch().is_some_and(|own| own < epoch) && self.leader.can_exceed(epoch)
     }
 
     /// See [`Leader::followers_heard`].

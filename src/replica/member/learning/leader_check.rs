@@ -7,7 +7,7 @@
 //! The disk executes operations in order, so a copy is always finished before the operation that removes the
 //! original starts.
 
-use crate::lineage::{Conflict, ConflictKind, HistorySummary, Lineage};
+use crate::lineage::{Comparison, Conflict, ConflictKind, HistorySummary, Lineage, Relation};
 use crate::peer::HistoryPosition;
 use crate::replica::DiskOp;
 use crate::replica::member::context::MemberContext;
@@ -34,6 +34,8 @@ pub(super) struct EpochOffer {
 pub(super) enum LeaderCheck {
     /// The leader has every committed transaction, and the two histories differ at most in uncommitted ones.
     Passed,
+    /// The local history has branched from the leader's without changing a znode, and needs a snapshot.
+    GivesWay,
     /// An operator has given up the committed transactions that the leader lacks.
     Overruled,
     /// The decision is left to [`check_offer`].
@@ -67,17 +69,39 @@ pub(super) fn check_epoch(
         }
         return Ok(LeaderCheck::Inconclusive);
     };
+    compare_histories(leader, epoch, offer.is_relayed, theirs, cx)
+}
+
+fn compare_histories(
+    leader: ServerId,
+    epoch: u32,
+    is_relayed: bool,
+    theirs: HistorySummary,
+    cx: &mut MemberContext,
+) -> Result<LeaderCheck, RoleEnd> {
     let own = cx.summary();
+    let comparison = Comparison { log: &cx.lineage, own: &own, theirs: &theirs };
+    let relation = comparison.relation(true);
     // A deposed leader or a relay may simply not have received this member's latest transactions.
-    let may_lag = epoch < own.epoch
-        || (offer.is_relayed && theirs.rank() < own.rank() && !own.lineage.has_standalone_tail());
+    let may_lag =
+        epoch < own.epoch || (is_relayed && theirs.rank() < own.rank() && !own.lineage.has_standalone_tail());
     match theirs.has_commits_of(&own) {
-        _ if cx.lineage.contradicts(&theirs) => {}
+        _ if cx.lineage.contradicts(&theirs) || relation == Relation::GivesWay => {}
         Some(false) if !may_lag => {}
         Some(true) => return Ok(LeaderCheck::Passed),
         Some(false) | None => return Ok(LeaderCheck::Inconclusive),
     }
-    if !cx.committed.is_established(leader, epoch) {
+    let is_established = cx.committed.is_established(leader, epoch);
+    let gives_way = match relation {
+        Relation::GivesWay | Relation::Interchangeable => true,
+        // Only a quorum can decide that committed sessions at the end of the same history are dropped.
+        Relation::Compatible => is_established && !comparison.has_own_changes(),
+        Relation::Prevails | Relation::Conflicts => false,
+    };
+    if gives_way {
+        return Ok(LeaderCheck::GivesWay);
+    }
+    if !is_established {
         return Err(RoleEnd::LeaderPassedOver(leader));
     }
     // An operator's choice counts only once a quorum has accepted it. A single member that was restored by
@@ -93,7 +117,7 @@ pub(super) fn check_epoch(
 pub(super) fn check_offer(offer: SyncOffer, cx: &mut MemberContext, now: Instant) -> Result<(), RoleEnd> {
     let SyncOffer { epoch, ends_at, .. } = offer;
     let refused = cx.voters.refusal().map(|conflict| conflict.other.epoch);
-    match cx.committed.check_offer(offer, position(cx), refused) {
+    match cx.committed.check_offer(offer, position(cx), cx.lineage.lineage().last_change(), refused) {
         LeaderVerdict::Follow => Ok(()),
         // The leader may still catch up or step down, so it gets a grace period. Until that expires, the
         // member disconnects and tries again, without logging an error or making a copy.

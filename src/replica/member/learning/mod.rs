@@ -27,8 +27,8 @@ mod uplink;
 pub(super) use masters::MasterSelector;
 
 use super::context::MemberContext;
-use super::io::{MemberInput, RoleChange};
-use super::last_copy::{Eligibility, HistoryState, SyncOffer};
+use super::io::{MemberInput, MemberOutput, RoleChange};
+use super::last_copy::{HistoryState, LastCopyWarning, SyncOffer};
 use super::links::SyncSource;
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
@@ -37,7 +37,7 @@ use crate::config::quorum::Ensemble;
 use crate::lineage::Lineage;
 use crate::peer::{Notification, Packet, PacketKind, PeerState};
 use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
-use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
+use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
 use crate::zab::{CommitWindow, Proposal, Vote};
 use leader_check::{EpochOffer, LeaderCheck};
@@ -476,6 +476,9 @@ impl Learning {
                 // tell which watch events and replies its clients have missed, so it must close their
                 // connections.
                 cx.node.abandon_hold("this server has received a snapshot from its new leader", now);
+                if self.leader_check == LeaderCheck::GivesWay {
+                    cx.outbox.push(MemberOutput::Warning(LastCopyWarning::GivesWay(self.vote.leader)));
+                }
                 leader_check::install_snapshot(self.uplink.link(), &self.initial_window, cx);
             }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
@@ -514,6 +517,15 @@ impl Learning {
 
     /// Adds to ACKEPOCH what an Oxkeeper master needs to choose between DIFF, TRUNC and SNAP.
     fn with_sync_preferences(&self, mut packet: Packet, cx: &MemberContext) -> Packet {
+        // A leader rejects a learner that is ahead of it, so the position must be the one that the vote was based on.
+        if self.leader_check == LeaderCheck::GivesWay {
+            // An observer does not have to count, and a relay understands only ZooKeeper's request for a snapshot.
+            let last = if self.is_observer { Zxid(-1) } else { Zxid::ZERO };
+            return packet.with_position_at_most((0, last)).with_snapshot_request();
+        }
+        if cx.history.doubt().is_some() {
+            packet = packet.with_position_at_most(cx.summary().rank());
+        }
         if matches!(cx.history, HistoryState::Diverged) {
             return packet.with_snapshot_request();
         }
@@ -604,12 +616,15 @@ fn role(is_observer: bool) -> ServerRole {
 /// Returns whether the member sends the zxid -1 in ACKEPOCH. The leader then does not count it towards the
 /// quorum for the new epoch, and sends it a snapshot.
 fn withholds_log(is_observer: bool, leader: ServerId, cx: &MemberContext) -> bool {
-    // An Oxkeeper leader can count a member with a wrong tree, and still send it a snapshot.
-    let needs_only_tree =
-        matches!(cx.history, HistoryState::Diverged) && !is_observer && cx.voters.is_native(leader);
-    (cx.history.abstains() && !needs_only_tree)
-        || cx.voters.eligibility() != Eligibility::Eligible
-        || cx.voters.is_rival(leader)
+    let situation = cx.situation();
+    let counts = match cx.history {
+        // An Oxkeeper leader can count a member with a wrong tree, and still send it a snapshot.
+        HistoryState::Diverged => {
+            !is_observer && cx.voters.is_native(leader) && situation.check_conflicts().is_ok()
+        }
+        _ => situation.decide().is_ok(),
+    };
+    !counts || cx.voters.is_rival(leader)
 }
 
 fn learner_config(is_observer: bool, leader: ServerId, cx: &MemberContext) -> LearnerConfig {

@@ -9,8 +9,7 @@
 
 use super::{Member, MemberPhase};
 use crate::disk::Durable;
-use crate::lineage::LineageTracker;
-use crate::replica::member::last_copy::HistoryState;
+use crate::lineage::{Lineage, LineageTracker};
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
 use crate::types::{Now, Zxid};
@@ -86,9 +85,7 @@ impl Member {
         self.cx.promises.current_epoch = epoch;
         // `currentEpoch` is written only after the leader's whole history. Whatever this member may have lost
         // earlier, it now has every committed transaction, so it may vote again.
-        self.cx.history = HistoryState::Trusted;
-        self.cx.committed.epoch_adopted();
-        self.review_conflict(now);
+        self.trust_history(now);
         match &mut self.phase {
             MemberPhase::Electing(_) => {}
             MemberPhase::Leading(leading) => leading.handle(LeaderInput::Current(epoch), now),
@@ -145,7 +142,9 @@ impl Member {
         };
         let lineage = &mut self.cx.lineage;
         if source == TreeSource::Snapshot {
-            *lineage = LineageTracker::at_snapshot(master.unwrap_or_default(), last);
+            let previous_last = lineage.previous_last();
+            *lineage = LineageTracker::at_snapshot(master.unwrap_or(Lineage::ending_at(last)), last);
+            lineage.set_previous_last(previous_last);
         } else {
             lineage.truncate(last);
             master.iter().for_each(|master| lineage.adopt(master));

@@ -18,7 +18,7 @@ use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
-use super::last_copy::{CommittedBound, Eligibility, HistoryState, VoterHistories};
+use super::last_copy::{Abstention, CommittedBound, HistoryState, VoterHistories};
 use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
@@ -29,6 +29,7 @@ use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
+use crate::lineage::Doubt;
 use crate::peer::Packet;
 use crate::replica::{Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
@@ -104,12 +105,17 @@ impl Member {
         let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();
         let survey_until = config.self_repair.then(|| now.mono + config.empty_wait);
+        let doubt =
+            divergence.is_none().then(|| lineage.previous_last().map_or(Doubt::Tail, |_| Doubt::Shortened));
+        // The record of commits that are gone has been removed, but they show that the beginning was committed too.
+        let committed =
+            committed.max(lineage.previous_last().map_or(Zxid::ZERO, |_| lineage.lineage().foundation()));
         let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
             pre_vote: PreVote::new(config.me, now.mono),
             second_site: SecondSite::new(&config, &promises, now.mono),
-            history: HistoryState::from_recovery(integrity, &promises, survey_until),
+            history: HistoryState::from_recovery(integrity, doubt, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
             voters: VoterHistories::new(config.tick * config.init_limit),
             stranded: StrandedLearners::new(&config, false),
@@ -417,8 +423,18 @@ impl Member {
 
     /// Returns whether a conflict between histories keeps this member out of service.
     pub(crate) fn refuses_leader(&self) -> bool {
-        let is_outnumbered = self.cx.voters.eligibility() == Eligibility::Outnumbered;
-        self.cx.voters.refusal().is_some() || (is_outnumbered && self.synchronized_with().is_none())
+        let is_outnumbered = || matches!(self.cx.situation().check_conflicts(), Err(Abstention::Conflict(_)));
+        self.cx.voters.refusal().is_some() || (self.synchronized_with().is_none() && is_outnumbered())
+    }
+
+    /// Returns why the data keeps this member from electing a leader.
+    pub(crate) fn abstention(&self) -> Option<Abstention> {
+        let is_new = matches!(self.cx.history, HistoryState::Empty(_)) && !self.needs_repair();
+        if is_new || !matches!(self.phase, MemberPhase::Electing(_)) {
+            return None;
+        }
+        let rivals = self.cx.voters.rivals();
+        self.cx.situation().decide().err().or((!rivals.is_empty()).then_some(Abstention::Conflict(rivals)))
     }
 
     /// Returns the active configuration, and the proposed one if there is any.

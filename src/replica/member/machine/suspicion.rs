@@ -3,7 +3,6 @@
 use super::{Member, MemberPhase};
 use crate::peer::{Probe, Stance, Trust};
 use crate::replica::member::io::MemberOutput;
-use crate::replica::member::last_copy::Eligibility;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Instant, Now, ServerId, mutant};
 use crate::zab::pre_vote::Viewpoint;
@@ -137,7 +136,7 @@ impl Member {
                 let may_vote = has_disk
                     && cx.membership.quorums().is_voter(cx.config.me)
                     && !cx.history.abstains()
-                    && cx.voters.eligibility() == Eligibility::Eligible;
+                    && cx.situation().check_conflicts().is_ok();
                 let trust = if may_vote { learning.trust_after_silence(cx) } else { Trust::Waiting };
                 Stance::InRole { leader: learning.leader(), epoch: learning.synchronized_epoch(), trust }
             }

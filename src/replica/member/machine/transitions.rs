@@ -63,6 +63,8 @@ impl Member {
             }
             PeerState::Looking => unreachable!("a role assignment is never LOOKING"),
         }
+        // After a long wait, such a voter asks for the result only once a minute.
+        cx.voters.awaiting_leader().into_iter().for_each(|voter| cx.election.announce_role(voter));
     }
 
     /// Called when the role reports, while its outputs are being processed, that it cannot continue.

@@ -1,18 +1,34 @@
 //! Passes the notifications of other members through the rules of `last_copy`, and then to the election.
 
 use super::{Member, MemberPhase};
-use crate::lineage::{Conflict, ConflictKind};
+use crate::lineage::{Comparison, Conflict, ConflictKind, Relation};
 use crate::peer::{Notification, PeerState};
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::{CommittedBound, HistoryState, LastCopyWarning, LeaderRefusal};
+use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, Rule, ServerId, Zxid, mutant};
+
+/// Why a voter's notification does not count in this member's election.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Ignored {
+    /// The history of the sender or of its candidate conflicts with this member's.
+    Rival,
+    /// The candidate lacks changes to znodes that this member or another voter has.
+    LacksChanges,
+    /// This member has just left that leader.
+    AbandonedLeader,
+    Unreachable,
+    /// A ZooKeeper leader does not count a member that asks for a snapshot, so this member's vote could elect it but
+    /// never establish it.
+    CannotEstablish,
+}
 
 /// Restores at startup what the member knew about conflicts with its history.
 pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext) {
     if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
         Rule::StandaloneTailDoubted.mark();
-        cx.voters.set_doubt(cx.config.tick * cx.config.init_limit);
+        cx.voters.record_standalone_run(cx.config.tick * cx.config.init_limit);
     }
     let Some(conflict) = recorded else { return };
     // A refusal no longer applies if another program has changed the history since. A rival will be noticed
@@ -34,16 +50,29 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
 }
 
 impl Member {
-    /// Called when the member has adopted a leader's history, which resolves any conflict with that history.
-    pub(super) fn review_conflict(&mut self, now: Now) {
+    /// Called when the member has adopted a leader's history, which ends any doubt and any conflict with it.
+    pub(super) fn trust_history(&mut self, now: Now) {
         let cx = &mut self.cx;
+        let was_in_doubt = std::mem::replace(&mut cx.history, HistoryState::Trusted).doubt().is_some();
+        // The other voters keep their view of this member until they see its new history.
+        if was_in_doubt || cx.voters.has_branched() || cx.voters.conflict().is_some() {
+            cx.announce_history();
+        }
+        let lineage = cx.lineage.lineage();
+        if let Some(lost) = cx.lineage.previous_last().filter(|zxid| lineage.contains(*zxid) == Some(false)) {
+            cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Incomplete(lost)));
+        }
+        let was_wait_waived = lineage.is_wait_waived();
+        cx.lineage.confirm();
+        if was_wait_waived {
+            cx.save_lineage();
+        }
+        cx.committed.epoch_adopted();
         cx.voters.history_adopted();
         cx.review_voters(now.mono);
         let Some(conflict) = cx.voters.conflict() else { return };
         if conflict.kind == ConflictKind::RefusedLeader || !cx.voters.is_rival(conflict.server) {
             cx.record_conflict(None);
-            // The other voters keep their records until they see this member's new history.
-            cx.announce_history();
         }
     }
 
@@ -62,13 +91,20 @@ impl Member {
         }
         let is_voter = self.cx.membership.quorums().is_voter(from);
         let was_elected = self.is_elected_rival(note.leader);
+        let is_newcomer = !self.cx.voters.has_report(from);
         let is_first = is_voter && self.record_vote(from, note, now);
+        if is_voter && self.must_make_room(from, note, is_newcomer) {
+            self.end_role(RoleEnd::VoterAhead(from), now);
+        }
         if self.has_withdrawn() {
             return;
         }
         // The election also receives notifications while this member has a role, so that it can point LOOKING
         // members to the current leader.
-        let is_ignored = is_voter && self.is_ignored(from, note, now);
+        let verdict = if is_voter { self.judge(from, note, now) } else { Ok(()) };
+        Rule::VoteForRivalIgnored.mark_if(verdict == Err(Ignored::Rival));
+        Rule::VoteForUnreachableIgnored.mark_if(verdict == Err(Ignored::Unreachable));
+        let is_ignored = verdict.is_err();
         let is_vote = is_voter && !is_ignored && note.state == PeerState::Looking && !note.abstains();
         if is_vote && note.history.is_none() {
             // The sender answers no probes. If its vote completes the pre-vote, the role ends before the election
@@ -80,6 +116,9 @@ impl Member {
             && self.zookeeper_leader() == Some(note.leader)
         {
             self.cx.pre_vote.record_fellow_follower(from, now.mono);
+        }
+        if note.abstains() || matches!(verdict, Err(Ignored::Rival | Ignored::LacksChanges)) {
+            self.cx.election.retract_vote(from, now.mono);
         }
         if !is_ignored {
             self.cx.election.handle(from, note, now.mono);
@@ -108,6 +147,36 @@ impl Member {
         }
     }
 
+    /// Returns whether this leader has to step down, because the sender cannot join it without an election.
+    /// `is_newcomer` means that the sender has been absent ever since this member started.
+    fn must_make_room(&self, from: ServerId, note: &Notification, is_newcomer: bool) -> bool {
+        let cx = &self.cx;
+        let (MemberPhase::Leading(leading), PeerState::Looking, Some(theirs)) =
+            (&self.phase, note.state, &note.history)
+        else {
+            return false;
+        };
+        let relation = cx.voters.relation(from);
+        if relation == Relation::Conflicts
+            || !cx.must_keep_commits(theirs.epoch)
+            || mutant::on("late-voter-left-out")
+        {
+            return false;
+        }
+        let own = cx.summary();
+        let comparison = Comparison { log: &cx.lineage, own: &own, theirs };
+        let extends_history =
+            relation == Relation::Compatible && comparison.shared_up_to() < theirs.lineage.last();
+        if relation == Relation::GivesWay || extends_history {
+            // The other branch has probably expired the sessions that hold locks on this one.
+            return is_newcomer
+                && (relation == Relation::GivesWay || own.has_commits_of(theirs) == Some(false))
+                && !cx.node.has_ephemerals_in_use();
+        }
+        // The sender may not accept a lower epoch. The next leader chooses one above the sender's.
+        leading.is_superseded_by(theirs.epoch)
+    }
+
     fn is_elected_rival(&self, leader: ServerId) -> bool {
         self.cx.voters.is_rival(leader) && self.cx.voters.is_elected(leader, &self.cx.membership.quorums())
     }
@@ -128,7 +197,8 @@ impl Member {
         self.reconsider_vote(now);
         // This member may have adopted a vote for the sender before it knew better. Only a new round takes
         // that vote out of circulation.
-        if (self.cx.voters.is_rival(from) || note.abstains())
+        if (matches!(self.cx.voters.relation(from), Relation::Conflicts | Relation::Prevails)
+            || note.abstains())
             && self.cx.election.forget_votes_for(from)
             && let MemberPhase::Electing(electing) = &mut self.phase
         {
@@ -137,33 +207,50 @@ impl Member {
         is_first
     }
 
-    /// Returns whether a voter's notification supports a history that conflicts with this member's, a leader that
-    /// this member has just left, or a candidate that it cannot reach or join.
-    fn is_ignored(&self, from: ServerId, note: &Notification, now: Now) -> bool {
+    fn judge(&self, from: ServerId, note: &Notification, now: Now) -> Result<(), Ignored> {
         let cx = &self.cx;
-        let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(note.leader);
+        let candidate = note.leader;
+        let ignore_if = |applies: bool, reason| if applies { Err(reason) } else { Ok(()) };
+        let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(candidate);
         if note.state != PeerState::Looking {
             // A rival that a quorum has elected is contacted, so that this member can refuse it or yield.
-            return (is_for_rival && !cx.voters.is_elected(note.leader, &cx.membership.quorums()))
-                || (note.peer_epoch <= i64::from(*cx.promises.current_epoch.get())
-                    && cx.pre_vote.has_abandoned(note.leader, now.mono));
+            ignore_if(
+                is_for_rival && !cx.voters.is_elected(candidate, &cx.membership.quorums()),
+                Ignored::Rival,
+            )?;
+            let is_old = note.peer_epoch <= i64::from(*cx.promises.current_epoch.get());
+            return ignore_if(
+                is_old && cx.pre_vote.has_abandoned(candidate, now.mono),
+                Ignored::AbandonedLeader,
+            );
         }
+        if !mutant::on("rival-votes-counted") {
+            ignore_if(is_for_rival, Ignored::Rival)?;
+            ignore_if(!note.abstains() && self.lacks_changes(note), Ignored::LacksChanges)?;
+        }
+        let is_unreachable = candidate != from
+            && cx.voters.is_native(candidate)
+            && cx.pre_vote.is_unreachable(candidate, now.mono);
+        ignore_if(is_unreachable, Ignored::Unreachable)?;
+        let has_wrong_tree = matches!(cx.history, HistoryState::Diverged);
+        ignore_if(
+            has_wrong_tree && cx.voters.connected_non_native().contains(&candidate),
+            Ignored::CannotEstablish,
+        )
+    }
+
+    fn lacks_changes(&self, vote: &Notification) -> bool {
+        let cx = &self.cx;
+        let protected = cx.committed.upto().min(cx.lineage.lineage().last_change());
         // This needs no lineage, so it also applies to a candidate that runs ZooKeeper.
-        let is_too_short = u32::try_from(note.peer_epoch)
+        let is_too_short = u32::try_from(vote.peer_epoch)
             .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
-            && (Zxid::ZERO..cx.committed.upto()).contains(&note.zxid);
-        let is_for_unreachable = note.leader != from
-            && cx.voters.is_native(note.leader)
-            && cx.pre_vote.is_unreachable(note.leader, now.mono);
-        // A ZooKeeper leader does not count a member that asks for a snapshot, so this member's vote could elect
-        // it but never establish it.
-        let is_futile = matches!(cx.history, HistoryState::Diverged)
-            && cx.voters.connected_non_native().contains(&note.leader);
-        Rule::VoteForRivalIgnored.mark_if(is_for_rival);
-        Rule::VoteForUnreachableIgnored.mark_if(is_for_unreachable);
-        ((is_for_rival || is_too_short) && !mutant::on("rival-votes-counted"))
-            || is_for_unreachable
-            || is_futile
+            && (Zxid::ZERO..protected).contains(&vote.zxid);
+        match cx.voters.relation(vote.leader) {
+            Relation::GivesWay => false,
+            Relation::Prevails => true,
+            _ => is_too_short || cx.voters.gives_way(),
+        }
     }
 
     /// Gives an ensemble its id without an election. A rolling upgrade ends with the last voter joining a leader

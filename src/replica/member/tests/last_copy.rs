@@ -8,7 +8,7 @@ use crate::storage::lineage_files::replace_lineage;
 
 const WAIT_MS: u64 = 10_000;
 
-fn as_in_production(config: &mut MemberConfig) {
+pub(super) fn as_in_production(config: &mut MemberConfig) {
     config.self_repair = true;
     config.empty_wait = Duration::from_millis(WAIT_MS);
     config.record_commits = true;
@@ -93,6 +93,8 @@ fn a_leader_without_the_committed_data_is_refused_until_the_operator_decides() {
     cluster.start(2);
     cluster.start(3);
     cluster.elect();
+    let mut client = cluster.connect(2);
+    assert_eq!(cluster.create(&mut client, "/other"), Some(0));
     cluster.start(1);
     cluster.advance(10_000);
     let survivor = &cluster.servers[&1];
@@ -131,6 +133,8 @@ fn a_leader_whose_epoch_is_lower_than_that_of_the_data_is_reported_too() {
     cluster.start(2);
     cluster.start(3);
     cluster.elect();
+    let mut client = cluster.connect(2);
+    assert_eq!(cluster.create(&mut client, "/other"), Some(0));
     cluster.start(1);
     cluster.advance(15_000);
     assert!(cluster.servers[&1].member.refuses_leader());
@@ -238,7 +242,7 @@ fn a_mismatch_on_all_members_does_not_stop_the_ensemble() {
 }
 
 /// Stops a member, and gives it the epoch and the lineage that `change` produces.
-fn relabel(cluster: &mut Cluster, id: i64, epoch: u32, change: impl FnOnce(&mut Lineage)) {
+pub(super) fn relabel(cluster: &mut Cluster, id: i64, epoch: u32, change: impl FnOnce(&mut Lineage)) {
     cluster.kill(id);
     let disk = &cluster.disks[&id];
     let dir = std::path::Path::new("/data/version-2");
@@ -300,4 +304,80 @@ fn files_that_cannot_be_compared_lead_only_if_the_others_elect_nobody() {
     let mut cluster = with_unidentified_member();
     (1..=2).for_each(|id| cluster.start(id));
     assert_eq!(cluster.elect(), 1);
+}
+
+#[test]
+fn an_operator_can_end_the_wait_for_an_absent_voter() {
+    let mut cluster = only_one_disk_left(3);
+    (1..=2).for_each(|id| cluster.start(id));
+    cluster.advance(2 * WAIT_MS);
+    assert_eq!(cluster.servers[&2].member.abstention(), Some(Abstention::AwaitsVoters([ServerId(3)].into())));
+    relabel(&mut cluster, 2, 0, Lineage::waive_wait);
+    cluster.start(2);
+    assert_eq!(cluster.elect(), 1);
+    assert!(cluster.exists(2, "/kept"));
+    let stored = crate::storage::lineage_files::read_lineage(&cluster.disks[&2], "/data/version-2".as_ref());
+    assert!(!stored.is_wait_waived(), "the permission is used up");
+}
+
+/// Stops member 1, and gives it the files that it has after running as an ensemble of one.
+fn run_alone(cluster: &mut Cluster, changes_znodes: bool) {
+    cluster.kill(1);
+    let mut alone = Cluster::stopped(1, 0, &[], as_in_production);
+    alone.disks.insert(1, cluster.disks[&1].clone());
+    alone.start(1);
+    alone.elect();
+    let mut stray = alone.connect(1);
+    assert!(!changes_znodes || alone.create(&mut stray, "/stray") == Some(0));
+    alone.advance(2000);
+    cluster.disks.insert(1, MemDisk::with(alone.disks[&1].state()));
+}
+
+#[test]
+fn a_restarted_majority_gives_way_unless_a_lock_is_in_use() {
+    for is_in_use in [false, true] {
+        let mut cluster = Cluster::new(3, as_in_production);
+        cluster.elect();
+        let (mut holder, response) = cluster.try_open(2, SessionId::NONE, 20_000, false).unwrap();
+        let acl = vec![Acl::open()];
+        let lock =
+            Asked::Create { kind: CreateKind::Create, path: "/lock".into(), data: None, acl, flags: 1 };
+        assert_eq!(cluster.request(&mut holder, OpCode::Create, &lock), Some(0));
+        run_alone(&mut cluster, true);
+        (2..=3).for_each(|id| cluster.kill(id));
+        (2..=3).for_each(|id| cluster.start(id));
+        cluster.elect();
+        if is_in_use {
+            cluster.open(2, SessionId(response.session_id), 20_000);
+        }
+        cluster.start(1);
+        cluster.advance(5000);
+        assert_eq!(cluster.exists(2, "/stray"), !is_in_use);
+    }
+}
+
+#[test]
+fn a_serving_ensemble_keeps_its_sessions_against_a_member_that_has_strayed() {
+    for changes_znodes in [false, true] {
+        let mut cluster = Cluster::new(3, as_in_production);
+        assert_eq!(cluster.elect(), 3);
+        run_alone(&mut cluster, changes_znodes);
+        let mut client = cluster.connect(2);
+        cluster.start(1);
+        cluster.advance(3000);
+        assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+        assert!(!cluster.exists(2, "/stray"));
+        assert_eq!(cluster.exists(1, "/kept"), !changes_znodes);
+    }
+}
+
+#[test]
+fn a_new_ensemble_without_znodes_gives_way_to_the_last_copy() {
+    let mut cluster = only_one_disk_left(3);
+    (2..=3).for_each(|id| cluster.start(id));
+    cluster.elect();
+    cluster.connect(2);
+    cluster.start(1);
+    assert_eq!(cluster.elect(), 1);
+    assert!(cluster.exists(2, "/kept") && cluster.exists(3, "/kept"));
 }

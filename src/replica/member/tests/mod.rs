@@ -4,6 +4,7 @@
 mod hold;
 mod lag;
 mod last_copy;
+mod last_copy_model;
 mod lease;
 mod moves;
 mod net;

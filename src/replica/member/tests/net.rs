@@ -96,16 +96,26 @@ impl Cluster {
         zookeepers: &[i64],
         adjust: fn(&mut MemberConfig),
     ) -> Cluster {
+        let mut cluster = Cluster::stopped(voters, observers, zookeepers, adjust);
+        (1..=voters + observers).for_each(|id| cluster.start(id));
+        cluster
+    }
+
+    pub(crate) fn stopped(
+        voters: i64,
+        observers: i64,
+        zookeepers: &[i64],
+        adjust: fn(&mut MemberConfig),
+    ) -> Cluster {
         let role = |i| if i > voters { "observer" } else { "participant" };
         let all = 1..=voters + observers;
-        let lines: Vec<String> =
-            all.clone().map(|i| format!("server.{i}=h{i}:2888:3888:{}", role(i))).collect();
+        let lines: Vec<String> = all.map(|i| format!("server.{i}=h{i}:2888:3888:{}", role(i))).collect();
         let ensemble = Ensemble::parse(&format!("{}\nversion=0", lines.join("\n")), false).unwrap();
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
         let servers = BTreeMap::new();
         let disks = BTreeMap::new();
         let files = BTreeMap::new();
-        let mut cluster = Cluster {
+        Cluster {
             servers,
             disks,
             now,
@@ -119,11 +129,7 @@ impl Cluster {
             delayed: None,
             next_accepted: 0,
             adjust,
-        };
-        for id in all {
-            cluster.start(id);
         }
-        cluster
     }
 
     pub(crate) fn start(&mut self, id: i64) {

@@ -1,7 +1,10 @@
-//! `oxkeeper resolve`: shows two conflicting histories, and keeps the one that the operator chooses.
+//! `oxkeeper resolve`: shows why its data keeps a member out of service, and keeps the history that the operator
+//! chooses.
 //!
 //! The command changes only the member on which it runs. A majority's data can therefore be given up only by
 //! running it on each of those members.
+
+mod files;
 
 use super::directories::DataArgs;
 use super::directories::owner::act_as_owner;
@@ -18,6 +21,7 @@ use crate::storage::recover::{check_restore_finished, lock_dirs};
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 use clap::{Args, ValueEnum};
+use files::Condition;
 
 /// The number of spans that are printed for each history.
 const SHOWN_SPANS: usize = 8;
@@ -27,10 +31,11 @@ Examples:
   oxkeeper resolve --config /etc/oxkeeper/zoo.cfg
   oxkeeper resolve --config /etc/oxkeeper/zoo.cfg --keep other";
 
-/// Show a conflict between this member's history and another's, and keep one of them
+/// Show why its data keeps a member out of service, and choose the history to keep
 ///
 /// Without --keep, the command changes nothing, also works while the server is running, and exits with status
-/// 1 if there is a conflict. Stop the server before you use --keep. See damaged-members.md in the manual.
+/// 1 if histories conflict or the member has lost data. Stop the server before you use --keep.
+/// See damaged-members.md in the manual.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ResolveArgs {
@@ -46,7 +51,7 @@ pub(crate) struct ResolveArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum KeptHistory {
-    /// Keep this member's history; the voters with the other history then need --keep other
+    /// Keep this member's history; the voters with a conflicting one then need --keep other
     Local,
     /// Move this member's data aside, so that it fetches the other history when it starts
     Other,
@@ -71,18 +76,35 @@ fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
         return Err(CommandError::named_file("cannot read", &record, &e));
     }
     let conflict = read_conflict(&disk, &dirs.snap());
+    let condition = match args.keep {
+        // Files that are given up need not be readable.
+        Some(KeptHistory::Other) => Condition::Complete,
+        _ => Condition::of(&disk, &dirs)?,
+    };
+    // A record of a conflict says nothing about files that have been damaged since.
+    let conflict = conflict.filter(|_| !matches!(condition, Condition::Damaged(_)));
     match &conflict {
         Some(conflict) => print_conflict(conflict),
-        None => println!("This member has recorded no conflict."),
+        None => {
+            println!("This member has recorded no conflict.");
+            condition.print(&disk, &dirs);
+        }
     }
     let Some(keep) = args.keep else {
-        return Ok(conflict.inspect(print_choices).map_or(ExitStatus::Success, |_| ExitStatus::Failure));
+        conflict.as_ref().map_or_else(|| condition.print_choices(), print_choices);
+        return Ok(ExitStatus::success_if(conflict.is_none() && !condition.has_lost_data()));
     };
     let _owner = act_as_owner(&dirs)?;
     refuse_if_in_use(&dirs)?;
     lock_dirs(&disk, &dirs)?;
+    if let KeptHistory::Local = keep {
+        check_restore_finished(&disk, &dirs)?;
+    }
     match (keep, conflict) {
         (KeptHistory::Local, Some(conflict)) => keep_local(&disk, &dirs, &conflict)?,
+        (KeptHistory::Local, None) if !matches!(condition, Condition::Complete) => {
+            condition.keep(&disk, &dirs)?
+        }
         (KeptHistory::Other, conflict) if conflict.is_some() || args.force => keep_other(&dirs)?,
         _ => {
             return Err(CommandError::Refused(
@@ -97,7 +119,6 @@ fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
 
 /// Starts an epoch above those of both histories, so that no client has seen a later zxid.
 fn keep_local(disk: &RealDisk, dirs: &Dirs, conflict: &Conflict) -> Result<(), CommandError> {
-    check_restore_finished(disk, dirs)?;
     let epoch = next_epoch(dirs, [Some(conflict.other.epoch)])?.expect("an epoch was given");
     begin_chosen_epoch(disk, &dirs.snap(), epoch)?;
     println!(

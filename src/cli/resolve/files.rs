@@ -1,0 +1,157 @@
+//! Handles a member that waits because of the condition of its own files.
+
+use crate::cli::error::CommandError;
+use crate::cli::fsck;
+use crate::cli::restore::directory::unused_suffix;
+use crate::cli::restore::staging::create_directory;
+use crate::config::settings::Compression;
+use crate::disk::Disk as _;
+use crate::os::disk::RealDisk;
+use crate::replica::Rebuild;
+use crate::storage::error::WithoutRemedy;
+use crate::storage::lineage_files::{read_lineage, replace_lineage};
+use crate::storage::names::SegmentFile;
+use crate::storage::recover::{Extent, measure_history, record_longer_history, recorded_last};
+use crate::storage::{Dirs, Epochs, SnapshotWriter, StorageError, log_witness, names, preserve};
+use crate::tree::TreeConfig;
+use crate::types::Zxid;
+use std::path::Path;
+
+pub(super) enum Condition {
+    Complete,
+    /// The member has no transactions of an ensemble, or has just been restored.
+    Unconfirmed {
+        last: Zxid,
+    },
+    Shortened {
+        last: Zxid,
+        previous_last: Zxid,
+    },
+    Damaged(StorageError),
+}
+
+impl Condition {
+    pub(super) fn of(disk: &RealDisk, dirs: &Dirs) -> Result<Condition, CommandError> {
+        let is_restored = |last: Zxid| read_lineage(disk, &dirs.snap()).is_chosen_after(last.epoch());
+        Ok(match log_witness::check(disk, dirs).and_then(|()| verify(disk, dirs)) {
+            Ok(Extent { last, previous_last: Some(previous_last) }) => {
+                Condition::Shortened { last, previous_last }
+            }
+            Ok(Extent { last, .. }) if last.epoch() == 0 || is_restored(last) => {
+                Condition::Unconfirmed { last }
+            }
+            Ok(_) => Condition::Complete,
+            Err(damage) if damage.is_damage() => Condition::Damaged(damage),
+            Err(other) => return Err(other.into()),
+        })
+    }
+
+    /// Returns whether the member is known to have lost data.
+    pub(super) fn has_lost_data(&self) -> bool {
+        matches!(self, Condition::Shortened { .. } | Condition::Damaged(_))
+    }
+
+    pub(super) fn print(&self, disk: &RealDisk, dirs: &Dirs) {
+        match self {
+            Condition::Complete => {}
+            Condition::Unconfirmed { last } => println!("Its files reach {last}."),
+            Condition::Shortened { last, previous_last } => {
+                println!("Its files reach {last}, but it once had transactions up to {previous_last}.")
+            }
+            Condition::Damaged(damage) => {
+                println!("Its files cannot be used: {}.", WithoutRemedy(damage));
+                if let Some(last) = recorded_last(disk, dirs) {
+                    println!("It had transactions up to at least {last}.");
+                }
+            }
+        }
+    }
+
+    pub(super) fn print_choices(&self) {
+        let effect = match self {
+            Condition::Complete => {
+                return println!("To give up its data anyway, stop it and add --keep other --force.");
+            }
+            Condition::Unconfirmed { .. } | Condition::Shortened { .. } => {
+                "stops waiting for absent voters; the writes that only they have are then lost"
+            }
+            Condition::Damaged(_) => {
+                "keeps what can still be read; later writes are lost unless another voter has them"
+            }
+        };
+        println!(
+            "Nothing needs to be done if the other voters have a leader, or if you can start the absent ones."
+        );
+        println!("Otherwise, stop this member and run the command again with one of these options:");
+        println!("  --keep local           {effect}");
+        println!("  --keep other --force   gives up all of this member's data; its files are moved aside");
+    }
+
+    /// Lets the member take part with what it has. It still votes for a member that has more.
+    pub(super) fn keep(&self, disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
+        if let Condition::Damaged(_) = self {
+            return keep_readable_part(disk, dirs);
+        }
+        let mut lineage = read_lineage(disk, &dirs.snap());
+        lineage.waive_wait();
+        replace_lineage(disk, &dirs.snap(), &lineage)?;
+        println!("Start this member. It votes for the best history among the voters that it can reach.");
+        Ok(())
+    }
+}
+
+fn verify(disk: &RealDisk, dirs: &Dirs) -> Result<Extent, StorageError> {
+    let extent = measure_history(disk, dirs)?;
+    Epochs::check(disk, dirs, extent.last).map(|()| extent)
+}
+
+fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
+    let previous_last = recorded_last(disk, dirs);
+    create_directory(&dirs.log())?;
+    restore_first_snapshot(disk, dirs)?;
+    if verify(disk, dirs).is_err() {
+        let name = names::set_aside_name(&unused_suffix(dirs));
+        for folder in dirs.folders() {
+            let backup = folder.with_file_name(&name);
+            create_directory(&backup)?;
+            copy_files(disk, &folder, &backup)
+                .map_err(|e| CommandError::io("cannot copy the files to", &backup, &e))?;
+            println!("The files were copied to {}.", backup.display());
+        }
+        if !fsck::discard_damage(disk, dirs)? {
+            return Err(CommandError::Refused(
+                "no history can be read from these files; use --keep other --force, or restore a backup"
+                    .to_owned(),
+            ));
+        }
+    }
+    let last = measure_history(disk, dirs)?.last;
+    record_longer_history(disk, dirs, previous_last.max(last.next()).unwrap_or(last))?;
+    if Epochs::check(disk, dirs, last).is_err() {
+        Epochs::repair(disk, dirs, last)?;
+    }
+    println!("This member keeps its history up to {last}. Start all voters; the best history then leads.");
+    Ok(())
+}
+
+/// Replaces missing snapshots with the empty one, if the logs reach back to the first transaction.
+fn restore_first_snapshot(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
+    let is_first = |log: &SegmentFile| log.first.epoch() <= 1 && log.first.counter() == 1;
+    if names::snapshots(disk, &dirs.snap())?.is_empty()
+        && names::logs(disk, &dirs.log())?.first().is_some_and(is_first)
+    {
+        let (head, nodes, _) = Rebuild::new(TreeConfig::default()).fresh();
+        let mut writer = SnapshotWriter::begin(disk, &dirs.snap(), Zxid::ZERO, &head, Compression::None)?;
+        writer.chunk(&nodes)?;
+        writer.finish(None, None)?;
+    }
+    Ok(())
+}
+
+fn copy_files(disk: &RealDisk, from: &Path, to: &Path) -> std::io::Result<()> {
+    for file in disk.list(from)?.iter().filter(|entry| !entry.is_dir) {
+        preserve::copy(disk, &from.join(&file.name), to)?;
+    }
+    let _files = disk.sync_dir(to)?;
+    disk.sync_dir(&to.with_file_name(".")).map(drop)
+}
