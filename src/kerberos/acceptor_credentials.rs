@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use libgssapi::credential::Cred;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use rustix::fs::{Access, access};
 
 use super::acceptor_config::GssapiConfig;
 use super::auth_error::AuthError;
@@ -145,7 +146,10 @@ fn load_replay_cache(path: &Path) -> Result<ReplayCache, KerberosError> {
     if !path.parent().is_some_and(Path::exists) {
         return Ok(cache);
     }
+    // A file that root has restored is replaced with a copy before the first write.
+    let is_replaceable = cache.path().is_file() && access(path.with_file_name("."), Access::WRITE_OK).is_ok();
     match OpenOptions::new().create(true).append(true).mode(0o600).open(cache.path()) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied && is_replaceable => Ok(cache),
         Err(error) if !tolerated.contains(&error.kind()) => Err(unwritable_cache_error(cache.path(), &error)),
         _ => Ok(cache),
     }

@@ -196,6 +196,7 @@ impl ReplayCache {
 }
 
 fn open_at_record_boundary(path: &Path) -> io::Result<File> {
+    crate::os::private_copy::ensure(path)?;
     let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
     let length = file.metadata()?.len();
     // Truncating releases the reserve, even if the length stays the same.
@@ -242,6 +243,17 @@ mod tests {
         let mut cache = load(directory.path());
         assert_eq!(cache.record(b"first", 3).unwrap(), Freshness::Replayed);
         assert_eq!(cache.record(b"second", 3).unwrap(), Freshness::Replayed);
+    }
+
+    #[test]
+    fn a_hard_linked_copy_stays_as_it_was() {
+        let directory = tempfile::tempdir().unwrap();
+        let copy = directory.path().join("copy");
+        load(directory.path()).record(b"first", 1).unwrap();
+        fs::hard_link(load(directory.path()).path(), &copy).unwrap();
+        load(directory.path()).record(b"second", 2).unwrap();
+        assert_eq!(fs::metadata(copy).unwrap().len(), RECORD_BYTES);
+        assert_eq!(load(directory.path()).current.tags.len(), 2);
     }
 
     #[test]
