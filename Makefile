@@ -11,11 +11,11 @@ PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --lo
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process faults mixed upgrade sim-long bench fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process faults runbooks mixed upgrade sim-long bench fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, faults, fuzz, package-test)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, faults, fuzz, package-test, runbooks)"
 
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
@@ -84,6 +84,11 @@ faults:     ## compare outages, sessions and locks with ZooKeeper and the previo
 	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \
 	env OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_OLDER_BINARY=$$older OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-missing} $(ARGS) \
 	    $(PLAIN) --test faults -- --exact matrix::compare --nocapture
+
+runbooks:   ## empty, copy, restore and prune data files in 300 drawn sequences, and compare the results with ZooKeeper's
+	@packaging/setup.sh all
+	env OXKEEPER_RUNBOOKS=$${OXKEEPER_RUNBOOKS:-named,seed-0-299} OXKEEPER_RUNBOOKS_CONTROLS=$${OXKEEPER_RUNBOOKS_CONTROLS:-all} $(ARGS) \
+	    $(PLAIN) --test runbooks -- --nocapture
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all

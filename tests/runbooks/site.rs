@@ -1,0 +1,222 @@
+//! Three servers on the loopback interface, with their directories and processes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
+
+use crate::action::{ALL, Id, Layout, QUORUM, Solo};
+use crate::files::{DATA_DIR, DATA_LOG_DIR};
+use crate::support::process::Process;
+use crate::support::{Spec, fourlw, ox, ports};
+use crate::{Result, jvm};
+
+pub const SETTINGS: &str = "tickTime=400\ninitLimit=10\nsyncLimit=10\nmaxSessionTimeout=30000\npreAllocSize=16\n\
+    fastleader.maxNotificationInterval=1600\nadmin.enableServer=false\nclientPortAddress=127.0.0.1\n";
+/// Time for an election in the first attempt. A member may wait for `initLimit` twice before it votes.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(12);
+/// Time for a process to open its client port, or to exit after a signal.
+const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
+/// A ZooKeeper server that rejects its leader retries without a pause. An election takes a fraction of this
+/// processor time, however loaded the machine is.
+const SPINNING_AFTER: Duration = Duration::from_millis(700);
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Product {
+    Oxkeeper,
+    Java,
+}
+
+struct Server {
+    process: Process,
+    product: Product,
+    /// The length of the log before this start.
+    log_offset: usize,
+}
+
+pub struct Site {
+    servers: BTreeMap<Id, Server>,
+    dir: TempDir,
+    layout: Layout,
+    first_port: u16,
+    election_timeout: Duration,
+    /// Whether the ensemble has had time for an election since the last start or stop.
+    is_settled: bool,
+}
+
+impl Site {
+    /// Each further attempt doubles the time for elections, so that a slow machine cannot fail them all.
+    pub fn new(layout: Layout, attempt: u32) -> Result<Self> {
+        let site = Self {
+            servers: BTreeMap::new(),
+            dir: TempDir::with_prefix("oxkeeper-runbooks-")?,
+            layout,
+            first_port: ports::block(9),
+            election_timeout: ELECTION_TIMEOUT * 2u32.pow(attempt),
+            is_settled: false,
+        };
+        for &id in ALL {
+            fs::create_dir_all(site.home(id).join(DATA_DIR))?;
+            fs::create_dir_all(site.home(id).join(DATA_LOG_DIR))?;
+            fs::write(site.home(id).join(DATA_DIR).join("myid"), format!("{id}\n"))?;
+        }
+        Ok(site)
+    }
+
+    /// Keeps the directory after the site is dropped.
+    pub fn keep(&mut self) -> &Path {
+        self.dir.disable_cleanup(true);
+        self.dir.path()
+    }
+
+    pub fn home(&self, id: Id) -> PathBuf {
+        self.dir.path().join(id.to_string())
+    }
+
+    pub fn backup(&self, id: Id) -> PathBuf {
+        self.home(id).join("backup")
+    }
+
+    pub fn config(&self, id: Id) -> PathBuf {
+        self.home(id).join("zoo.cfg")
+    }
+
+    pub fn port(&self, id: Id) -> u16 {
+        self.first_port + 3 * (id as u16 - 1)
+    }
+
+    /// Returns the members that were started and not stopped, including those that have exited.
+    pub fn started(&self) -> Vec<Id> {
+        self.servers.keys().copied().collect()
+    }
+
+    pub fn product(&self, id: Id) -> Product {
+        self.servers[&id].product
+    }
+
+    /// Returns what a started member has logged since its start.
+    pub fn log(&self, id: Id) -> String {
+        let server = &self.servers[&id];
+        server.process.log().get(server.log_offset..).unwrap_or_default().to_owned()
+    }
+
+    /// Returns the member's role, if it serves.
+    pub fn mode(&self, id: Id) -> Option<String> {
+        fourlw::value(&fourlw::ask(self.port(id), "srvr").ok()?, "Mode").map(str::to_owned)
+    }
+
+    pub fn exited(&mut self, id: Id) -> bool {
+        self.servers.get_mut(&id).is_none_or(|server| server.process.ended().is_some())
+    }
+
+    pub fn start(&mut self, members: &[Id], product: Product) -> Result<()> {
+        for &id in members {
+            if !self.servers.contains_key(&id) {
+                self.settle();
+                self.launch(id, product, None)?;
+            }
+        }
+        self.settle();
+        Ok(())
+    }
+
+    pub fn start_alone(&mut self, id: Id, product: Product, solo: Solo) -> Result<()> {
+        self.settle();
+        self.launch(id, product, Some(solo))?;
+        self.await_service(&[id]);
+        Ok(())
+    }
+
+    /// Signals all of the members before it waits for any, so that they hold no election in between.
+    pub fn stop(&mut self, members: &[Id], signal: Signal) {
+        let mut stopping: Vec<_> = members.iter().filter_map(|id| self.servers.remove(id)).collect();
+        for server in &mut stopping {
+            server.process.signal(signal);
+        }
+        for server in &mut stopping {
+            server.process.wait(PROCESS_TIMEOUT);
+            self.is_settled = false;
+        }
+    }
+
+    /// Gives the started members time to elect a leader, if they are a majority.
+    pub fn settle(&mut self) {
+        if !self.is_settled && self.servers.len() >= QUORUM {
+            self.await_service(&self.started());
+        }
+        self.is_settled = true;
+    }
+
+    /// Waits until the members serve, or until more waiting is unlikely to help.
+    pub fn await_service(&mut self, members: &[Id]) {
+        let before: BTreeMap<_, _> = members.iter().map(|&id| (id, self.java_processor_time(id))).collect();
+        poll(self.election_timeout, || {
+            let alive: Vec<_> = members.iter().copied().filter(|&id| !self.exited(id)).collect();
+            let is_spinning = |id| self.java_processor_time(id) > before[&id] + SPINNING_AFTER;
+            alive.iter().all(|&id| is_spinning(id) || self.mode(id).is_some())
+        });
+    }
+
+    fn java_processor_time(&self, id: Id) -> Duration {
+        let server = &self.servers[&id];
+        if server.product != Product::Java {
+            return Duration::ZERO;
+        }
+        let stat = fs::read_to_string(format!("/proc/{}/stat", server.process.pid())).unwrap_or_default();
+        // Fields 14 and 15 are the user and system time, in hundredths of a second.
+        Duration::from_millis(10 * stat.split(' ').skip(13).take(2).flat_map(str::parse::<u64>).sum::<u64>())
+    }
+
+    fn launch(&mut self, id: Id, product: Product, solo: Option<Solo>) -> Result<()> {
+        assert!(!self.servers.contains_key(&id), "member {id} is already started");
+        let config = self.config(id);
+        let (command, settings) = match product {
+            Product::Oxkeeper => (ox::serve_command(&Spec::new(), &config), ""),
+            Product::Java => (jvm::serve_command(&config)?, jvm::SETTINGS),
+        };
+        fs::write(&config, self.zoo_cfg(id, solo) + settings)?;
+        let log = self.home(id).join("server.log");
+        let log_offset = log.metadata().map_or(0, |file| file.len() as usize);
+        self.servers.insert(id, Server { process: Process::start(command, &log)?, product, log_offset });
+        self.is_settled = false;
+        poll(PROCESS_TIMEOUT, || self.exited(id) || fourlw::ask(self.port(id), "srvr").is_ok());
+        Ok(())
+    }
+
+    fn zoo_cfg(&self, id: Id, solo: Option<Solo>) -> String {
+        let home = self.home(id).display().to_string();
+        let mut text = format!("{SETTINGS}clientPort={}\ndataDir={home}/{DATA_DIR}\n", self.port(id));
+        if self.layout == Layout::WithDataLogDir {
+            text += &format!("dataLogDir={home}/{DATA_LOG_DIR}\n");
+        }
+        let line = |&id: &Id| format!("server.{id}=127.0.0.1:{}:{}\n", self.port(id) + 1, self.port(id) + 2);
+        match solo {
+            None => text.extend(ALL.iter().map(line)),
+            Some(Solo::EnsembleOfOne) => text.extend([&line(&id), "standaloneEnabled=false\n"]),
+            Some(Solo::Standalone) => {}
+        }
+        text
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.stop(ALL, Signal::KILL);
+    }
+}
+
+/// Sleeps before the first check too, which lets the members notice that their leader was stopped.
+fn poll(timeout: Duration, mut is_done: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while began.elapsed() < timeout {
+        sleep((began.elapsed() / 4).clamp(Duration::from_millis(200), Duration::from_secs(1)));
+        if is_done() {
+            return;
+        }
+    }
+}
