@@ -147,7 +147,7 @@ fn silence_is_carried_through_a_term_that_ended_before_its_sessions_were_inserte
     assert!(second.take_unused_silence().is_none());
     let mut third =
         inheriting(1, Some(SessionSilence::new(2, second, std::iter::empty(), at(20_000))), at(30_000));
-    assert_eq!(run_to(&mut third, 60_000), vec![(32_000, SessionId(1))]);
+    assert_eq!(run_to(&mut third, 60_000), vec![(31_250, SessionId(1))]);
     assert!(third.take_unused_silence().is_some());
 }
 

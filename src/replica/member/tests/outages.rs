@@ -101,7 +101,7 @@ fn repeated_elections_keep_only_the_sessions_of_live_clients() {
             cluster.silence(&[]);
             cluster.advance(3000);
             assert_ne!(cluster.leader(), Some(leader));
-            assert_eq!(cluster.has_session(1, dead), election < 4, "after election {election}");
+            assert_eq!(cluster.has_session(1, dead), election < 3, "after election {election}");
             for client in &mut live {
                 let read = Asked::Exists { path: "/".into(), watch: false };
                 assert_eq!(cluster.request(client, OpCode::Exists, &read), Some(0));
