@@ -25,7 +25,7 @@ impl Packet {
         HistorySummary::read(&mut Reader::new(self.data.as_deref()?.get(start..)?))
     }
 
-    /// Lowers the `currentEpoch` and the last zxid in ACKEPOCH. Either stays -1, which has a meaning of its own.
+    /// Lowers the `currentEpoch` and the last zxid in ACKEPOCH. A value of -1 has a special meaning, and is kept.
     pub(crate) fn with_position_at_most(self, (epoch, last): (u32, Zxid)) -> Packet {
         let current = decode_number(self.data.as_deref().unwrap_or_default()).unwrap_or(-1);
         Packet::with(self.kind, self.zxid.min(last), encode_number(current.min(epoch.cast_signed())))

@@ -114,7 +114,8 @@ impl SegmentMark {
 pub struct MarkSet {
     /// Sequence number, incremented on every write.
     pub number: u64,
-    /// Snapshots and logs together are durable at least up to this zxid. While `doubtful` is set, they once were.
+    /// Snapshots and logs together are durable at least up to this zxid.
+    /// While `doubtful` is set, they may have been shortened since.
     pub floor: Zxid,
     /// The zxid of a leader's snapshot that is being installed. Once a snapshot with this zxid exists, all
     /// logs are obsolete.

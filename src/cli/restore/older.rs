@@ -2,7 +2,8 @@
 //! into `version-2`.
 //!
 //! Such tools do not know about Oxkeeper's records of how far the history reached, so the server takes the
-//! older snapshot for a loss of data, and lets any newer history win. This command moves those records aside and starts a new epoch.
+//! older snapshot for a loss of data, and lets any newer history win. This command moves those records aside
+//! and starts a new epoch.
 //!
 //! # Invariants
 //!

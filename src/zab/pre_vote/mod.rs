@@ -74,8 +74,8 @@ struct Inquiry {
 }
 
 impl Inquiry {
-    /// Returns for how long the inquiry has lasted at most, without the pauses of this process. No wait for a voter
-    /// counts for more, because the resulting patience is served in intervals too.
+    /// Returns an upper bound on the inquiry's duration, excluding pauses of this process. It limits the measured wait
+    /// for a voter, so that a local pause does not make that voter look slow.
     fn length(&self, limit: Duration) -> Duration {
         limit / STRIKES * self.age.saturating_add(1)
     }
