@@ -57,6 +57,11 @@ refuses_second_run() {
     return $status
 }
 
+repairs_rejected_file() {
+    on zk2 "echo 'access.deny.typo=hbase/h7@R' >> $CONFIG && ! systemctl reload oxkeeper" &&
+        set_site 'snapCount=55000' && play apply "$@" && each on "grep -x snapCount=55000 $CONFIG && ! grep typo $CONFIG"
+}
+
 scenario_playbook_faults() {
     need_managed_ensemble || return
     holds 'a bad keytab is not installed' undisturbed refuses_bad_keytab
@@ -66,6 +71,8 @@ scenario_playbook_faults() {
         undisturbed with_setting ssl.trustStore.location=/missing.pem restarts_no_member is_put_back apply
     holds 'a member that cannot join with a setting is put back' \
         undisturbed with_setting sslQuorum=false is_put_back apply '-e oxkeeper_timeout=20'
+    holds 'a member that has rejected a mistyped line is repaired and restarted' \
+        undisturbed repairs_rejected_file '-e oxkeeper_force=true'
     holds 'a package whose program does not run is taken back' \
         undisturbed restarts_no_member fails_to_upgrade 'echo "exit 1" > usr/bin/oxkeeper'
     holds 'a package whose service does not start is taken back' \

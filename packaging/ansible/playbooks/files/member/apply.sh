@@ -128,9 +128,16 @@ begin_installation() {
     reply changed true
 }
 
+# A member that has rejected a file is not safe to stop until a reload has accepted its replacement.
+replace_rejected_files() {
+    begin_installation
+    { install_files && reload; } || give_up restore_files
+}
+
 change() {
     local need
     find_need
+    if [ "$need" = restart ] && has_rejected_file; then replace_rejected_files; fi
     case $need in
         nothing) return 0 ;;
         restart | hand-over) require_safe_stop ;;

@@ -49,6 +49,8 @@ own_status() {
 # rolling change.
 problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | grep -oE '\([a-z0-9_]+\);' | sort -u; }
 
+has_rejected_file() { own_status | problem_kinds | grep -E '_rejected|startup_file_unusable' > /dev/null; }
+
 is_safe_to_stop() { oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
 
 # may_stop: a server that does not run is not part of the quorum. The verdict goes to the operator if it is negative.
