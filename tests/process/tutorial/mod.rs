@@ -5,6 +5,7 @@
 //! ensemble while a client is writing.
 
 mod certificates;
+mod chinese;
 mod components;
 mod manual;
 mod operations;
