@@ -11,7 +11,7 @@ PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --lo
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process faults inputs runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test oracle clients hadoop process faults inputs runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
@@ -34,6 +34,10 @@ quick:      ## build the unoptimised binary that `make run` starts
 build:      ## build the release binary
 	@packaging/setup.sh build
 	$(CARGO) build --release --locked
+
+docs:       ## build the manual as a searchable site that works offline, in target/manual (needs micromamba or mdBook 0.5)
+	@packaging/setup.sh docs
+	@packaging/site/build.sh $(OUT)/manual
 
 package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and checksums, in ./dist (needs micromamba); the build is reproducible
 	@packaging/setup.sh package

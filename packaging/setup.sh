@@ -5,6 +5,7 @@
 #   packaging/setup.sh test           software to test against: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
 #   packaging/setup.sh all            both (default)
 #   packaging/setup.sh bench          both, and etcd for `make bench`
+#   packaging/setup.sh docs           mdBook, for `make docs`; `test` and `all` include it
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
 #   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
 #
@@ -30,12 +31,12 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|test|all|bench|package|package-test) ;; *) sed -n '4,9p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|test|all|bench|docs|package|package-test) ;; *) sed -n '4,10p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
-# The list concerns only the tests, so the build and package modes leave it unchanged.
-for_tests() { [ "$MODE" != build ] && [ "$MODE" != package ]; }
+# The list concerns only the tests, so the build, docs and package modes leave it unchanged.
+for_tests() { [ "$MODE" != build ] && [ "$MODE" != docs ] && [ "$MODE" != package ]; }
 ! for_tests || : > "$NOT_HAD"
 
 if has apt-get; then FAMILY=debian; elif has dnf; then FAMILY=el; else FAMILY=other; fi
@@ -424,7 +425,21 @@ rust_tools() {
     conda_tool minimum-rust --no-deps "rust=$MIN_RUST" "rust-std-$(uname -m)-unknown-linux-gnu=$MIN_RUST"
 }
 
+# --- mdBook: builds the manual as a site ----------------------------------------------------------
+
+site_builder() {
+    (. packaging/toolchain.sh && conda_prefix mdbook mdbook=0.5.2) 2> "$CACHE/mdbook.log" && return 0
+    [[ $(mdbook --version 2> /dev/null) == 'mdbook v0.5.'* ]]
+}
+
 # --- main --------------------------------------------------------------------------------------
+
+if [ "$MODE" = docs ]; then
+    site_builder && exit 0
+    say "$(tail -n 1 "$CACHE/mdbook.log")"
+    say "alternatively, put mdBook 0.5 on PATH, for example with: cargo install --locked mdbook@0.5.2"
+    exit 1
+fi
 
 [ "$MODE" = test ] || lacking_for_build
 [[ $MODE != package* ]] || lacking_for_packages
@@ -439,6 +454,7 @@ if for_tests; then
     kazoo
     python_linter
     rust_tools
+    site_builder || not_had mdbook "$(tail -n 1 "$CACHE/mdbook.log")"
     c_sasl
     rust_client
     go_client
