@@ -1,4 +1,4 @@
-//! Cargo's build script: passes the commit and the build date to `src/types/version.rs`, and links the allocator's
+//! Cargo's build script: passes the commit and the date of a release build to `src/types/version.rs`, and links the allocator's
 //! options into the binary.
 
 use std::path::{Path, PathBuf};
@@ -22,12 +22,17 @@ const ALLOCATOR_OPTIONS: [&str; 5] = [
 fn main() {
     println!("cargo::rerun-if-env-changed=SOURCE_DATE_EPOCH");
     println!("cargo::rerun-if-env-changed=OXKEEPER_COMMIT");
-    for input in ["src", "Cargo.toml", "Cargo.lock"] {
-        println!("cargo::rerun-if-changed={input}");
+    // A new stamp recompiles the crate, which is too slow for every commit during development.
+    let is_release = env::var("OPT_LEVEL").is_ok_and(|level| level == "3");
+    let commit = env::var("OXKEEPER_COMMIT").ok().or_else(|| is_release.then(checked_out_commit)?);
+    let otherwise = if is_release { "unknown" } else { "dev" };
+    println!("cargo::rustc-env=OXKEEPER_COMMIT={}", commit.as_deref().unwrap_or(otherwise));
+    println!("cargo::rustc-env=OXKEEPER_BUILD_DATE={}", build_date(is_release));
+    if is_release {
+        for input in ["src", "Cargo.toml", "Cargo.lock"] {
+            println!("cargo::rerun-if-changed={input}");
+        }
     }
-    let commit = env::var("OXKEEPER_COMMIT").ok().or_else(checked_out_commit);
-    println!("cargo::rustc-env=OXKEEPER_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
-    println!("cargo::rustc-env=OXKEEPER_BUILD_DATE={}", build_date());
     link_allocator_options();
 }
 
@@ -64,10 +69,11 @@ fn checked_out_commit() -> Option<String> {
 }
 
 /// The date in the format of ZooKeeper's version line. Reproducible builds set it through
-/// `SOURCE_DATE_EPOCH`.
-fn build_date() -> String {
+/// `SOURCE_DATE_EPOCH`. A development build has the first day of 1970.
+fn build_date(is_release: bool) -> String {
+    let otherwise = if is_release { "now" } else { "@0" };
     let when =
-        env::var("SOURCE_DATE_EPOCH").map_or_else(|_| "now".to_owned(), |seconds| format!("@{seconds}"));
+        env::var("SOURCE_DATE_EPOCH").map_or_else(|_| otherwise.to_owned(), |seconds| format!("@{seconds}"));
     output("date", &["-u", "-d", &when, "+%Y-%m-%d %H:%M UTC"])
         .expect("`date` failed: SOURCE_DATE_EPOCH, if set, must be a number of seconds since 1970")
 }

@@ -2,7 +2,7 @@
 //!
 //! ZooKeeper's version line is `<release>-<revision>, built on <date>`, and tools parse the digits before the
 //! first `-`. Oxkeeper's version line therefore begins with the ZooKeeper release that it is compatible with.
-//! `packaging/build.rs` supplies the commit and the date.
+//! `packaging/build.rs` supplies the commit and the date, which are real only in a release build.
 
 /// The release of Apache ZooKeeper that this server is compatible with.
 #[cfg(test)]

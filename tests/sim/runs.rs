@@ -47,7 +47,6 @@ fn install_quiet_panic_hook() {
 /// Builds the report for a failed run: the failure, the replay command, and the shortest fault schedule found
 /// that violates the same invariant. Finding that schedule reruns the plan many times.
 pub fn report(plan: &Plan, what: &str) -> String {
-    let commit = option_env!("OXKEEPER_COMMIT").unwrap_or("this checkout");
     let again = |faults: &[Fault]| {
         let shorter = Plan { faults: Some(faults.to_vec()), ..plan.clone() };
         run(&shorter).is_err_and(|other| invariant(&other) == invariant(what))
@@ -55,7 +54,7 @@ pub fn report(plan: &Plan, what: &str) -> String {
     let shortest = shrink(&plan.schedule(), again);
     let lines: Vec<String> = shortest.iter().map(|f| format!("  {f}")).collect();
     format!(
-        "seed {} of {commit}: {what}\nreplay: OXKEEPER_SIM_SEED={} cargo test --test sim runs::replay -- --nocapture\n\
+        "seed {}: {what}\nreplay: OXKEEPER_SIM_SEED={} cargo test --test sim runs::replay -- --nocapture\n\
          shortest schedule of faults found, {} of {}:\n{}",
         plan.seed,
         plan.seed,

@@ -26,11 +26,10 @@ fn run(plan: Plan) -> world::Summary {
         Ok(summary) => summary,
         Err(cause) => {
             let what = panic_message(&*cause);
-            let commit = option_env!("OXKEEPER_COMMIT").unwrap_or("this checkout");
             let crash = plan.crash_at.map_or(-1, |c| c as i64);
             let Plan { seed, events, crashes, faults, .. } = plan;
             panic!(
-                "seed {seed} of {commit}: {what}\nreplay: \
+                "seed {seed}: {what}\nreplay: \
                  OXKEEPER_SIM={seed},{events},{crash},{crashes},{faults} cargo test --test sim standalone::replay -- --nocapture"
             );
         }
