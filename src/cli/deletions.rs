@@ -12,13 +12,12 @@
 
 use super::archive::Archive;
 use super::archive::verify::log_file;
-use super::archive::walk::walk;
 use super::error::{CommandError, sanitize};
 use super::output::counted;
 use super::progress::Progress;
 use crate::disk::Disk;
-use crate::storage::StorageError;
-use crate::txn::{self, Txn, TxnHeader, kind};
+use crate::storage::log::walk::walk;
+use crate::txn::{Change, Txn, TxnHeader, kind};
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 use crate::types::path::{is_at_or_below, split};
@@ -162,30 +161,21 @@ pub(crate) struct Effects<'t> {
 
 impl<'t> Effects<'t> {
     pub(crate) fn of(txn: &'t Txn, top: &str) -> Effects<'t> {
-        let mut effects = Effects::default();
-        effects.add(txn, top);
+        let mut effects = Effects { fails: txn.has_failed(), ..Effects::default() };
+        for (change, path) in txn.changes() {
+            match (change, is_at_or_below(path, top)) {
+                (Change::Delete, true) => effects.deleted.push(path),
+                (Change::Delete, false) => effects.deletes_elsewhere = true,
+                (Change::Create | Change::CreateEphemeral, true) => effects.creates = true,
+                (Change::SetData, true) => effects.sets_data = true,
+                _ => {}
+            }
+        }
         // A multi that also creates znodes moves or replaces them, or advances a sequence counter.
         if effects.creates {
             effects.deleted.clear();
         }
         effects
-    }
-
-    fn add(&mut self, txn: &'t Txn, top: &str) {
-        match txn {
-            Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
-                parts.iter().for_each(|part| self.add(&part.txn, top));
-            }
-            Txn::Delete { path } if is_at_or_below(path, top) => self.deleted.push(path),
-            Txn::Delete { .. } => self.deletes_elsewhere = true,
-            Txn::Create(create) | Txn::CreateTtl(create, _) | Txn::CreateContainer(create) => {
-                self.creates |= is_at_or_below(&create.path, top);
-            }
-            Txn::SetData { path, .. } => self.sets_data |= is_at_or_below(path, top),
-            Txn::Multi(_) | Txn::Error { .. } => self.fails = true,
-            Txn::SetAcl { .. } | Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Check { .. } => {
-            }
-        }
     }
 }
 
@@ -272,10 +262,8 @@ pub(crate) fn scan<D: Disk>(
         let name = Path::new(&log.file.name);
         progress.begin(name, 0);
         walk(&archive.disk, &[log_file(log)], log.last.0, &mut |step| {
-            let entry = &step.entry;
-            if entry.zxid > previous {
-                let record = txn::decode(entry.bytes)
-                    .map_err(|e| StorageError::damage(name, entry.offset, Some(entry.zxid), e.to_string()))?;
+            if step.entry.zxid > previous {
+                let record = step.decode(name)?;
                 scanner.add(&record.header, &record.txn, top);
             }
             progress.set_offset(step.end);

@@ -12,16 +12,16 @@
 //! * The rebuilt znodes are identical to those that a server would have, because the same code applies the
 //!   same transactions.
 
-use super::archive::walk::walk;
 use super::error::CommandError;
 use super::progress::Progress;
 use crate::disk::Disk;
+use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};
 use crate::storage::snapshot::{SnapshotVisitor, find_valid, read_snapshot};
 use crate::storage::{StorageError, StorageErrorKind};
 use crate::tree::{Changes, NodeView, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
-use crate::txn::{self, Record, SubTxn, Txn, kind};
+use crate::txn::{self, Record, Txn};
 use crate::types::{Acl, Zxid};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::convert::Infallible;
@@ -125,9 +125,7 @@ pub(crate) fn rebuild<D: Disk, W: ZnodeSelector>(
         if base.until.is_some_and(|until| zxid > until) {
             return Ok(ControlFlow::Break(()));
         }
-        let path = base.logs.get(step.segment).map(|l| l.path.clone()).unwrap_or_default();
-        let record = txn::decode(step.entry.bytes)
-            .map_err(|e| StorageError::damage(&path, step.entry.offset, Some(zxid), e.to_string()))?;
+        let record = step.decode(&base.logs[step.segment].path)?;
         if let Some(record) = filter_record(record, wanted) {
             wanted.before_apply(&tree, &record);
             tree.apply(&record.header, &record.txn, &mut Changes::default());
@@ -164,50 +162,17 @@ pub(crate) fn for_each_znode<E>(
 /// Returns the part of a transaction that affects selected znodes, or `None` if the transaction can be
 /// skipped.
 fn filter_record<W: ZnodeSelector>(record: Record, wanted: &W) -> Option<Record> {
+    let is_wanted = |txn: &Txn| txn.changes().any(|(_, path)| wanted.is_affected_by(path));
     let txn = match record.txn {
-        // A multi with a failed operation has no effect at all.
-        Txn::Multi(parts) if parts.iter().any(|p| p.kind == kind::ERROR) => return None,
-        Txn::Multi(parts) => {
-            let mine: Vec<SubTxn> = parts
-                .into_iter()
-                .filter(|p| changed_path(&p.txn).is_some_and(|path| wanted.is_affected_by(path)))
-                .collect();
-            if mine.is_empty() {
-                return None;
-            }
-            Txn::Multi(mine)
-        }
+        // A close also deletes the ephemerals that it does not list.
         Txn::CloseSession { paths } => Txn::CloseSession {
             paths: paths.map(|all| all.into_iter().filter(|path| wanted.is_affected_by(path)).collect()),
         },
-        Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error { .. } => return None,
-        other @ (Txn::Create(_)
-        | Txn::CreateTtl(..)
-        | Txn::CreateContainer(_)
-        | Txn::Delete { .. }
-        | Txn::SetData { .. }
-        | Txn::SetAcl { .. }) => {
-            if !changed_path(&other).is_some_and(|path| wanted.is_affected_by(path)) {
-                return None;
-            }
-            other
-        }
+        other if !is_wanted(&other) => return None,
+        Txn::Multi(parts) => Txn::Multi(parts.into_iter().filter(|part| is_wanted(&part.txn)).collect()),
+        single => single,
     };
     Some(Record { txn, ..record })
-}
-
-/// Returns the path of the znode that a transaction changes, or `None` if it is not a change to a single
-/// znode.
-fn changed_path(txn: &Txn) -> Option<&str> {
-    match txn {
-        Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => Some(&c.path),
-        Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => Some(path),
-        Txn::CreateSession { .. }
-        | Txn::CloseSession { .. }
-        | Txn::Check { .. }
-        | Txn::Error { .. }
-        | Txn::Multi(_) => None,
-    }
 }
 
 /// A snapshot visitor that adds the selected znodes to a tree, and passes all others to the selector.
@@ -290,25 +255,11 @@ impl TouchedPaths {
     }
 
     fn add_txn(&mut self, session: i64, txn: &Txn) {
-        match txn {
-            Txn::Multi(parts) => parts.iter().for_each(|p| self.add_txn(session, &p.txn)),
-            Txn::CloseSession { paths } => {
-                paths.iter().flatten().for_each(|p| self.add(p));
-                if !paths.as_deref().is_some_and(txn::close_paths_are_complete) {
-                    self.closed_without_paths.insert(session);
-                }
-            }
-            Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error { .. } => {}
-            other @ (Txn::Create(_)
-            | Txn::CreateTtl(..)
-            | Txn::CreateContainer(_)
-            | Txn::Delete { .. }
-            | Txn::SetData { .. }
-            | Txn::SetAcl { .. }) => {
-                if let Some(path) = changed_path(other) {
-                    self.add(path);
-                }
-            }
+        txn.changes().for_each(|(_, path)| self.add(path));
+        if let Txn::CloseSession { paths } = txn
+            && !paths.as_deref().is_some_and(txn::close_paths_are_complete)
+        {
+            self.closed_without_paths.insert(session);
         }
     }
 

@@ -9,11 +9,11 @@ use super::query::{EventKind, Gap, LogEvent, LogExcerpt, LogQuery, Subject};
 use crate::limits::{TIMELINE_EVENTS, TIMELINE_PATH_CHARS};
 use crate::os::disk::RealDisk;
 use crate::storage::log::follows;
-use crate::storage::log::read::{HeaderState, SegmentReader};
-use crate::storage::log::tail::scan_tail;
+use crate::storage::log::read::SegmentReader;
+use crate::storage::log::walk::{Gaps, LogWalk, SegmentOutcome};
 use crate::storage::names::{self, SegmentFile};
 use crate::storage::{Dirs, SnapshotFile, StorageError};
-use crate::txn::{self, Record, Txn, TxnHeader, kind};
+use crate::txn::{self, Change, Record, Txn, TxnHeader};
 use crate::types::Zxid;
 
 /// How far a search reads beyond each end of its period, because the clocks of successive leaders can differ.
@@ -96,7 +96,7 @@ fn is_first_ever(zxid: Zxid, snapshots: &[SnapshotFile]) -> bool {
         && snapshots.iter().all(|file| file.zxid >= zxid || file.zxid.counter() == 0)
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Interruption {
     Finished,
     /// A session ended without a list of its ephemerals, and their owners are not being tracked.
@@ -122,9 +122,25 @@ impl<'a> Scan<'a> {
         snapshots: &[SnapshotFile],
         proceed: &mut dyn FnMut() -> bool,
     ) -> ControlFlow<Interruption> {
-        for log in logs {
-            match self.read(log, snapshots, proceed) {
-                Ok(flow) => flow?,
+        let disk = RealDisk::new();
+        let mut walk = LogWalk::new(&disk, logs, Gaps::Anywhere);
+        for (segment, log) in logs.iter().enumerate() {
+            let mut flow = Continue(());
+            let outcome = walk.read_segment(segment, &mut |step| {
+                flow = if proceed() {
+                    self.visit(&step.decode(&log.path)?, snapshots)
+                } else {
+                    self.add_gap(Gap::Stopped);
+                    Break(Interruption::Finished)
+                };
+                Ok(flow.map_break(drop))
+            });
+            flow?;
+            match outcome {
+                Ok(SegmentOutcome::Torn(end)) if end.hides_records => {
+                    self.add_gap(Gap::Unreadable(end.notice))
+                }
+                Ok(_) => {}
                 Err(error) => self.add_gap(Gap::Unreadable(error.to_string())),
             }
         }
@@ -139,48 +155,9 @@ impl<'a> Scan<'a> {
         Continue(())
     }
 
-    fn read(
-        &mut self,
-        log: &SegmentFile,
-        snapshots: &[SnapshotFile],
-        proceed: &mut dyn FnMut() -> bool,
-    ) -> Result<ControlFlow<Interruption>, StorageError> {
-        let damage = |offset: u64, what: String| StorageError::damage(&log.path, offset, None, what);
-        let mut suspect = None;
-        // A record that is being written looks damaged, so damage counts only if a second reading confirms it.
-        for _ in 0..2 {
-            let mut reader = SegmentReader::open(&RealDisk::new(), &log.path)?;
-            if reader.header() == HeaderState::Foreign {
-                return Err(damage(0, "the file is not a transaction log".to_owned()));
-            }
-            while let Some(entry) = reader.next_entry()? {
-                if !proceed() {
-                    self.add_gap(Gap::Stopped);
-                    return Ok(Break(Interruption::Finished));
-                }
-                let record = txn::decode(entry.bytes).map_err(|e| damage(entry.offset, e.to_string()))?;
-                if let Break(why) = self.visit(&record, snapshots) {
-                    return Ok(Break(why));
-                }
-            }
-            let Some(flaw) = reader.end().and_then(|end| end.flaw) else { break };
-            let offset = reader.position();
-            if suspect.replace(offset) == Some(offset) {
-                return Err(damage(offset, flaw.text().to_owned()));
-            }
-            let last = self.previous.map_or(log.first, |header| header.zxid);
-            if scan_tail(&reader, offset, last)?.first.is_none() {
-                break;
-            }
-        }
-        Ok(Continue(()))
-    }
-
     fn visit(&mut self, record: &Record, snapshots: &[SnapshotFile]) -> ControlFlow<Interruption> {
         let header = &record.header;
         match self.previous {
-            // ZooKeeper can log a transaction twice.
-            Some(previous) if header.zxid <= previous.zxid => return Continue(()),
             Some(previous) if header.zxid.0 == previous.zxid.0 + 1 => {}
             Some(previous) => self.discontinuity(&previous, header, snapshots),
             None => {
@@ -220,26 +197,25 @@ impl<'a> Scan<'a> {
     }
 
     fn apply(&mut self, header: &TxnHeader, txn: &Txn) -> ControlFlow<Interruption> {
-        match txn {
-            Txn::Create(new) if new.ephemeral => {
-                if let Some(owners) = &mut self.owners {
-                    owners.insert(header.client_id, &new.path);
+        if let Txn::CloseSession { paths } = txn {
+            return self.close(header, paths.as_deref());
+        }
+        if let Txn::CreateSession { .. } = txn {
+            self.open(header);
+        }
+        for (change, path) in txn.changes() {
+            match change {
+                Change::Create => self.change(header, EventKind::Created, path),
+                Change::CreateEphemeral => {
+                    if let Some(owners) = &mut self.owners {
+                        owners.insert(header.client_id, path);
+                    }
+                    self.change(header, EventKind::CreatedEphemeral, path);
                 }
-                self.change(header, EventKind::CreatedEphemeral, &new.path);
+                Change::Delete | Change::DeleteWithSession => self.delete(header, EventKind::Deleted, path),
+                Change::SetData => self.change(header, EventKind::DataChanged, path),
+                Change::SetAcl => self.change(header, EventKind::AclChanged, path),
             }
-            Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) => {
-                self.change(header, EventKind::Created, &new.path);
-            }
-            Txn::Delete { path } => self.delete(header, EventKind::Deleted, path),
-            Txn::SetData { path, .. } => self.change(header, EventKind::DataChanged, path),
-            Txn::SetAcl { path, .. } => self.change(header, EventKind::AclChanged, path),
-            Txn::CreateSession { .. } => self.open(header),
-            Txn::CloseSession { paths } => return self.close(header, paths.as_deref()),
-            Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
-                return parts.iter().try_for_each(|part| self.apply(header, &part.txn));
-            }
-            // A multi with a failed operation has no effect at all.
-            Txn::Multi(_) | Txn::Check { .. } | Txn::Error { .. } => {}
         }
         Continue(())
     }

@@ -7,10 +7,12 @@
 //!   which is encoded as an empty one.
 //! * A transaction is self-contained: applying it needs nothing but the tree.
 
+mod changes;
 mod codec;
 pub(crate) mod measure;
 pub mod snapshot;
 
+pub(crate) use changes::Change;
 pub use codec::decode;
 pub(crate) use codec::{TxnError, UnreadParts, decode_lazily, encode, encode_body};
 

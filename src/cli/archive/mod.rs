@@ -25,7 +25,6 @@ pub(crate) mod plan;
 pub(crate) mod source;
 pub(crate) mod tar;
 pub mod verify;
-pub(crate) mod walk;
 
 pub use checksum::CopyThrottle;
 pub use manifest::Manifest;

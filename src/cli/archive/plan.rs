@@ -13,13 +13,13 @@
 use super::checksum::{CopyThrottle, MemberHasher, copy};
 use super::disk::MemberLocation;
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
-use super::walk::{WalkedRecord, walk};
 use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
 use crate::storage::log::follows;
 use crate::storage::log::format::{self, FRAME};
+use crate::storage::log::walk::{WalkedRecord, walk};
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile, log_name};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, find_valid, read_snapshot};
 use crate::storage::{StorageError, StorageErrorKind};

@@ -11,11 +11,11 @@
 use super::checksum::CopyThrottle;
 use super::manifest::{FileSums, LogMember, SnapshotMember, hex};
 use super::open::Archive;
-use super::walk::walk;
 use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::ARCHIVE_BLOCK;
+use crate::storage::log::walk::walk;
 use crate::storage::names::{SegmentFile, snapshot_zxid};
 use crate::storage::snapshot::{SnapshotVisitor, read_snapshot};
 use crate::storage::{SnapshotFile, StorageError};

@@ -14,14 +14,13 @@ use clap::Args;
 
 use crate::audit::layout::escaped;
 use crate::audit::records::of_znode_in_all_files;
-use crate::cli::archive::walk::walk;
 use crate::cli::directories::DataArgs;
 use crate::cli::error::CommandError;
 use crate::cli::exit::ExitStatus;
 use crate::os::disk::RealDisk;
-use crate::storage::StorageError;
+use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs};
-use crate::txn::{self, Txn, TxnHeader, kind};
+use crate::txn::{Change, TxnHeader};
 use crate::types::decision::{Operation, ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::rfc3339;
 use crate::types::{SessionId, Zxid};
@@ -107,12 +106,9 @@ fn logged_changes(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRec
     let mut changes = VecDeque::new();
     let mut cut = false;
     walk(&disk, &logs, base.unwrap_or(Zxid::ZERO), &mut |step| {
-        let entry = &step.entry;
-        let record = txn::decode(entry.bytes).map_err(|e| {
-            StorageError::damage(&logs[step.segment].path, entry.offset, Some(entry.zxid), e.to_string())
-        })?;
-        for operation in operations(&record.txn, znode) {
-            changes.push_front(describe(&record.header, operation));
+        let record = step.decode(&logs[step.segment].path)?;
+        for (change, _) in record.txn.changes().filter(|(_, path)| *path == znode) {
+            changes.push_front(describe(&record.header, change));
         }
         cut |= changes.len() > most;
         changes.truncate(most);
@@ -121,37 +117,14 @@ fn logged_changes(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRec
     Ok(ZnodeAuditRecords { newest: changes.into(), truncated: cut })
 }
 
-/// Returns the operations that a transaction performs on `znode`, in order.
-fn operations(txn: &Txn, znode: &str) -> Vec<Operation> {
-    match txn {
-        Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) if new.path == znode => {
-            vec![Operation::Create]
-        }
-        Txn::Delete { path } if path == znode => vec![Operation::Delete],
-        Txn::SetData { path, .. } if path == znode => vec![Operation::SetData],
-        Txn::SetAcl { path, .. } if path == znode => vec![Operation::SetAcl],
-        Txn::CloseSession { paths } if paths.iter().flatten().any(|path| path == znode) => {
-            vec![Operation::EphemeralDelete]
-        }
-        // A multi with a failed operation has no effect at all.
-        Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
-            parts.iter().flat_map(|part| operations(&part.txn, znode)).collect()
-        }
-        Txn::Create(_)
-        | Txn::CreateTtl(..)
-        | Txn::CreateContainer(_)
-        | Txn::Delete { .. }
-        | Txn::SetData { .. }
-        | Txn::SetAcl { .. }
-        | Txn::CreateSession { .. }
-        | Txn::CloseSession { .. }
-        | Txn::Multi(_)
-        | Txn::Check { .. }
-        | Txn::Error { .. } => Vec::new(),
-    }
-}
-
-fn describe(header: &TxnHeader, operation: Operation) -> ParsedAuditRecord {
+fn describe(header: &TxnHeader, change: Change) -> ParsedAuditRecord {
+    let operation = match change {
+        Change::Create | Change::CreateEphemeral => Operation::Create,
+        Change::Delete => Operation::Delete,
+        Change::DeleteWithSession => Operation::EphemeralDelete,
+        Change::SetData => Operation::SetData,
+        Change::SetAcl => Operation::SetAcl,
+    };
     let who = match header.client_id {
         0 => "the server".to_owned(),
         id => format!("session {}", SessionId(id)),

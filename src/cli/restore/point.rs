@@ -11,11 +11,11 @@
 use super::super::archive::Archive;
 use super::super::archive::manifest::{LogMember, Manifest, SnapshotMember, parse_zxid};
 use super::super::archive::verify::log_file;
-use super::super::archive::walk::walk;
 use super::super::error::{CommandError, sanitize};
 use crate::disk::Disk;
 use crate::storage::StorageError;
 use crate::storage::log::follows;
+use crate::storage::log::walk::walk;
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
 use crate::types::calendar;

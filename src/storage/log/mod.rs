@@ -19,6 +19,7 @@ pub(crate) mod position;
 mod range_sum;
 pub mod read;
 pub(crate) mod tail;
+pub(crate) mod walk;
 pub mod write;
 
 use crate::types::Zxid;

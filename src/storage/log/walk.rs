@@ -1,37 +1,45 @@
 //! Visits the transactions in a sequence of log segments, in order and once each, while a server may be
 //! writing to them.
 //!
-//! The walk starts from a *base*, which is the zxid of the snapshot that the log continues.
+//! Backups and the offline commands use [`walk`], which starts from a *base*: the zxid of the snapshot that the
+//! log continues. A search of the history uses [`LogWalk`] with [`Gaps::Anywhere`], and reports the gaps itself.
 //!
 //! # Invariants
 //!
-//! * The visited transactions after the base have no gaps. A gap is reported as damage, and so is an invalid
-//!   record unless it belongs to a torn write at the end of the log.
-//! * Gaps are allowed up to the base, because a ZooKeeper learner that receives a snapshot keeps appending to
-//!   its existing log file.
+//! * A gap that [`Gaps`] does not allow is reported as damage. So is an invalid record, unless it belongs to a
+//!   torn write at the end of the log.
 //! * A duplicate record is visited only once. ZooKeeper followers log a transaction again if the leader sends
 //!   it again.
 //! * The newest segment ends at its last complete record. The server may append records while the walk
 //!   examines the rest of the file. The walk then reads those records too, instead of reporting the
 //!   incomplete record before them as damage.
 
+use super::follows;
+use super::format::{FRAME, HEADER};
+use super::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
+use super::tail::scan_tail;
 use crate::disk::Disk;
 use crate::limits::LOG_REPEATS;
-use crate::storage::log::follows;
-use crate::storage::log::format::{FRAME, HEADER};
-use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
-use crate::storage::log::tail::scan_tail;
 use crate::storage::names::SegmentFile;
 use crate::storage::{Result, StorageError};
-use crate::txn::kind;
+use crate::txn::{self, Record, kind};
 use crate::types::Zxid;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-/// Number of times that a backup rereads the end of a live log segment if it finds records after a gap. If
+/// Number of times that a walk rereads the end of a live log segment if it finds records after a gap. If
 /// the gap persists, it counts as damage.
-const BACKUP_RESCANS: usize = 8;
+const RESCANS: usize = 8;
+
+/// Where transactions may be missing from the log.
+#[derive(Clone, Copy)]
+pub(crate) enum Gaps {
+    /// Up to the zxid of a snapshot. A ZooKeeper learner that receives one keeps appending to its existing log file.
+    UpTo(Zxid),
+    /// Anywhere. A record that does not have a higher zxid than all before it is skipped.
+    Anywhere,
+}
 
 /// A transaction record and its position in the log.
 pub(crate) struct WalkedRecord<'a> {
@@ -50,6 +58,14 @@ pub(crate) struct TornEnd {
     pub hides_records: bool,
 }
 
+impl WalkedRecord<'_> {
+    /// Decodes the transaction. `file` is the name of its segment, for the error.
+    pub(crate) fn decode(&self, file: &Path) -> Result<Record> {
+        let SegmentRecord { bytes, offset, zxid, .. } = self.entry;
+        txn::decode(bytes).map_err(|e| StorageError::damage(file, offset, Some(zxid), e.to_string()))
+    }
+}
+
 /// A callback that is called for each transaction, and can stop the walk.
 pub(crate) type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<()>> + 'v;
 
@@ -66,29 +82,54 @@ pub(crate) fn walk<D: Disk>(
     base: Zxid,
     visit: &mut RecordVisitor<'_>,
 ) -> Result<Option<TornEnd>> {
-    let mut order = OrderChecker { base, ..OrderChecker::default() };
-    for (segment, log) in logs.iter().enumerate() {
+    let mut walk = LogWalk::new(disk, logs, Gaps::UpTo(base));
+    for segment in 0..logs.len() {
+        match walk.read_segment(segment, visit)? {
+            SegmentOutcome::Complete => {}
+            SegmentOutcome::Stopped => break,
+            SegmentOutcome::Torn(end) => return Ok(Some(end)),
+        }
+    }
+    Ok(None)
+}
+
+/// How the reading of one segment has ended.
+pub(crate) enum SegmentOutcome {
+    Complete,
+    /// The visitor has stopped the walk.
+    Stopped,
+    /// The segment is the last one, and ends with invalid data.
+    Torn(TornEnd),
+}
+
+/// A walk whose caller may continue with the next segment after an error.
+pub(crate) struct LogWalk<'a, D> {
+    disk: &'a D,
+    logs: &'a [SegmentFile],
+    order: OrderChecker,
+}
+
+impl<'a, D: Disk> LogWalk<'a, D> {
+    pub(crate) fn new(disk: &'a D, logs: &'a [SegmentFile], gaps: Gaps) -> LogWalk<'a, D> {
+        LogWalk { disk, logs, order: OrderChecker { gaps, recent: VecDeque::new(), previous: None } }
+    }
+
+    /// Visits the transactions of the segment with this index. Segments must be read in ascending order.
+    pub(crate) fn read_segment(
+        &mut self,
+        segment: usize,
+        visit: &mut RecordVisitor<'_>,
+    ) -> Result<SegmentOutcome> {
+        let path = &self.logs[segment].path;
+        let next = self.logs.get(segment + 1).map(|log| log.first);
         // The offset at which a rescan of this segment resumes. Earlier records have already been visited.
         let mut from = 0;
-        for attempt in 0..=BACKUP_RESCANS {
-            let mut reader = SegmentReader::open(disk, &log.path)?;
-            if reader.header() == HeaderState::Foreign {
-                let what = "the file is not a transaction log: its magic number is wrong";
-                return Err(StorageError::damage(&log.path, 0, None, what));
-            }
-            order.previous = None;
-            while let Some(entry) = reader.next_entry()? {
-                if entry.offset < from || !order.accept(&entry, &log.path)? {
-                    continue;
-                }
-                let end = entry.offset + (entry.bytes.len() + FRAME) as u64;
-                if visit(&WalkedRecord { segment, entry, end })?.is_break() {
-                    return Ok(None);
-                }
-            }
+        for attempt in 0..=RESCANS {
+            let Some(reader) = self.visit_records(segment, from, visit)? else {
+                return Ok(SegmentOutcome::Stopped);
+            };
             let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
-            let last = order.last().unwrap_or_default();
-            let next = logs.get(segment + 1).map(|l| l.first);
+            let last = self.order.last().unwrap_or_default();
             if next.is_some() && last.next() == next {
                 // The next segment starts with the very next zxid, so nothing is missing, whatever the rest
                 // of this segment contains.
@@ -96,23 +137,23 @@ pub(crate) fn walk<D: Disk>(
             }
             // Sequential reading has stopped. Search the rest of the file for valid records, to distinguish
             // the end of the log from damage in the middle of it.
-            let behind = scan_tail(&reader, end.offset.max(HEADER as u64), last)?;
+            let tail = scan_tail(&reader, end.offset.max(HEADER as u64), last)?;
             let grew = attempt == 0 || end.offset > from;
             from = end.offset;
-            match behind.first {
-                None if next.is_none() && (end.flaw.is_some() || behind.dirty) => {
-                    return Ok(Some(torn_end(&log.path, end.offset, false)));
+            match tail.first {
+                None if next.is_none() && (end.flaw.is_some() || tail.dirty) => {
+                    return Ok(SegmentOutcome::Torn(torn_end(path, end.offset, false)));
                 }
                 None => break,
                 // The walk probably read this record while the server was still writing it. The write should
                 // be complete by now, so scan the segment again.
-                Some(_) if next.is_none() && grew && attempt < BACKUP_RESCANS => {}
+                Some(_) if next.is_none() && grew && attempt < RESCANS => {}
                 // The valid records that follow the invalid one are close enough to belong to the same group
                 // commit. A crash can leave any part of a group commit unwritten, so this is a torn write
                 // too.
-                Some(_) if next.is_none() && behind.far.is_none() => {
+                Some(_) if next.is_none() && tail.far.is_none() => {
                     // A busy server can outrun every rescan.
-                    return Ok(Some(torn_end(&log.path, end.offset, !grew)));
+                    return Ok(SegmentOutcome::Torn(torn_end(path, end.offset, !grew)));
                 }
                 Some(hidden) => {
                     let why = end.flaw.map_or("there are zeros where a record should be", |f| f.text());
@@ -120,12 +161,39 @@ pub(crate) fn walk<D: Disk>(
                         "{why}, but a valid record for {} follows at offset {}",
                         hidden.zxid, hidden.offset
                     );
-                    return Err(StorageError::damage(&log.path, end.offset, last.next(), what));
+                    return Err(StorageError::damage(path, end.offset, last.next(), what));
                 }
             }
         }
+        Ok(SegmentOutcome::Complete)
     }
-    Ok(None)
+
+    /// Visits the valid records from the offset `from` on. Returns the reader at their end, or `None` if the
+    /// visitor has stopped the walk.
+    fn visit_records(
+        &mut self,
+        segment: usize,
+        from: u64,
+        visit: &mut RecordVisitor<'_>,
+    ) -> Result<Option<SegmentReader<D::File>>> {
+        let path = &self.logs[segment].path;
+        let mut reader = SegmentReader::open(self.disk, path)?;
+        if reader.header() == HeaderState::Foreign {
+            let what = "the file is not a transaction log: its magic number is wrong";
+            return Err(StorageError::damage(path, 0, None, what));
+        }
+        self.order.previous = None;
+        while let Some(entry) = reader.next_entry()? {
+            if entry.offset < from || !self.order.accept(&entry, path)? {
+                continue;
+            }
+            let end = entry.offset + (entry.bytes.len() + FRAME) as u64;
+            if visit(&WalkedRecord { segment, entry, end })?.is_break() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(reader))
+    }
 }
 
 fn torn_end(path: &Path, offset: u64, hides_records: bool) -> TornEnd {
@@ -135,10 +203,8 @@ fn torn_end(path: &Path, offset: u64, hides_records: bool) -> TornEnd {
 }
 
 /// Checks that records are in zxid order without gaps, and detects duplicates.
-#[derive(Default)]
 struct OrderChecker {
-    /// The zxid of the snapshot. Transactions up to it may be missing from the log.
-    base: Zxid,
+    gaps: Gaps,
     /// The zxids and checksums of the most recent records, in ascending order.
     recent: VecDeque<(Zxid, u32)>,
     /// The zxid of the previous record in the current file.
@@ -159,7 +225,12 @@ impl OrderChecker {
             self.recent.push_back((zxid, entry.checksum));
             return Ok(true);
         };
-        if zxid > last && (follows(last.max(self.base), zxid) || follows(last, zxid) || zxid <= self.base) {
+        let is_allowed = match self.gaps {
+            Gaps::UpTo(base) => follows(last.max(base), zxid) || follows(last, zxid) || zxid <= base,
+            Gaps::Anywhere if zxid <= last => return Ok(false),
+            Gaps::Anywhere => true,
+        };
+        if zxid > last && is_allowed {
             if self.recent.len() == LOG_REPEATS {
                 self.recent.pop_front();
             }
@@ -238,6 +309,23 @@ mod tests {
         }
         let other = segment(&d, 3, &[(3, 9), (4, 4)], 0);
         assert!(all(&d, &[a, other]).is_err(), "a different transaction with the same zxid");
+    }
+
+    #[test]
+    fn a_walk_that_allows_gaps_continues_after_a_damaged_segment() {
+        let d = disk();
+        let logs =
+            [segment(&d, 1, &[(1, 1), (2, 2), (3, 3)], 0), segment(&d, 7, &[(7, 7), (6, 6), (9, 9)], 0)];
+        d.damage(&logs[0].path, |f| f[16 + 53 + 20] ^= 1);
+        let mut seen = Vec::new();
+        let mut visit = |step: &WalkedRecord<'_>| {
+            seen.push(step.entry.zxid.0);
+            Ok(ControlFlow::Continue(()))
+        };
+        let mut walk = LogWalk::new(&d, &logs, Gaps::Anywhere);
+        assert!(walk.read_segment(0, &mut visit).is_err());
+        assert!(matches!(walk.read_segment(1, &mut visit), Ok(SegmentOutcome::Complete)));
+        assert_eq!(seen, [1, 7, 9]);
     }
 
     #[test]
