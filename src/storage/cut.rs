@@ -9,6 +9,7 @@
 //!   determine whether the record was damaged or its write was interrupted. The zxid is that of the last
 //!   valid record.
 
+use super::discarded::{Naming, list};
 use super::error::{Result, StorageError};
 use super::log::format;
 use super::log::write::LogEntry;
@@ -33,7 +34,7 @@ pub(crate) fn directory(dirs: &Dirs) -> PathBuf {
 
 /// Returns the number of `damaged.<zxid>` files, or 0 if the directory cannot be listed.
 pub(crate) fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
-    list(disk, &directory(dirs), names::CUT_DAMAGED_PREFIX).map_or(0, |files| files.len())
+    list(disk, &directory(dirs), Naming::FileByZxid(names::CUT_DAMAGED_PREFIX)).map_or(0, |files| files.len())
 }
 
 /// Saves `entries` as a log file and returns its path. Entries beyond the size limit are omitted.
@@ -72,7 +73,7 @@ pub(super) fn save_damaged<D: Disk>(
 
 /// Durably writes `bytes` to `<prefix><zxid>`, and removes the files with the lowest zxids if there are too
 /// many.
-fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
+fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &'static str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
     let dir = directory(dirs);
     let path = dir.join(format!("{prefix}{:x}", zxid.0));
     // Every attempt uses the same temporary name, so that failed attempts cannot pile up.
@@ -83,7 +84,7 @@ fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
         let _contents = disk.replace(&incoming, bytes)?;
         // Old copies are removed only now that the new one is on disk, so a failed write does not destroy any
         // existing copy.
-        for (_, old) in list(disk, &dir, prefix)?.iter().rev().skip(CUT_FILES - 1) {
+        for (_, old) in list(disk, &dir, Naming::FileByZxid(prefix))?.iter().rev().skip(CUT_FILES - 1) {
             disk.remove(old)?;
         }
         disk.rename(&incoming, &path)?;
@@ -98,15 +99,6 @@ fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
     Ok(path)
 }
 
-/// Lists the files whose names start with `prefix`, in ascending zxid order.
-fn list<D: Disk>(disk: &D, dir: &Path, prefix: &str) -> io::Result<Vec<(i64, PathBuf)>> {
-    let zxid = |name: &str| i64::from_str_radix(name.strip_prefix(prefix)?, 16).ok();
-    let entries = disk.list(dir)?.into_iter();
-    let mut files: Vec<_> = entries.filter_map(|e| Some((zxid(&e.name)?, dir.join(&e.name)))).collect();
-    files.sort();
-    Ok(files)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,7 +111,7 @@ mod tests {
         for zxid in 1..=20 {
             save(&disk, &dirs, names::CUT_DAMAGED_PREFIX, Zxid(zxid), b"tail").unwrap();
         }
-        let kept = list(&disk, &directory(&dirs), names::CUT_DAMAGED_PREFIX).unwrap();
+        let kept = list(&disk, &directory(&dirs), Naming::FileByZxid(names::CUT_DAMAGED_PREFIX)).unwrap();
         assert_eq!((kept.len(), kept[0].0), (CUT_FILES, 13));
     }
 }

@@ -13,11 +13,11 @@
 //! * Only the newest [`RESYNC_COPIES`] `before-resync-*` copies are kept. An old one is removed only after
 //!   the new one is complete.
 
+use super::discarded::{self, Naming, copy, is_complete, remove_copy, remove_files_in};
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
 use super::snapshot::find_valid;
-use crate::disk::{Disk, DiskFile};
-use crate::limits::STORAGE_READ_BUFFER;
+use crate::disk::Disk;
 use crate::types::{Generation, Zxid};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -67,16 +67,13 @@ pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Resul
 /// no number and come first.
 fn resync_copies<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<(Option<u64>, PathBuf)>> {
     let mut copies = Vec::new();
-    for entry in disk.list(dirs.data())? {
-        let zxid = entry.name.strip_prefix(names::BEFORE_RESYNC_PREFIX);
-        if entry.is_dir && zxid.is_some_and(|zxid| u64::from_str_radix(zxid, 16).is_ok()) {
-            let root = dirs.data().join(&entry.name);
-            let readme = root.join(names::README);
-            // If an operator has edited the number out of the README, the copy is still complete. It is
-            // treated as the oldest.
-            let number = disk.exists(&readme)?.then(|| read_number(disk, &readme).unwrap_or(0));
-            copies.push((number, root));
-        }
+    for (_, root) in discarded::list(disk, dirs.data(), Naming::DirectoryByZxid(names::BEFORE_RESYNC_PREFIX))?
+    {
+        // If an operator has edited the number out of the README, the copy is still complete. It is treated as
+        // the oldest.
+        let number =
+            is_complete(disk, &root)?.then(|| read_number(disk, &root.join(names::README)).unwrap_or(0));
+        copies.push((number, root));
     }
     copies.sort();
     Ok(copies)
@@ -87,31 +84,11 @@ fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(NUMBER_PREFIX))?.parse().ok()
 }
 
-/// Removes a copy. Files that an operator has placed next to the copy's `version-2` directory are kept, and
-/// so is the directory that contains them.
-pub(super) fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
-    // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
-    let readme = root.join(names::README);
-    if disk.exists(&readme)? {
-        disk.remove(&readme)?;
-        let _incomplete = disk.sync_dir(root)?;
-    }
-    let folder = Dirs::new(root, root).snap();
-    if disk.exists(&folder)? {
-        remove_files_in(disk, &folder)?;
-        let _emptied = disk.sync_dir(&folder)?;
-        disk.remove_dir(&folder)?;
-        let _removed = disk.sync_dir(root)?;
-    }
-    disk.remove_dir(root)
-}
-
 /// Copies the newest snapshot and the logs after it to `root`, unless `root` already holds a complete copy.
 fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result<PathBuf> {
     let failed = |e| StorageError::io("cannot save a copy of the old history in", &root, &e);
-    let readme = root.join(names::README);
     let folder = Dirs::new(&root, &root).snap();
-    if disk.exists(&readme).map_err(failed)? {
+    if is_complete(disk, &root).map_err(failed)? {
         // The previous attempt may have been killed after it renamed the README but before it synced the
         // directory.
         let _name = disk.sync_dir(&root).map_err(failed)?;
@@ -134,27 +111,8 @@ fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result
     for dir in [&folder, &root, dirs.data()] {
         let _names = disk.sync_dir(dir).map_err(failed)?;
     }
-    let _complete = disk.replace(&readme, text.as_bytes()).map_err(failed)?;
+    discarded::mark_complete(disk, &root, text).map_err(failed)?;
     Ok(root)
-}
-
-fn remove_files_in<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
-    disk.list(folder)?.iter().try_for_each(|entry| disk.remove(&folder.join(&entry.name)))
-}
-
-pub(crate) fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
-    let from = disk.open_read(file)?;
-    let mut to = disk.create_new(&folder.join(file.file_name().unwrap_or_default()))?;
-    let mut buffer = vec![0; STORAGE_READ_BUFFER];
-    let mut at = 0;
-    loop {
-        let read = from.read_at(&mut buffer, at)?;
-        if read == 0 {
-            return to.sync().map(drop);
-        }
-        to.write_all_at(&buffer[..read], at)?;
-        at += read as u64;
-    }
 }
 
 #[cfg(test)]

@@ -9,9 +9,9 @@
 //! * The `README` of a set is created last. An interrupted installation continues the set that has none.
 //! * At most [`KEPT_SETS`] sets are kept, and they give way to the live database (see [`trim`]).
 
+use super::discarded::{self, Naming, copy, is_complete, remove_copy};
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
-use super::preserve::{copy, remove_copy};
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, is_full};
 use crate::types::{Zxid, mutant};
@@ -34,12 +34,8 @@ fn set_dirs(dirs: &Dirs, number: u64) -> Dirs {
 fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for parent in [dirs.data(), dirs.data_log()] {
-        let entries = disk.list(parent)?.into_iter().filter(|entry| entry.is_dir);
-        numbers.extend(
-            entries.filter_map(|entry| {
-                entry.name.strip_prefix(names::BEFORE_SNAPSHOT_PREFIX)?.parse::<u64>().ok()
-            }),
-        );
+        let sets = discarded::list(disk, parent, Naming::DirectoryByCount(names::BEFORE_SNAPSHOT_PREFIX))?;
+        numbers.extend(sets.into_iter().map(|(number, _)| number));
     }
     numbers.sort_unstable();
     numbers.dedup();
@@ -49,9 +45,7 @@ fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
 /// Creates the directories of the next set, unless an interrupted installation has done so.
 fn open_set<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Dirs> {
     let number = match numbers(disk, dirs)?.pop() {
-        Some(last) if disk.exists(&set_dirs(dirs, last).data().join(names::README))? => {
-            last.saturating_add(1)
-        }
+        Some(last) if is_complete(disk, set_dirs(dirs, last).data())? => last.saturating_add(1),
         Some(last) => last,
         None => 1,
     };
@@ -118,7 +112,7 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
             let _names = disk.sync_dir(&folder)?;
         }
         let Some(set) = set else { return Ok(()) };
-        if_possible(disk.replace(&set.data().join(names::README), README.as_bytes())).map(drop)
+        if_possible(discarded::mark_complete(disk, set.data(), README)).map(drop)
     };
     move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
 }
@@ -193,7 +187,7 @@ pub(crate) fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) {
     let kept_sets = keep.saturating_sub(live.len()).max(1);
     let sets = numbers(disk, dirs).unwrap_or_default().into_iter().rev().map(|number| set_dirs(dirs, number));
     // A running server may still be filling a set that has no README.
-    let complete = sets.filter(|set| disk.exists(&set.data().join(names::README)).unwrap_or(false));
+    let complete = sets.filter(|set| is_complete(disk, set.data()).unwrap_or(false));
     for (age, set) in complete.enumerate() {
         if age >= kept_sets {
             remove_set(disk, &set);

@@ -12,7 +12,7 @@ use crate::storage::error::WithoutRemedy;
 use crate::storage::lineage_files::{read_lineage, replace_lineage};
 use crate::storage::names::SegmentFile;
 use crate::storage::recover::{Extent, measure_history, record_longer_history, recorded_last};
-use crate::storage::{Dirs, Epochs, SnapshotWriter, StorageError, log_witness, names, preserve};
+use crate::storage::{Dirs, Epochs, SnapshotWriter, StorageError, discarded, log_witness, names};
 use crate::tree::TreeConfig;
 use crate::types::Zxid;
 use std::path::Path;
@@ -150,7 +150,7 @@ fn restore_first_snapshot(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandErr
 
 fn copy_files(disk: &RealDisk, from: &Path, to: &Path) -> std::io::Result<()> {
     for file in disk.list(from)?.iter().filter(|entry| !entry.is_dir) {
-        preserve::copy(disk, &from.join(&file.name), to)?;
+        discarded::copy(disk, &from.join(&file.name), to)?;
     }
     let _files = disk.sync_dir(to)?;
     disk.sync_dir(&to.with_file_name(".")).map(drop)
