@@ -17,7 +17,7 @@
 //!   hash, so that verification can distinguish it from a later modification.
 
 use std::collections::VecDeque;
-use std::fs::{File, OpenOptions, remove_file, rename};
+use std::fs::{File, OpenOptions, remove_file};
 use std::io::{self, BufReader, ErrorKind};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
@@ -33,6 +33,7 @@ use super::scan::{Scan, fragment_fingerprint, scan};
 use crate::error::Code;
 use crate::limits::AUDIT_LINE;
 use crate::os::clock;
+use crate::os::log::{numbered, rotate};
 use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// Number of bytes of records after which a batch is written to the audit file. This bounds the memory that a
@@ -350,13 +351,9 @@ impl AuditFiles {
             {
                 self.deleted_age = Some(written.elapsed().unwrap_or_default());
             }
-            // Rename from oldest to newest, so that only the oldest file is overwritten.
-            for n in (1..self.config.keep).rev() {
-                let _ = rename(numbered(&path, n), numbered(&path, n + 1)); // Some numbers may not exist yet.
-            }
             match self.config.keep {
                 0 => remove_file(&path)?,
-                _ => rename(&path, numbered(&path, 1))?,
+                keep => rotate(&path, keep)?,
             }
         }
         let file = options().create_new(true).open(&path)?;
@@ -504,11 +501,6 @@ fn options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600);
     options
-}
-
-/// Returns `<path>.<n>`.
-fn numbered(path: &Path, n: u32) -> PathBuf {
-    with_suffix(path, &n.to_string())
 }
 
 /// Returns the path of the file that was current `age` rotations ago. Age 0 is the current file.

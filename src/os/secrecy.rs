@@ -13,6 +13,7 @@ use rustix::process::{
 use tracing::error;
 
 use super::log;
+use crate::types::text::shell_quote;
 
 /// Disables core dumps for this process, and prevents users other than root from reading its memory.
 ///
@@ -74,7 +75,7 @@ pub(crate) fn exposed(path: &Path) -> Option<ExposedFile> {
     if mode & 0o004 == 0 && !(own && mode & 0o040 != 0) {
         return None;
     }
-    let quoted = shell_quoted(path);
+    let quoted = shell_quote(path.display());
     let remedy = if own {
         format!("chmod go-rwx {quoted}")
     } else if getuid().is_root() || is_own_group(meta.gid()) {
@@ -96,11 +97,6 @@ pub(crate) fn is_readable_by_other_group(path: &Path) -> bool {
 
 fn is_own_group(gid: u32) -> bool {
     getgroups().unwrap_or_default().into_iter().chain([getgid()]).any(|own| own.as_raw() == gid)
-}
-
-/// Quotes a path for a command that an operator pastes into a shell.
-pub(crate) fn shell_quoted(path: &Path) -> String {
-    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 
 /// Returns false for a secret in a pipe or a device, which may block or be empty when it is read again.

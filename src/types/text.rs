@@ -75,10 +75,26 @@ fn push_code(out: &mut String, c: char) {
     let _ = write!(out, "\\u{:04x}", u32::from(c));
 }
 
+/// Quotes text as one word of a command that the operator will paste into a POSIX shell.
+pub(crate) fn shell_quote(text: impl std::fmt::Display) -> String {
+    format!("'{}'", text.to_string().replace('\'', r"'\''"))
+}
+
+/// Like [`shell_quote`], but leaves a word without special characters as it is.
+pub(crate) fn shell_word(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { shell_quote(text) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_shell_word_is_quoted_if_the_shell_would_change_it() {
+        assert_eq!(["/a-1", "", "it's $x"].map(shell_word), ["/a-1", "''", r"'it'\''s $x'"]);
+    }
 
     #[test]
     fn ordinary_text_is_unchanged() {

@@ -51,12 +51,6 @@ pub(crate) fn set_acl_argument(list: &[Acl]) -> Option<String> {
     (is_printable && parsed == list && complaints.is_empty()).then_some(text)
 }
 
-/// Quotes text as a single word for a POSIX shell, if it needs quoting.
-pub(crate) fn shell_quote(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
-    if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

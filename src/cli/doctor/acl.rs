@@ -17,9 +17,10 @@ use crate::auth::reason::Reason;
 use crate::cli::acl::access::{Access, AclSubject, SubjectError};
 use crate::cli::acl::can::parse_permission;
 use crate::cli::acl::plan::grants_admin;
-use crate::cli::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument, shell_quote};
+use crate::cli::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument};
 use crate::cli::connection::ConnectionArgs;
 use crate::cli::output::counted;
+use crate::types::text::shell_word;
 use crate::types::{Acl, Id, perms};
 
 /// Maximum number of distinct ACL ids to list.
@@ -207,7 +208,7 @@ impl Diagnosis<'_> {
         // Some ACLs cannot be written as a `setAcl` argument, such as those with a digest id or an id that
         // contains a comma.
         match set_acl_argument(&list) {
-            Some(argument) => format!("setAcl {} {}", shell_quote(self.path), shell_quote(&argument)),
+            Some(argument) => format!("setAcl {} {}", shell_word(self.path), shell_word(&argument)),
             None => {
                 format!(
                     "grant {id} the permissions cdrwa on {} by writing a plan for oxkeeper acl apply",

@@ -14,12 +14,13 @@ use super::context::DoctorContext;
 use super::link;
 use super::report::{DoctorReport, Finding};
 use crate::cli::acl::survey::{AclSurvey, is_open, parse_owner, restricted_acl};
-use crate::cli::acl::text::{set_acl_argument, shell_quote};
+use crate::cli::acl::text::set_acl_argument;
 use crate::cli::connection::ConnectionArgs;
 use crate::cli::output::counted;
 use crate::cli::tree_args::visit_live_tree;
 use crate::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
+use crate::types::text::shell_word;
 use crate::types::{Acl, Id, perms};
 
 /// Maximum number of znodes for which commands are printed.
@@ -155,7 +156,7 @@ impl OpenZnodes {
 
     /// Adds the commands that show and then restrict the ACLs of the open znodes.
     fn paste_batch(&self, prefix: &str, server: &str, owner: &Id, report: &mut DoctorReport) {
-        let server = shell_quote(server);
+        let server = shell_word(server);
         let batch: Vec<(String, String)> = self
             .first
             .iter()
@@ -163,7 +164,7 @@ impl OpenZnodes {
             // znode.
             .filter(|(path, _)| !path.contains(is_control))
             .filter_map(|(path, acl)| {
-                Some((shell_quote(path), shell_quote(&set_acl_argument(&restricted_acl(acl, owner))?)))
+                Some((shell_word(path), shell_word(&set_acl_argument(&restricted_acl(acl, owner))?)))
             })
             .collect();
         report.add_snippet(
@@ -180,8 +181,8 @@ impl OpenZnodes {
         let left = self.count - batch.len() as u64;
         if left > 0 {
             let hash = if owner.scheme == "digest" { ":<hash>" } else { "" };
-            let owner = shell_quote(&format!("{owner}{hash}"));
-            let prefix = shell_quote(prefix);
+            let owner = shell_word(&format!("{owner}{hash}"));
+            let prefix = shell_word(prefix);
             report.add_snippet(format!(
                 "# a plan is needed for {}, because of the limit of {MAX_BATCH_ZNODES}, a digest id, an id with \
                  a comma, or a control character", counted(left, "more znode")

@@ -9,6 +9,7 @@ use super::plan::{KeptByReason, Plan};
 use crate::cli::output::{self, counted};
 use crate::limits::PRUNE_EXAMPLES;
 use crate::types::java::rfc3339;
+use crate::types::text::shell_quote;
 
 #[derive(Serialize)]
 pub(super) struct PlanSummary<'a> {
@@ -79,14 +80,9 @@ pub(super) fn print_result(
     writeln!(
         out,
         "to undo, run with the same connection options: oxkeeper prune {} --restore {} --apply",
-        shell_word(path),
-        shell_word(&file)
+        shell_quote(path),
+        shell_quote(&file)
     )
-}
-
-/// Quotes a word for a command that the operator will paste into a shell.
-fn shell_word(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn print_kept(verb: &str, kept: &KeptByReason) -> io::Result<()> {

@@ -10,10 +10,10 @@ use rustix::process::{getgid, getuid};
 
 use crate::config::Settings;
 use crate::kerberos::keytab_of;
-use crate::os::secrecy::shell_quoted;
 use crate::server::lifecycle::private_tmp::resolve;
 use crate::storage::names;
 use crate::tls::material;
+use crate::types::text::shell_quote;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
@@ -106,7 +106,7 @@ fn unwritable(path: &Path) -> Option<Obstacle> {
     let existing = path.ancestors().find(|path| path.exists())?;
     access(existing, Access::WRITE_OK).err()?;
     let uid = getuid().as_raw();
-    let quoted = shell_quoted(path);
+    let quoted = shell_quote(path.display());
     // A directory such as /var/log or a mount point may be shared, so its owner must not change.
     let is_own = path.is_file() || path.ends_with(names::VERSION_DIR) || path.ends_with(names::OXKEEPER_DIR);
     let is_empty = path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
@@ -124,7 +124,7 @@ fn unwritable(path: &Path) -> Option<Obstacle> {
 fn grant(path: &Path, permission: char) -> String {
     let uid = getuid().as_raw();
     let gid = getgid().as_raw();
-    let quoted = shell_quoted(path);
+    let quoted = shell_quote(path.display());
     match path.metadata() {
         Ok(file) if file.uid() == uid => format!("chmod u+{permission} {quoted}"),
         Ok(file) if file.gid() == gid => format!("chmod g+{permission} {quoted}"),

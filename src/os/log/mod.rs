@@ -20,7 +20,7 @@ mod sink;
 
 pub use format::LogFormat;
 pub(crate) use level::LogLevel;
-pub(crate) use rolling::RollingFile;
+pub(crate) use rolling::{RollingFile, numbered, rotate};
 
 use std::fmt;
 use std::io;

@@ -58,23 +58,29 @@ impl RollingFile {
             // The current file is missing if someone deleted it, or if the previous rotation could not create
             // it. Shifting the older files again would then only discard one of them.
             if self.path.try_exists()? {
-                // Rename the oldest file first, so that each rename frees the name for the next one.
-                for n in (1..self.keep).rev() {
-                    let _ = rename(self.numbered(n), self.numbered(n + 1)); // The file may not exist yet.
-                }
-                rename(&self.path, self.numbered(1))?;
+                rotate(&self.path, self.keep)?;
             }
             self.file = open(&self.path)?;
         }
         self.size = 0;
         Ok(())
     }
+}
 
-    fn numbered(&self, n: u32) -> PathBuf {
-        let mut name = self.path.clone().into_os_string();
-        name.push(format!(".{n}"));
-        name.into()
+/// Returns `<path>.<n>`, the name of the file that was current `n` rotations ago.
+pub(crate) fn numbered(path: &Path, n: u32) -> PathBuf {
+    let mut name = path.to_owned().into_os_string();
+    name.push(format!(".{n}"));
+    name.into()
+}
+
+/// Renames `path` to `<path>.1`, and each older file to the next number. The one numbered `keep` is overwritten.
+pub(crate) fn rotate(path: &Path, keep: u32) -> io::Result<()> {
+    // The oldest file comes first, so that each rename frees the name for the next one.
+    for n in (1..keep).rev() {
+        let _ = rename(numbered(path, n), numbered(path, n + 1)); // The file may not exist yet.
     }
+    rename(path, numbered(path, 1))
 }
 
 fn open(path: &Path) -> io::Result<File> {
