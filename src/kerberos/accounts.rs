@@ -1,7 +1,7 @@
 //! Looks up users and groups through the C library, and thus in every source of `nsswitch.conf`.
 //!
 //! Running `id` is not an option: the container image has no such program, and its output is ambiguous if a name
-//! contains a space. The structures are those of Linux (`pwd.h` and `grp.h`).
+//! contains a space. The `nix` crate limits the entry of a group to 1 MiB.
 //!
 //! All functions block until the directory answers. They do not distinguish an error from an unknown name, because
 //! NSS modules report an outage as either.
@@ -12,47 +12,14 @@ use std::ffi::{CStr, CString, c_char, c_int};
 use std::mem::MaybeUninit;
 use std::ptr;
 
-use rustix::io::Errno;
+use libc::{getgrnam_r, getgrouplist, getpwnam_r};
 
 /// `NGROUPS_MAX`.
 const MAX_GROUPS: c_int = 65_536;
 /// The buffer sizes to try. The last one fits a group with several hundred thousand members.
 const BUFFER_BYTES: [usize; 3] = [16 << 10, 512 << 10, 16 << 20];
 
-#[repr(C)]
-struct Passwd {
-    _name_and_password: [*const c_char; 2],
-    _uid: u32,
-    gid: u32,
-    _gecos_home_and_shell: [*const c_char; 3],
-}
-
-#[repr(C)]
-struct Group {
-    _name_and_password: [*const c_char; 2],
-    gid: u32,
-    members: *const *const c_char,
-}
-
 type GetEntry<T> = unsafe extern "C" fn(*const c_char, *mut T, *mut c_char, usize, *mut *mut T) -> c_int;
-
-unsafe extern "C" {
-    fn getpwnam_r(
-        name: *const c_char,
-        entry: *mut Passwd,
-        buffer: *mut c_char,
-        length: usize,
-        result: *mut *mut Passwd,
-    ) -> c_int;
-    fn getgrnam_r(
-        name: *const c_char,
-        entry: *mut Group,
-        buffer: *mut c_char,
-        length: usize,
-        result: *mut *mut Group,
-    ) -> c_int;
-    fn getgrouplist(user: *const c_char, primary: u32, groups: *mut u32, count: *mut c_int) -> c_int;
-}
 
 /// Calls `read` with the entry of `name`, while the buffer that the entry points into is alive.
 fn with_entry<T, R>(get: GetEntry<T>, name: &CStr, read: impl FnOnce(&T) -> R) -> Option<R> {
@@ -60,7 +27,7 @@ fn with_entry<T, R>(get: GetEntry<T>, name: &CStr, read: impl FnOnce(&T) -> R) -
         let mut buffer = vec![0_u8; length];
         let mut entry = MaybeUninit::<T>::zeroed();
         let mut result = ptr::null_mut();
-        // SAFETY: `get` is one of the two functions above. `name` ends with a NUL, `buffer` has `length` writable
+        // SAFETY: `get` is `getpwnam_r` or `getgrnam_r`. `name` ends with a NUL, `buffer` has `length` writable
         // bytes, and `entry` and `result` are writable. The function keeps no pointer.
         let code = unsafe {
             get(name.as_ptr(), entry.as_mut_ptr(), buffer.as_mut_ptr().cast(), length, &raw mut result)
@@ -69,7 +36,7 @@ fn with_entry<T, R>(get: GetEntry<T>, name: &CStr, read: impl FnOnce(&T) -> R) -
             // SAFETY: After a success, `result` is either null or points to `entry`, which has been filled in.
             return unsafe { result.as_ref() }.map(read);
         }
-        if code != Errno::RANGE.raw_os_error() {
+        if code != libc::ERANGE {
             break;
         }
     }
@@ -79,7 +46,7 @@ fn with_entry<T, R>(get: GetEntry<T>, name: &CStr, read: impl FnOnce(&T) -> R) -
 /// Returns the ids of a user's groups. The groups of a source that is unavailable are silently missing.
 pub(crate) fn group_ids(user: &str) -> Option<BTreeSet<u32>> {
     let user = CString::new(user).ok()?;
-    let primary = with_entry(getpwnam_r, &user, |entry: &Passwd| entry.gid)?;
+    let primary = with_entry(getpwnam_r, &user, |entry| entry.pw_gid)?;
     let mut ids = vec![0_u32; MAX_GROUPS as usize];
     let mut count = MAX_GROUPS;
     // SAFETY: `user` ends with a NUL, and `ids` has room for `count` ids, which is the most that is written.
@@ -90,9 +57,9 @@ pub(crate) fn group_ids(user: &str) -> Option<BTreeSet<u32>> {
 
 /// Returns the id of a group and the members that its entry lists.
 pub(crate) fn group(name: &str) -> Option<(u32, BTreeSet<String>)> {
-    with_entry(getgrnam_r, &CString::new(name).ok()?, |entry: &Group| {
+    with_entry(getgrnam_r, &CString::new(name).ok()?, |entry| {
         let mut members = BTreeSet::new();
-        let mut next = entry.members;
+        let mut next = entry.gr_mem;
         // SAFETY: The list is an array of C strings that ends with a null pointer, and the loop stops there. It
         // lives in the buffer of `with_entry`, where an NSS module may not have aligned it.
         unsafe {
@@ -101,7 +68,7 @@ pub(crate) fn group(name: &str) -> Option<(u32, BTreeSet<String>)> {
                 next = next.add(1);
             }
         }
-        (entry.gid, members)
+        (entry.gr_gid, members)
     })
 }
 

@@ -1,83 +1,56 @@
-//! Reverse DNS lookup through `getnameinfo`.
+//! DNS lookups that the standard library lacks: the reverse lookup, and a limit on the time of any lookup.
 //!
 //! The Java client derives the server's principal from a reverse lookup of its address. `oxkeeper doctor`
 //! does the same lookup to predict which principal that client will request. Members use it for
 //! `kerberos.canonicalizeHostNames`.
-//!
-//! The constants and the `sockaddr` layouts in this file are those of Linux (`netinet/in.h` and `netdb.h`).
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::CStr;
 use std::net::SocketAddr;
-use std::ptr;
+use std::sync::mpsc;
+use std::time::Duration;
+use std::{io, ptr, thread};
 
-/// `AF_INET` and `AF_INET6`.
-const INET: u16 = 2;
-const INET6: u16 = 10;
-/// `NI_NAMEREQD`: fail if the address has no name, instead of returning it in numeric form.
-const NAME_REQUIRED: c_int = 8;
-/// `NI_MAXHOST`.
-const MAX_HOST_LEN: usize = 1025;
+use rustix::net::SocketAddrAny;
 
-unsafe extern "C" {
-    fn getnameinfo(
-        address: *const c_void,
-        length: u32,
-        host: *mut c_char,
-        host_length: u32,
-        service: *mut c_char,
-        service_length: u32,
-        flags: c_int,
-    ) -> c_int;
+/// Runs a blocking lookup, and waits at most `limit` for its result.
+///
+/// The system resolver has no timeout parameter, so the lookup runs on a thread that can be abandoned.
+pub(crate) fn within<T: Send + 'static>(
+    limit: Duration,
+    lookup: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let (sender, receiver) = mpsc::channel();
+    // Sending fails if the caller has already timed out, which is harmless.
+    thread::Builder::new().name("resolver".to_owned()).spawn(move || drop(sender.send(lookup())))?;
+    receiver.recv_timeout(limit).map_err(|_| {
+        let why = format!("the DNS lookup did not complete within {} s", limit.as_secs());
+        io::Error::new(io::ErrorKind::TimedOut, why)
+    })
 }
 
-/// A buffer for a `sockaddr_in` (16 bytes) or a `sockaddr_in6` (28 bytes), sufficiently aligned for both.
-#[repr(C, align(8))]
-struct SockaddrBuffer([u8; 28]);
-
-/// Returns the host name of an address, or `None` if the lookup fails. Blocks until the resolver answers.
+/// Returns the host name of an address, or `None` if it has none. Blocks until the resolver answers.
 pub(crate) fn reverse_lookup(address: SocketAddr) -> Option<String> {
-    let raw = sockaddr_bytes(address);
-    let mut aligned = SockaddrBuffer([0; 28]);
-    aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);
-    let mut host = [0_u8; MAX_HOST_LEN];
-    let length = u32::try_from(raw.len()).ok()?;
-    let capacity = u32::try_from(host.len()).ok()?;
+    let address = SocketAddrAny::from(address);
+    let mut host = [0_u8; libc::NI_MAXHOST as usize];
     // SAFETY: The arguments meet the requirements of `getnameinfo`, which keeps no pointer after it returns:
     //
-    // * The first `length` bytes of `aligned` are a complete `sockaddr_in` or `sockaddr_in6`. The checked
-    //   copy above proves that they fit, and the buffer's alignment of 8 exceeds the 4 that both types need.
-    // * `host` is a writable buffer of `capacity` bytes, and the function writes no more than that.
+    // * `address` holds a complete `sockaddr_in` or `sockaddr_in6` of `addr_len` bytes.
+    // * `host` is a writable buffer of `NI_MAXHOST` bytes, and the function writes no more than that.
     // * A null service buffer with length 0 is allowed, and means that no service name is requested.
     let code = unsafe {
-        getnameinfo(
-            (&raw const aligned).cast(),
-            length,
+        libc::getnameinfo(
+            address.as_ptr().cast(),
+            address.addr_len(),
             host.as_mut_ptr().cast(),
-            capacity,
+            libc::NI_MAXHOST,
             ptr::null_mut(),
             0,
-            NAME_REQUIRED,
+            libc::NI_NAMEREQD,
         )
     };
     let name = CStr::from_bytes_until_nul(&host).ok().filter(|_| code == 0)?;
     name.to_str().ok().map(str::to_owned)
-}
-
-/// Encodes an address as a `sockaddr_in` or `sockaddr_in6`.
-fn sockaddr_bytes(address: SocketAddr) -> Vec<u8> {
-    let port = address.port().to_be_bytes();
-    match address {
-        SocketAddr::V4(v4) => [&INET.to_ne_bytes()[..], &port, &v4.ip().octets(), &[0; 8]].concat(),
-        SocketAddr::V6(v6) => [
-            &INET6.to_ne_bytes()[..],
-            &port,
-            &v6.flowinfo().to_ne_bytes(),
-            &v6.ip().octets(),
-            &v6.scope_id().to_ne_bytes(),
-        ]
-        .concat(),
-    }
 }
 
 #[cfg(test)]
@@ -85,13 +58,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_laid_out_as_c_has_them() {
-        let v4 = sockaddr_bytes("127.0.0.1:258".parse().unwrap());
-        assert_eq!(v4.get(2..8), Some(&[1, 2, 127, 0, 0, 1][..]));
-        assert_eq!((v4.len(), sockaddr_bytes("[::1]:1".parse().unwrap()).len()), (16, 28));
-        // The name of the loopback address varies between machines, so check only that it is not numeric.
-        if let Some(name) = reverse_lookup("127.0.0.1:0".parse().unwrap()) {
-            assert!(!name.is_empty() && name.parse::<std::net::IpAddr>().is_err(), "{name}");
-        }
+    fn the_loopback_address_has_a_name() {
+        // The name varies between machines, so check only that it is not numeric.
+        let name = reverse_lookup("127.0.0.1:0".parse().unwrap()).expect("a line in /etc/hosts");
+        assert!(!name.is_empty() && name.parse::<std::net::IpAddr>().is_err(), "{name}");
+    }
+
+    #[test]
+    fn a_lookup_that_hangs_is_abandoned() {
+        let (_unused, never) = mpsc::channel::<()>();
+        let error = within(Duration::ZERO, move || never.recv()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        assert_eq!(within(Duration::from_secs(60), || 7).unwrap(), 7);
     }
 }

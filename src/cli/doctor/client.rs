@@ -194,9 +194,5 @@ impl ServiceNameCheck<'_> {
 
 /// Runs a blocking DNS lookup on its own thread, and returns `None` if it does not finish within `TIMEOUT`.
 fn resolve_with_timeout(ask: impl FnOnce() -> Option<String> + Send + 'static) -> Option<String> {
-    let (sender, receiver) = std::sync::mpsc::channel();
-    let resolver = std::thread::Builder::new().name("resolver".to_owned());
-    // Sending fails if the caller has already timed out, which is harmless.
-    resolver.spawn(move || drop(sender.send(ask()))).ok()?;
-    receiver.recv_timeout(TIMEOUT).ok().flatten()
+    resolver::within(TIMEOUT, ask).ok().flatten()
 }

@@ -9,10 +9,10 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::reply::{KdcResponse, read};
+use crate::kerberos::resolver;
 use crate::limits::KDC_ANSWER_BYTES;
 
 /// The transport protocol used to reach a KDC.
@@ -48,21 +48,11 @@ pub(crate) struct KdcProbeResult {
 ///
 /// Fails if the lookup fails, times out or returns no address.
 pub(crate) fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAddr>, String> {
-    let (sender, receiver) = mpsc::channel();
     let host = host.to_owned();
-    // The system resolver has no timeout parameter, so run it on a thread that can be abandoned.
-    let resolver = std::thread::Builder::new().name("resolver".to_owned());
-    let resolve = move || {
-        let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect::<Vec<_>>);
-        // The receiver is gone if the caller has timed out.
-        let _ = sender.send(found);
-    };
-    resolver.spawn(resolve).map_err(|e| e.to_string())?;
-    match receiver.recv_timeout(limit) {
-        Ok(Ok(found)) if found.is_empty() => Err("the host name resolves to no address".to_owned()),
-        Ok(Ok(found)) => Ok(found),
-        Ok(Err(why)) => Err(why.to_string()),
-        Err(_) => Err(format!("the DNS lookup did not complete within {} s", limit.as_secs())),
+    let lookup = move || (host.as_str(), port).to_socket_addrs().map(Vec::from_iter);
+    match resolver::within(limit, lookup).and_then(|found| found) {
+        Ok(found) if found.is_empty() => Err("the host name resolves to no address".to_owned()),
+        found => found.map_err(|why| why.to_string()),
     }
 }
 
