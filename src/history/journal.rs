@@ -19,6 +19,7 @@ use super::session::{SessionRecord, SessionRecords};
 use crate::disk::Disk as _;
 use crate::limits::JOURNAL_FILE_BYTES;
 use crate::os::disk::RealDisk;
+use crate::storage::names;
 use crate::storage::{Dirs, StorageError};
 
 /// How long a search or a shutdown waits for the journal's queue to be written.
@@ -47,8 +48,8 @@ impl Series {
     /// Returns the older and the current file.
     fn files(self, folder: &Path) -> [PathBuf; 2] {
         let name = match self {
-            Series::Routine => "sessions",
-            Series::Notable => "session-ends",
+            Series::Routine => names::SESSIONS,
+            Series::Notable => names::SESSION_ENDS,
         };
         [folder.join(format!("{name}.old")), folder.join(name)]
     }

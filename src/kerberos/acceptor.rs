@@ -38,6 +38,15 @@ use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
 use crate::limits::QUOTED_INPUT;
 use crate::os::clock;
 
+/// Why the keytab of a running server is of no use.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnusableKeytab {
+    #[error("{0}")]
+    Refused(KerberosError),
+    #[error("the keytab no longer has a key for {0}, so no client can authenticate with Kerberos")]
+    NoKey(String),
+}
+
 /// The server's offer of security layers (RFC 4752, section 3.1): one byte that allows only "no security
 /// layer", and three bytes for a maximum message size of zero.
 const LAYER_OFFER: [u8; 4] = [1, 0, 0, 0];
@@ -71,16 +80,13 @@ impl Acceptor {
 
     /// Lists the principals and key version numbers that the keytab currently holds for the service, as text
     /// for the log. Fails if the file is refused or has no key for the service.
-    pub(crate) fn describe_keys(&self) -> Result<String, String> {
-        let keytab = self.keytab.refresh().map_err(|why| why.to_string())?;
+    pub(crate) fn describe_keys(&self) -> Result<String, UnusableKeytab> {
+        let keytab = self.keytab.refresh().map_err(UnusableKeytab::Refused)?;
         let mut keys: Vec<String> =
             keytab.of_service(&self.service).map(|e| format!("{} kvno {}", e.principal(), e.kvno)).collect();
         keys.dedup();
         match keys.is_empty() {
-            true => Err(format!(
-                "the keytab no longer has a key for {}, so no client can authenticate with Kerberos",
-                self.service
-            )),
+            true => Err(UnusableKeytab::NoKey(self.service.clone())),
             false => Ok(keys.join(", ")),
         }
     }

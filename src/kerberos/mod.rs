@@ -55,6 +55,7 @@ pub mod tickets;
 pub mod token;
 mod unwrap;
 
+pub(crate) use acceptor::UnusableKeytab;
 pub use acceptor_config::GssapiConfig;
 pub(crate) use default_keytab::keytab_of;
 pub(crate) use errors::KerberosError;

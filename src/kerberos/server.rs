@@ -163,7 +163,7 @@ impl SaslServer {
     /// # Errors
     ///
     /// Fails if the keytab is unreadable or has no key for the service.
-    pub(crate) fn describe_keys(&self) -> Option<Result<String, String>> {
+    pub(crate) fn describe_keys(&self) -> Option<Result<String, super::UnusableKeytab>> {
         self.gssapi.as_ref().map(|acceptor| acceptor.describe_keys())
     }
 

@@ -1,4 +1,6 @@
-//! The error type for a server that could not start or had to stop.
+//! The error types for a server that could not start or had to stop.
+
+use std::io;
 
 use crate::error::ExitCode;
 
@@ -15,4 +17,15 @@ impl ServerFailure {
     pub(super) fn new(code: ExitCode, text: impl Into<String>) -> ServerFailure {
         ServerFailure { code, text: text.into() }
     }
+}
+
+/// A new ensemble configuration could be saved in neither of its two places, so the member must not acknowledge it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "disk: cannot write the ensemble configuration next to zoo.cfg: {beside_config}; saving it in dataLogDir failed \
+     too: {fallback}; make both directories writable"
+)]
+pub(crate) struct ConfigNotSaved {
+    pub beside_config: io::Error,
+    pub fallback: io::Error,
 }

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 pub(crate) const VERSION_DIR: &str = "version-2";
 pub(crate) const OXKEEPER_DIR: &str = "oxkeeper";
 pub(crate) const INITIALIZE: &str = "initialize";
+pub(crate) const GROUP_CACHE: &str = "groups.cache";
 /// The name of a new directory while a restore fills it. A server ignores it.
 pub(crate) const STAGING: &str = "version-2.staging";
 /// The directory that holds restored files while they are exchanged with `version-2`. As long as it exists in
@@ -44,6 +45,10 @@ pub(super) const COMMITTED: &str = "committed";
 pub(super) const RELEARN: &str = "relearn";
 pub(super) const IN_SYNC: &str = "in-sync";
 pub(super) const LAST_BACKUP: &str = "last-backup";
+pub(crate) const CONFIGURATION: &str = "configuration";
+pub(crate) const NEXT_CONFIGURATION: &str = "configuration.next";
+pub(crate) const SESSIONS: &str = "sessions";
+pub(crate) const SESSION_ENDS: &str = "session-ends";
 /// The files that describe the history and are meaningless without it.
 pub(super) const HISTORY_METADATA: [&str; 4] = [MARKS[0], MARKS[1], EXACT_FROM, COMMITTED];
 

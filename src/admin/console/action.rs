@@ -87,7 +87,7 @@ impl Action {
     }
 
     /// Renders the result of the action, with a link back to the page that offered it.
-    pub(crate) fn outcome(self, outcome: &Result<(), String>) -> Markup {
+    pub(crate) fn outcome(self, outcome: &Result<(), impl std::fmt::Display>) -> Markup {
         let text = outcome.as_ref().map_or_else(|why| format!("Not done: {why}."), |()| "Done.".to_owned());
         html! { p { (Cell::state(outcome.is_ok(), text)) " " a href=(self.origin()) { "Back" } } }
     }

@@ -14,7 +14,32 @@ use crate::types::{ServerId, SessionId};
 
 const ACTION_TIMEOUT: Duration = Duration::from_millis(ACTION_TIMEOUT_MS);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-const TIMEOUT_MESSAGE: &str = "the operation did not finish in time, and may still take effect";
+
+/// Why an operator's action was not carried out.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ActionError {
+    #[error("the server has not finished starting")]
+    Starting,
+    #[error("the server is not serving")]
+    NotServing,
+    #[error("this server is not a member of an ensemble")]
+    Standalone,
+    #[error("there is no session {0}")]
+    NoSession(SessionId),
+    /// Holds the member that this one follows, if any.
+    #[error(
+        "{}: run the command on the leader{}",
+        TransferError::NotLeader,
+        .0.map_or_else(String::new, |leader| format!(", which is member {}", leader.0))
+    )]
+    NotLeader(Option<ServerId>),
+    #[error(transparent)]
+    Transfer(TransferError),
+    #[error("this member stepped down, but was elected again: repeat the command")]
+    ElectedAgain,
+    #[error("the operation did not finish in time, and may still take effect")]
+    TimedOut,
+}
 
 /// Parses a hexadecimal session id, as printed by `cons` and `dump`. The `0x` prefix is optional, and zero is
 /// rejected.
@@ -25,11 +50,11 @@ pub(crate) fn parse_session(text: &str) -> Option<SessionId> {
 
 /// Closes a session, regardless of which member its client is connected to, and waits until the session is
 /// gone.
-pub(crate) fn end_session(state: &ServerState, id: SessionId) -> Result<(), String> {
-    let serving = state.serving().ok_or("the server is not serving")?;
+pub(crate) fn end_session(state: &ServerState, id: SessionId) -> Result<(), ActionError> {
+    let serving = state.serving().ok_or(ActionError::NotServing)?;
     let lives = || serving.shared.store().sessions.contains_key(&id.0);
     if !lives() {
-        return Err(format!("there is no session {id}"));
+        return Err(ActionError::NoSession(id));
     }
     serving.core.push(CoreMessage::Input(Input::CloseSession(id)));
     wait_for(Instant::now() + ACTION_TIMEOUT, || (!lives()).then_some(()))
@@ -37,14 +62,19 @@ pub(crate) fn end_session(state: &ServerState, id: SessionId) -> Result<(), Stri
 
 /// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
 /// Waits until another member is the leader, and returns its id.
-pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<ServerId, String> {
-    let status = state.ensemble_status().ok_or("this server is not a member of an ensemble")?;
-    let core = state.core().ok_or("the server has not finished starting")?;
+pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<ServerId, ActionError> {
+    let status = state.ensemble_status().ok_or(ActionError::Standalone)?;
+    let core = state.core().ok_or(ActionError::Starting)?;
     let deadline = Instant::now() + ACTION_TIMEOUT;
     let epoch = status.role().epoch;
     let outcome = status.request_transfer(|| core.push(CoreMessage::Member(MemberInput::Transfer { to })));
-    let outcome = outcome.recv_timeout(ACTION_TIMEOUT).map_err(|_| TIMEOUT_MESSAGE)?;
-    outcome.map_err(|e| explain_refusal(&e, status.role().leader.filter(|leader| *leader != status.me)))?;
+    let outcome = outcome.recv_timeout(ACTION_TIMEOUT).map_err(|_| ActionError::TimedOut)?;
+    outcome.map_err(|error| match error {
+        TransferError::NotLeader => {
+            ActionError::NotLeader(status.role().leader.filter(|id| *id != status.me))
+        }
+        other => ActionError::Transfer(other),
+    })?;
 
     // The outcome only says that this member is stepping down. Wait for the election that follows, because
     // the operator may stop this member as soon as the command returns.
@@ -56,29 +86,18 @@ pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<Serv
         role.leader.filter(|leader| is_new(leader) && status.serves())
     })?;
     if leader == status.me {
-        return Err("this member stepped down, but was elected again: repeat the command".to_owned());
+        return Err(ActionError::ElectedAgain);
     }
     Ok(leader)
 }
 
-/// Describes a failed transfer. `leader` is the member that this member follows, if any.
-fn explain_refusal(error: &TransferError, leader: Option<ServerId>) -> String {
-    match (error, leader) {
-        (TransferError::NotLeader, Some(leader)) => {
-            format!("{error}: run the command on the leader, which is member {}", leader.0)
-        }
-        (TransferError::NotLeader, None) => format!("{error}: run the command on the leader"),
-        _ => error.to_string(),
-    }
-}
-
-fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, String> {
+fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, ActionError> {
     loop {
         if let Some(value) = poll() {
             return Ok(value);
         }
         if Instant::now() > deadline {
-            return Err(TIMEOUT_MESSAGE.to_owned());
+            return Err(ActionError::TimedOut);
         }
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -166,7 +166,7 @@ impl ConsoleRequest<'_> {
 
     /// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
     /// Returns the page, together with the outcome if the action was attempted.
-    pub(crate) fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
+    pub(crate) fn action(&self, action: Action) -> (Reply, Option<Result<(), actions::ActionError>>) {
         let outcome = (self.request.method == Method::POST).then(|| match action {
             Action::EndSession(id) => actions::end_session(self.context.state(), id),
             Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)).map(drop),

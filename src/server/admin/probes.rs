@@ -18,22 +18,36 @@ use crate::net::http::{Reply, StatusCode};
 use crate::replica::LagLevel;
 use crate::server::telemetry::problems;
 use crate::types::ServerRole;
-use crate::types::problem::{self, Disclosure, Impact};
+use crate::types::problem::{self, Disclosure, Impact, ProblemKind};
 
 pub(super) const PROBLEMS: &str = "/readyz/problems";
 
-/// The status text of a probe that has passed or failed.
-type ProbeVerdict = Result<&'static str, &'static str>;
+/// Why a probe has failed. Load balancers show the text.
+#[derive(Debug, thiserror::Error)]
+enum ProbeFailure {
+    #[error("stopped")]
+    Stopped,
+    #[error("not serving")]
+    NotServing,
+    #[error("{}", .0.name())]
+    Problem(ProblemKind),
+    #[error("read-only")]
+    ReadOnly,
+    #[error("lagging")]
+    Lagging,
+    #[error("not the leader")]
+    NotLeader,
+}
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
 pub(super) fn probe(path: &str, context: &AdminContext) -> Option<Reply> {
     let verdict = match path {
-        "/livez" if context.state().is_stopped() => Err("stopped"),
+        "/livez" if context.state().is_stopped() => Err(ProbeFailure::Stopped),
         "/livez" => Ok("alive"),
         "/readyz" => readiness(context).map(ServerRole::as_str),
         "/leaderz" => match readiness(context) {
             Ok(mode @ (ServerRole::Leader | ServerRole::Standalone)) => Ok(mode.as_str()),
-            _ => Err("not the leader"),
+            _ => Err(ProbeFailure::NotLeader),
         },
         _ => return None,
     };
@@ -47,24 +61,24 @@ pub(super) fn list_problems(context: &AdminContext) -> Reply {
 }
 
 /// Returns the role of a server that is ready, or the reason why it is not.
-fn readiness(context: &AdminContext) -> Result<ServerRole, &'static str> {
+fn readiness(context: &AdminContext) -> Result<ServerRole, ProbeFailure> {
     let state = context.state();
     let own = &context.metrics().own;
     if state.serving().is_none() || state.is_draining() || own.cut_off.get() > 0 {
-        return Err("not serving");
+        return Err(ProbeFailure::NotServing);
     }
     let recorded = problems::recorded(context.monitor());
     if let Some(problem) = recorded.iter().find(|problem| problem.kind.impact() == Impact::Unavailable) {
-        return Err(problem.kind.name());
+        return Err(ProbeFailure::Problem(problem.kind));
     }
     match state.ensemble_status().map_or(ServerRole::Standalone, |status| status.mode()) {
-        ServerRole::ReadOnly => Err("read-only"),
-        _ if own.lagging.get() == LagLevel::Stale as u64 => Err("lagging"),
+        ServerRole::ReadOnly => Err(ProbeFailure::ReadOnly),
+        _ if own.lagging.get() == LagLevel::Stale as u64 => Err(ProbeFailure::Lagging),
         mode => Ok(mode),
     }
 }
 
-fn reply(verdict: ProbeVerdict, details: &str) -> Reply {
+fn reply(verdict: Result<&str, ProbeFailure>, details: &str) -> Reply {
     match verdict {
         Ok(text) => Reply::text(StatusCode::OK, format!("{text}\n{details}")),
         Err(text) => Reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("{text}\n{details}")),

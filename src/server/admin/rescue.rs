@@ -27,11 +27,11 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::actions;
+use super::actions::{self, ActionError};
 use crate::error::{Code, ExitCode};
 use crate::limits::RESCUE_TIMEOUT_MS;
 use crate::metrics::Metrics;
@@ -41,7 +41,7 @@ use crate::replica::{Conn, ConnPhase};
 use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
 use crate::server::state::ServerState;
-use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::audit::{Auditor, Unrecorded};
 use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{ServerId, SessionId};
@@ -142,51 +142,61 @@ struct GrantRequest {
 }
 
 impl GrantRequest {
-    fn parse(line: &str) -> Result<GrantRequest, String> {
+    fn parse(line: &str) -> Result<GrantRequest, RequestError> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let ["super", session, minutes] = words.as_slice() else {
-            return Err("expected `super <session> <minutes>`".to_owned());
+            return Err(RequestError::Syntax);
         };
+        let session = actions::parse_session(session).ok_or(RequestError::InvalidSession)?;
         let minutes = minutes.parse().ok().filter(|n| (1..=RESCUE_MINUTES).contains(n));
-        match (actions::parse_session(session), minutes) {
-            (None, _) => {
-                Err("the session must be an ID such as 0x100000a1b2c0000; the four-letter words `cons` \
-                     and `dump` list the IDs"
-                    .into())
-            }
-            (_, None) => Err(format!("the duration must be between 1 and {RESCUE_MINUTES} minutes")),
-            (Some(session), Some(minutes)) => Ok(GrantRequest { session, minutes }),
-        }
+        Ok(GrantRequest { session, minutes: minutes.ok_or(RequestError::InvalidDuration)? })
     }
 }
 
 /// The reason why a request produced no result.
 #[derive(Debug, thiserror::Error)]
 enum RequestError {
-    #[error("{0}")]
-    Refused(String),
+    #[error("expected `super <session> <minutes>`")]
+    Syntax,
+    #[error(
+        "the session must be an ID such as 0x100000a1b2c0000; the four-letter words `cons` and `dump` list the IDs"
+    )]
+    InvalidSession,
+    #[error("the duration must be between 1 and {RESCUE_MINUTES} minutes")]
+    InvalidDuration,
+    #[error("{0:?} is not a valid server id")]
+    InvalidServer(String),
+    #[error("session {0} is not connected to this server")]
+    NotConnected(SessionId),
+    #[error("session {0} already has superuser rights")]
+    AlreadyGranted(SessionId),
+    #[error("the caller no longer waits for the answer")]
+    Abandoned,
     /// The member did not answer in time. The request is already in its queue, and cannot be withdrawn.
     #[error("the member did not answer in time, and may still act on the request: see its log")]
     Pending,
-}
-
-impl From<String> for RequestError {
-    fn from(why: String) -> RequestError {
-        RequestError::Refused(why)
-    }
+    #[error(transparent)]
+    Action(#[from] ActionError),
+    #[error(transparent)]
+    Unrecorded(#[from] Unrecorded),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Poll(#[from] rustix::io::Errno),
+    #[error(transparent)]
+    Task(#[from] JoinError),
 }
 
 /// Fails if the caller has closed the connection, as the command-line tool does when it gives up on a stalled
 /// server. A caller that has only shut down its sending side is still waiting for the answer.
-fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
+fn ensure_waiting(caller: &UnixStream) -> Result<(), RequestError> {
     // Poll the socket directly, because the readiness that tokio has cached may date from before the server
     // stalled.
     let mut sockets = [PollFd::new(caller, PollFlags::empty())];
-    rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))
-        .map_err(|e| e.to_string())?;
+    rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))?;
     if sockets[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
         warn!("rescue: a request was dropped, because its caller no longer waits for the answer");
-        return Err("the caller no longer waits for the answer".to_owned());
+        return Err(RequestError::Abandoned);
     }
     Ok(())
 }
@@ -240,12 +250,13 @@ impl RescueServer {
         }
         let stream = reader.into_inner().into_inner();
         let answer = match Verb::split(&line) {
-            Some((Verb::Sessions, _)) => serde_json::to_string(&Sessions::of(&self.state, &self.metrics))
-                .map_err(|e| e.to_string().into()),
-            Some((Verb::Transfer, to)) => match self.transfer(to, &stream).await {
-                Ok(leader) => Ok(format!("the leadership has been transferred to member {}", leader.0)),
-                Err(why) => Err(why.into()),
-            },
+            Some((Verb::Sessions, _)) => {
+                serde_json::to_string(&Sessions::of(&self.state, &self.metrics)).map_err(RequestError::Json)
+            }
+            Some((Verb::Transfer, to)) => {
+                let leader = self.transfer(to, &stream).await;
+                leader.map(|leader| format!("the leadership has been transferred to member {}", leader.0))
+            }
             Some((Verb::Promote, options)) => self.promote(options, &stream).await,
             Some((Verb::Super, _)) | None => match self.grant(&line, &stream).await {
                 Ok((conn, minutes)) => {
@@ -256,56 +267,57 @@ impl RescueServer {
                     );
                 }
                 Err(why) => {
-                    let extra = [("step", "refused"), ("detail", why.as_str())];
+                    let detail = why.to_string();
+                    let extra = [("step", "refused"), ("detail", detail.as_str())];
                     self.audit_result(SessionId::NONE, "root", Outcome::Failed, &extra).await;
-                    Err(why.into())
+                    Err(why)
                 }
             },
         };
         let text = match answer {
             Ok(text) => format!("ok {text}"),
-            Err(RequestError::Refused(why)) => format!("refused {why}"),
             Err(pending @ RequestError::Pending) => format!("unknown {pending}"),
+            Err(why) => format!("refused {why}"),
         };
         (send_answer(stream, &text).await, None)
     }
 
     /// Makes this member transfer its leadership to the member with the id `to`, or to the most up-to-date
     /// voter if `to` is empty. Returns the id of the new leader.
-    async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<ServerId, String> {
+    async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<ServerId, RequestError> {
         let to = match to {
             "" => None,
             number => {
-                Some(ServerId(number.parse().map_err(|_| format!("{number:?} is not a valid server id"))?))
+                Some(ServerId(number.parse().map_err(|_| RequestError::InvalidServer(number.to_owned()))?))
             }
         };
         self.audit_begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let state = Arc::clone(&self.state);
         // Check only now whether the caller is still waiting, because writing the audit record may have
         // blocked on the disk.
-        let outcome = match ensure_waiting(caller) {
-            Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&state, to))
-                .await
-                .unwrap_or_else(|e| Err(e.to_string())),
-            Err(why) => Err(why),
+        let attempt = async {
+            ensure_waiting(caller)?;
+            Ok(tokio::task::spawn_blocking(move || actions::transfer(&state, to)).await??)
         };
+        let outcome: Result<ServerId, RequestError> = attempt.await;
         let (result, detail) = match &outcome {
-            Ok(_) => (Outcome::Ok, ""),
-            Err(why) => (Outcome::Failed, why.as_str()),
+            Ok(_) => (Outcome::Ok, String::new()),
+            Err(why) => (Outcome::Failed, why.to_string()),
         };
         let to = to.map_or_else(|| "any".to_owned(), |to| to.0.to_string());
         warn!(%to, detail, "rescue: a leadership transfer was requested");
-        self.audit_result(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
+        self.audit_result(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", &detail)])
+            .await;
         outcome
     }
 
     /// Asks this member to promote its site, and returns the promotion report as JSON.
     async fn promote(&self, options: &str, caller: &UnixStream) -> Result<String, RequestError> {
-        let asked: Promotion = serde_json::from_str(options).map_err(|e| e.to_string())?;
+        let asked: Promotion = serde_json::from_str(options)?;
         // A dry run changes nothing, so it is not audited.
         if asked.dry_run {
             let report = self.run_promotion(asked, caller).await?;
-            return Ok(serde_json::to_string(&report).map_err(|e| e.to_string())?);
+            return Ok(serde_json::to_string(&report)?);
         }
         let step = if asked.force { "promote by force" } else { Verb::Promote.name() };
         self.audit_begin(SessionId::NONE, &[("step", step)]).await?;
@@ -324,7 +336,7 @@ impl RescueServer {
             "rescue: a promotion of this site was requested"
         );
         self.audit_result(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
-        Ok(serde_json::to_string(&report?).map_err(|e| e.to_string())?)
+        Ok(serde_json::to_string(&report?)?)
     }
 
     async fn run_promotion(
@@ -332,12 +344,8 @@ impl RescueServer {
         asked: Promotion,
         caller: &UnixStream,
     ) -> Result<PromotionReport, RequestError> {
-        let refused = |why: &str| RequestError::Refused(why.to_owned());
-        let status = self
-            .state
-            .ensemble_status()
-            .ok_or_else(|| refused("this server is not a member of an ensemble"))?;
-        let core = self.state.core().ok_or_else(|| refused("the server has not finished starting"))?;
+        let status = self.state.ensemble_status().ok_or(ActionError::Standalone)?;
+        let core = self.state.core().ok_or(ActionError::Starting)?;
         ensure_waiting(caller)?;
         let report = status.request_promotion(|| {
             core.push(CoreMessage::Member(MemberInput::Promote(asked)));
@@ -348,19 +356,19 @@ impl RescueServer {
 
     /// Executes a `super` request. Returns the connection that received the rights and their duration in
     /// minutes. The caller must then call `revoke_when_due`.
-    async fn grant(&self, line: &str, caller: &UnixStream) -> Result<(Arc<Conn>, u64), String> {
+    async fn grant(&self, line: &str, caller: &UnixStream) -> Result<(Arc<Conn>, u64), RequestError> {
         let ask = GrantRequest::parse(line)?;
         let minutes = ask.minutes.to_string();
         let extra = [("step", "begin"), ("minutes", minutes.as_str())];
         self.audit_begin(ask.session, &extra).await?;
-        let serving = self.state.serving().ok_or("the server is not serving")?;
+        let serving = self.state.serving().ok_or(ActionError::NotServing)?;
         let holds =
             |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == ConnPhase::Established;
         let conn = serving.shared.connections().into_iter().find(holds);
-        let conn = conn.ok_or_else(|| format!("session {} is not connected to this server", ask.session))?;
+        let conn = conn.ok_or(RequestError::NotConnected(ask.session))?;
         ensure_waiting(caller)?;
         if !conn.grant_super() {
-            return Err(format!("session {} already has superuser rights", ask.session));
+            return Err(RequestError::AlreadyGranted(ask.session));
         }
         self.metrics.own.rescue_sessions.inc();
         warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: granted temporary superuser rights to the session");
@@ -386,9 +394,13 @@ impl RescueServer {
 
     /// Records in the audit log that an action is about to start. Fails if `audit.required` is set and the
     /// record cannot be written.
-    async fn audit_begin(&self, session: SessionId, extra: &[(&'static str, &str)]) -> Result<(), String> {
+    async fn audit_begin(
+        &self,
+        session: SessionId,
+        extra: &[(&'static str, &str)],
+    ) -> Result<(), RequestError> {
         let begun = self.with_decision(session, "root", Outcome::Ok, extra, Auditor::begin).await?;
-        begun.transpose().map(drop).map_err(|why| why.to_string())
+        Ok(begun.unwrap_or(Ok(()))?)
     }
 
     /// Records the result of an action in the audit log. A failure to do so is only logged.
@@ -413,7 +425,7 @@ impl RescueServer {
         outcome: Outcome,
         extra: &[(&'static str, &str)],
         record: fn(&Auditor, &Decision<'_>) -> R,
-    ) -> Result<Option<R>, String> {
+    ) -> Result<Option<R>, JoinError> {
         let Some(audit) = self.audit.clone() else { return Ok(None) };
         let user = user.to_owned();
         let extra: Vec<_> = extra.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
@@ -427,7 +439,7 @@ impl RescueServer {
                 &Decision { outcome, extra: &extra, ..Decision::new(who, Operation::Rescue, code, 0) },
             )
         });
-        recorded.await.map(Some).map_err(|e| e.to_string())
+        recorded.await.map(Some)
     }
 }
 
@@ -446,7 +458,7 @@ mod tests {
     #[test]
     fn only_whole_requests_within_bounds_are_understood() {
         let good = GrantRequest { session: SessionId(0x1000_00a1), minutes: 5 };
-        assert_eq!(GrantRequest::parse("super 0x100000a1 5\n"), Ok(good));
+        assert_eq!(GrantRequest::parse("super 0x100000a1 5\n").unwrap(), good);
         assert!(
             GrantRequest::parse("super ffffffffffffffff 60").is_ok_and(|ask| ask.session == SessionId(-1))
         );
@@ -470,9 +482,9 @@ mod tests {
     async fn a_caller_waits_until_it_has_closed_both_directions() {
         let (ours, theirs) = UnixStream::pair().expect("sockets");
         let theirs = theirs.into_std().expect("a socket");
-        assert_eq!(ensure_waiting(&ours), Ok(()));
+        ensure_waiting(&ours).unwrap();
         theirs.shutdown(std::net::Shutdown::Write).expect("shut down");
-        assert_eq!(ensure_waiting(&ours), Ok(()));
+        ensure_waiting(&ours).unwrap();
         theirs.shutdown(std::net::Shutdown::Both).expect("shut down");
         assert!(ensure_waiting(&ours).is_err());
     }

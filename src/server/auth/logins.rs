@@ -25,6 +25,7 @@ use crate::auth::AclCaller;
 use crate::auth::policy::Client;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslStep};
+use crate::kerberos::UnusableKeytab;
 use crate::kerberos::pool::{Job, Lane};
 use crate::os::clock;
 use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_refusal};
@@ -49,7 +50,7 @@ pub(crate) struct Mechanisms {
     pub submit: Box<dyn Fn(Lane, Job) -> bool + Send + Sync>,
     /// Returns a readable list of the Kerberos keys that the keytab currently holds, or the reason why there
     /// are none. Returns `None` if Kerberos is not configured.
-    pub describe_keytab: Box<dyn Fn() -> Option<Result<String, String>> + Send + Sync>,
+    pub describe_keytab: Box<dyn Fn() -> Option<Result<String, UnusableKeytab>> + Send + Sync>,
     /// Returns the problems that keep clients from authenticating. May block on the KDC.
     pub problems: Box<dyn Fn() -> Vec<Problem> + Send + Sync>,
 }
@@ -193,7 +194,7 @@ impl SaslAuthenticator {
     }
 
     /// Rereads the keytab and describes its keys. See [`Mechanisms::describe_keytab`].
-    pub(crate) fn describe_keytab(&self) -> Option<Result<String, String>> {
+    pub(crate) fn describe_keytab(&self) -> Option<Result<String, UnusableKeytab>> {
         (self.mechanisms.describe_keytab)()
     }
 

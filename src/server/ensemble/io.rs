@@ -27,6 +27,7 @@ use crate::os::clock;
 use crate::replica::member::{LastCopyWarning, LinkItem, Member, MemberOutput, RoleChange};
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
+use crate::server::failure::ConfigNotSaved;
 use crate::server::state::ServerState;
 use crate::storage::LogReader;
 
@@ -51,7 +52,7 @@ pub(crate) struct MemberIo<D: Disk> {
     pub fallback: FallbackConfig<D>,
     /// Set if a configuration could not be saved in either location. The member must then not acknowledge
     /// that configuration, so the core loop treats the failure as fatal.
-    pub save_error: Option<String>,
+    pub save_error: Option<ConfigNotSaved>,
     /// Reads the transaction log, to send parts of it to learners.
     pub log: LogReader<D>,
     pub metrics: MemberMetrics,
@@ -174,17 +175,13 @@ impl<D: Disk + Sync> MemberIo<D> {
             }
             return;
         };
-        let what = format!("disk: cannot write the ensemble configuration next to zoo.cfg: {e}");
         match self.fallback.save(ensemble, active) {
             Ok(path) => error!(
-                "{what}; it was saved as {} instead; make the directory of zoo.cfg writable",
+                "disk: cannot write the ensemble configuration next to zoo.cfg: {e}; it was saved as {} instead; \
+                 make the directory of zoo.cfg writable",
                 path.display()
             ),
-            Err(e) => {
-                self.save_error = Some(format!(
-                    "{what}; saving it in dataLogDir failed too: {e}; make both directories writable"
-                ))
-            }
+            Err(fallback) => self.save_error = Some(ConfigNotSaved { beside_config: e, fallback }),
         }
     }
 

@@ -15,8 +15,20 @@ use crate::config::quorum::Ensemble;
 use crate::config::settings::QuorumSettings;
 use crate::disk::Disk;
 use crate::limits::CONFIG_MAX_BYTES;
+use crate::storage::names;
 use std::io;
 use std::path::{Path, PathBuf};
+
+const REMEDY: &str = "write the current ensemble configuration next to zoo.cfg and remove this file";
+
+/// A fallback file exists, but cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FallbackError {
+    #[error("disk: {} cannot be read: {cause}; {REMEDY}", .0.display(), cause = .1)]
+    Unreadable(PathBuf, io::Error),
+    #[error("disk: {} is not a valid ensemble configuration; {REMEDY}", .0.display())]
+    Invalid(PathBuf),
+}
 
 /// The two fallback files: `configuration` for the active configuration and `configuration.next` for a
 /// proposed one.
@@ -33,7 +45,7 @@ impl<D: Disk> FallbackConfig<D> {
     }
 
     fn path(&self, active: bool) -> PathBuf {
-        self.folder.join(if active { "configuration" } else { "configuration.next" })
+        self.folder.join(if active { names::CONFIGURATION } else { names::NEXT_CONFIGURATION })
     }
 
     /// Durably saves the active or the proposed configuration, and returns the path of the file.
@@ -64,8 +76,8 @@ impl<D: Disk> FallbackConfig<D> {
     ///
     /// # Errors
     ///
-    /// Fails if a file cannot be read or parsed. The message includes the remedy.
-    pub(crate) fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, String> {
+    /// Fails if a file cannot be read or parsed.
+    pub(crate) fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, FallbackError> {
         let mut notice = None;
         for active in [true, false] {
             let path = self.path(active);
@@ -89,14 +101,13 @@ impl<D: Disk> FallbackConfig<D> {
         Ok(notice)
     }
 
-    fn read(&self, path: &Path, multi: bool) -> Result<Option<Ensemble>, String> {
-        let remedy = "write the current ensemble configuration next to zoo.cfg and remove this file";
+    fn read(&self, path: &Path, multi: bool) -> Result<Option<Ensemble>, FallbackError> {
         let bytes = match self.disk.read_small(path, CONFIG_MAX_BYTES) {
             Ok(bytes) => bytes,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(format!("disk: {} cannot be read: {e}; {remedy}", path.display())),
+            Err(e) => return Err(FallbackError::Unreadable(path.to_owned(), e)),
         };
-        let bad = || format!("disk: {} is not a valid ensemble configuration; {remedy}", path.display());
+        let bad = || FallbackError::Invalid(path.to_owned());
         let text = String::from_utf8(bytes).map_err(|_| bad())?;
         Ensemble::parse(&text, multi).map(Some).map_err(|_| bad())
     }
@@ -117,7 +128,7 @@ mod tests {
         let kept = FallbackConfig::new(MemDisk::default(), "/log/oxkeeper".into());
         let mut quorum = Settings::default().quorum;
         quorum.ensemble = ensemble(5);
-        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
+        assert_eq!(kept.load_if_newer(&mut quorum).unwrap(), None);
         kept.save(&ensemble(6), true).expect("kept");
         kept.save(&ensemble(7), false).expect("kept");
         assert!(
@@ -133,11 +144,11 @@ mod tests {
         (quorum.ensemble, quorum.last_seen) = (ensemble(6), Some(ensemble(8)));
         kept.save(&ensemble(6), true).expect("kept");
         kept.save(&ensemble(7), false).expect("kept");
-        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
+        assert_eq!(kept.load_if_newer(&mut quorum).unwrap(), None);
         kept.save(&ensemble(9), true).expect("kept");
         kept.remove(true).expect("removed");
         kept.remove(true).expect("nothing to remove");
-        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
+        assert_eq!(kept.load_if_newer(&mut quorum).unwrap(), None);
     }
 
     #[test]
@@ -149,7 +160,8 @@ mod tests {
             disk.replace(Path::new("/log/oxkeeper/configuration"), b"server.1=:::").expect("written");
         let why = kept
             .load_if_newer(&mut Settings::default().quorum)
-            .expect_err("not a valid ensemble configuration");
+            .expect_err("not a valid ensemble configuration")
+            .to_string();
         assert!(why.contains("/log/oxkeeper/configuration") && why.contains("remove this file"), "{why}");
     }
 }

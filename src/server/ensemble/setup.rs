@@ -75,7 +75,7 @@ pub(crate) fn load_fallback_config(settings: &mut Settings) -> Result<(), Server
         return Ok(());
     }
     let notice = fallback_config(settings).load_if_newer(&mut settings.quorum);
-    let notice = notice.map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
+    let notice = notice.map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string()))?;
     notice.into_iter().for_each(|notice| warn!("{notice}"));
     Ok(())
 }

@@ -20,6 +20,7 @@ use crate::driver::HistoryLock;
 use crate::peer::{Packet, PacketKind};
 use crate::replica::member::{Member, MemberInput, MemberOutput};
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
+use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::backlog::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
@@ -122,7 +123,7 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         self.member.poll_timeout()
     }
 
-    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), String> {
+    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), ConfigNotSaved> {
         while let Some(output) = self.member.poll_output() {
             match output {
                 MemberOutput::Disk(op) => {

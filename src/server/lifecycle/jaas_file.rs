@@ -6,10 +6,11 @@ use std::path::PathBuf;
 
 use crate::config::Settings;
 use crate::config::jaas::{JaasSection, parse_jaas};
-use crate::config::properties::decode_text;
-use crate::kerberos::keytab;
+use crate::config::properties::{BadProperties, decode_text};
+use crate::kerberos::keytab::{self, KeytabError};
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::os::secrecy::can_be_reread;
+use crate::tls::TlsError;
 use crate::tls::store::read_bounded;
 use crate::types::problem::{Problem, ProblemKind};
 
@@ -44,35 +45,54 @@ impl JaasFile {
         Some(Problem::caused_by(ProblemKind::StartupFileUnusable, cause))
     }
 
-    fn check(&self) -> Result<(), String> {
-        let bytes = read_bounded(&self.path, CONFIG_MAX_BYTES).map_err(|error| error.problem)?;
-        let text = decode_text(&bytes).map_err(|bad| bad.explain().0)?;
-        let jaas = parse_jaas(&text, &|_| Some(UNKNOWN.to_owned()))
-            .map_err(|bad| format!("line {} is invalid", bad.line))?;
+    fn check(&self) -> Result<(), JaasDefect> {
+        let bytes = read_bounded(&self.path, CONFIG_MAX_BYTES).map_err(JaasDefect::Unreadable)?;
+        let text = decode_text(&bytes).map_err(JaasDefect::Encoding)?;
+        let jaas =
+            parse_jaas(&text, &|_| Some(UNKNOWN.to_owned())).map_err(|bad| JaasDefect::Syntax(bad.line))?;
         for before in &self.sections {
-            let name = &before.name;
-            let section = jaas.section(name).ok_or_else(|| format!("the section {name} is missing"))?;
-            check_keytab(before, section).map_err(|why| format!("section {name}: {why}"))?;
+            let section = jaas.section(&before.name);
+            check_keytab(before, section.ok_or_else(|| JaasDefect::NoSection(before.name.clone()))?)?;
         }
         Ok(())
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+enum JaasDefect {
+    #[error("{}", .0.problem)]
+    Unreadable(TlsError),
+    #[error("{}", .0.explain().0)]
+    Encoding(BadProperties),
+    #[error("line {0} is invalid")]
+    Syntax(usize),
+    #[error("the section {0} is missing")]
+    NoSection(String),
+    #[error("section {section}: keytab {}: {why}", keytab.display())]
+    Keytab { section: String, keytab: PathBuf, why: KeytabError },
+    #[error("section {section}: the keytab {} has no key for {service}", keytab.display())]
+    NoKey { section: String, keytab: PathBuf, service: String },
+}
+
 /// Fails if the section has changed to a key that does not exist. The keytab in use is watched by itself.
-fn check_keytab(before: &JaasSection, section: &JaasSection) -> Result<(), String> {
+fn check_keytab(before: &JaasSection, now: &JaasSection) -> Result<(), JaasDefect> {
     let key = |section: &JaasSection| section.kerberos().and_then(|login| login.keytab.zip(login.principal));
-    let Some((path, principal)) = key(section).filter(|new| Some(new) != key(before).as_ref()) else {
+    let Some((keytab, principal)) = key(now).filter(|new| Some(new) != key(before).as_ref()) else {
         return Ok(());
     };
-    if path.to_string_lossy().contains(UNKNOWN) {
+    if keytab.to_string_lossy().contains(UNKNOWN) {
         return Ok(());
     }
-    let keys = keytab::read(&path).map_err(|why| format!("keytab {}: {why}", path.display()))?;
+    let section = before.name.clone();
+    let keys = match keytab::read(&keytab) {
+        Ok(keys) => keys,
+        Err(why) => return Err(JaasDefect::Keytab { section, keytab, why }),
+    };
     // The server accepts tickets for any host of its service.
     let service = principal.split(['/', '@']).next().filter(|name| *name != "*" && !name.contains(UNKNOWN));
     match service {
         Some(name) if !keys.entries.iter().any(|entry| entry.primary().eq_ignore_ascii_case(name)) => {
-            Err(format!("the keytab {} has no key for {name}", path.display()))
+            Err(JaasDefect::NoKey { section, keytab, service: name.to_owned() })
         }
         _ => Ok(()),
     }

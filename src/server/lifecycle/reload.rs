@@ -156,7 +156,7 @@ impl Reloader {
         match self.logins.as_ref().and_then(|logins| logins.describe_keytab()) {
             None => {}
             Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),
-            Some(Err(why)) => reject(verdict, why),
+            Some(Err(why)) => reject(verdict, why.to_string()),
         }
     }
 

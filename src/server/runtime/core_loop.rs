@@ -255,7 +255,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             if let Err(why) = self.core.machine.take_disk_ops(&mut self.ops) {
                 // Dropping the operations ensures that they are never acknowledged.
                 self.ops.clear();
-                self.fail(&why);
+                self.fail(&why.to_string());
             }
             self.timing.record_dispatch();
             if self.ops.is_empty() || !self.append_now(caller) {

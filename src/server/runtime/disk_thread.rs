@@ -21,6 +21,7 @@ use super::executor::Submit;
 use super::log_activity::LogActivity;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
+use super::snapshot_service::RestoreError;
 use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
@@ -96,7 +97,7 @@ impl<D: Disk> DiskService<D> {
     /// # Errors
     ///
     /// Returns the reason for the failure, which is fatal: nothing can be made durable afterwards.
-    pub(crate) fn install(&self, staged: StagedSnapshot<D>) -> Result<Box<RecoveredDatabase>, String> {
+    pub(crate) fn install(&self, staged: StagedSnapshot<D>) -> Result<Box<RecoveredDatabase>, RestoreError> {
         // A standalone server has no links, so any id will do to match the staged snapshot with the
         // operation.
         let link = LinkId(0);
@@ -104,8 +105,10 @@ impl<D: Disk> DiskService<D> {
         worker.stage(link, staged);
         match self.activity.maintain(|| worker.handle(&mut vec![DiskOp::Install { link }])).pop() {
             Some(DiskDone::Reloaded { recovered, .. }) => Ok(recovered),
-            Some(DiskDone::Failed(why)) => Err(why),
-            other => Err(format!("bug: unexpected result from installing a snapshot: {other:?}")),
+            Some(DiskDone::Failed(why)) => Err(RestoreError::Install(why)),
+            other => Err(RestoreError::Install(format!(
+                "bug: unexpected result from installing a snapshot: {other:?}"
+            ))),
         }
     }
 }

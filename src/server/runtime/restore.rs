@@ -153,7 +153,7 @@ impl Restorer {
         let zxid = recovered.tree.last_zxid();
         let disk = Arc::clone(&self.disk);
         let staged = StagedSnapshot::new(writer, tail, recovered);
-        let install = Box::new(move || disk.install(staged).map_err(RestoreError::Install));
+        let install = Box::new(move || disk.install(staged));
         let (done, outcome) = channel();
         let restoring =
             PendingRestore { zxid, install, branch: self.branch.clone(), requested_at: clock::mono(), done };

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use super::state_machine::StateMachine;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request, StorageState};
+use crate::server::failure::ConfigNotSaved;
 use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 use crate::zab::Proposal;
@@ -84,7 +85,7 @@ impl StateMachine for Standalone {
         }
     }
 
-    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), String> {
+    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), ConfigNotSaved> {
         self.node.take_appends(&mut self.appends);
         into.extend(self.appends.drain(..).map(DiskOp::Append));
         Ok(())

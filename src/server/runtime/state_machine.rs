@@ -14,6 +14,7 @@ use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
+use crate::server::failure::ConfigNotSaved;
 use crate::types::{Instant, LinkId, Now};
 
 /// The logic of a server, as driven by the core loop.
@@ -57,7 +58,7 @@ pub(crate) trait StateMachine: Send {
     /// # Errors
     ///
     /// The server cannot continue, and none of the operations may be executed.
-    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), String>;
+    fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), ConfigNotSaved>;
 
     /// Called after the batch's packets and disk operations have been dispatched.
     fn batch_done(&mut self) {}

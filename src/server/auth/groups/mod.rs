@@ -26,11 +26,10 @@ use crate::kerberos::accounts;
 use crate::os::clock;
 use crate::replica::close_if_denied;
 use crate::server::state::ServerState;
+use crate::storage::names::GROUP_CACHE;
 use crate::types::Instant;
 use table::{Group, GroupTable};
 
-/// The name of the saved table in the data directory.
-const FILE: &str = "groups.cache";
 /// How often the groups and the connected users are looked up again.
 const REFRESH_EVERY: Duration = Duration::from_secs(60);
 /// How long after its start a lookup delays logins. Clients with a 4 s session give up a little later.
@@ -92,7 +91,7 @@ impl SystemGroups {
         access: Arc<AccessControl>,
         state: Arc<ServerState>,
     ) -> Arc<SystemGroups> {
-        let file = settings.storage.data_dir.join(FILE);
+        let file = settings.storage.data_dir.join(GROUP_CACHE);
         let named = named_groups(settings);
         let mut table = GroupTable::load(&file).unwrap_or_else(|e| {
             warn!("cannot read {}: {e}; groups are unknown until they have been looked up", file.display());
@@ -413,7 +412,7 @@ mod tests {
         table.set_group("root", Some(Group { id: 0, members: BTreeSet::new() }));
         table.users =
             ["nobody", "remote-user"].map(|user| (user.to_owned(), BTreeSet::from([0, REMOTE]))).into();
-        table.save(&directory.path().join(FILE)).unwrap();
+        table.save(&directory.path().join(GROUP_CACHE)).unwrap();
 
         let groups = open(&directory, &["group:remote group", "group:root"]);
         for (user, expected) in [

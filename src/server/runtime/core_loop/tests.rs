@@ -11,6 +11,7 @@ use crate::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use crate::limits::{CORE_BUDGET_MS, LOG_BATCH_BYTES};
 use crate::replica::member::MemberInput;
 use crate::replica::{Input, Node, NoopObserver, ReplicaConfig, Request, Wake};
+use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::disk_thread::DiskThread;
 use crate::server::runtime::executor::Submit;
 use crate::storage::{Dirs, StorageRules};
@@ -66,7 +67,7 @@ impl StateMachine for Recorder {
         if *self.due.lock() > 0 { Instant::default() } else { Instant(u64::MAX) }
     }
 
-    fn take_disk_ops(&mut self, _: &mut Vec<DiskOp>) -> Result<(), String> {
+    fn take_disk_ops(&mut self, _: &mut Vec<DiskOp>) -> Result<(), ConfigNotSaved> {
         self.seen.lock().push("outputs".to_owned());
         Ok(())
     }
