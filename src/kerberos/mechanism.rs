@@ -9,14 +9,15 @@
 //!   passed.
 
 use std::io::Write;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use rsasl::mechanism::{Authentication, EmptyProvider, MechanismData, ProviderExt, ThisProvider};
+use rsasl::mechanism::{EmptyProvider, MechanismData, ProviderExt, ThisProvider};
 use rsasl::prelude::{Mechanism, Mechname, MessageSent, SessionError, State};
 use rsasl::property::{AuthId, SizedProperty};
 use rsasl::registry::Side;
 
 use super::acceptor::{AcceptStep, Acceptor, GssapiExchange};
+use super::sasl_adapter::{MechanismSide, start};
 use crate::auth::sasl::SaslLogin;
 
 /// The rsasl property through which the mechanism obtains the server's `Acceptor`.
@@ -44,37 +45,25 @@ pub(super) const GSSAPI: Mechanism = Mechanism::build(
     NAME,
     300,
     None,
-    Some(|_| Ok(Box::<GssapiServerSide>::default())),
+    Some(|_| Ok(start::<GssapiExchange>())),
     Side::Client,
     |_| None,
     |_| true,
 );
 
-/// The mechanism's state. The exchange is created when the first token arrives.
-///
-/// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutex exists only to satisfy
-/// that bound and is never locked.
-#[derive(Default)]
-struct GssapiServerSide(Option<Mutex<GssapiExchange>>);
+impl MechanismSide for GssapiExchange {
+    fn begin(session: &mut MechanismData<'_, '_>) -> Result<Self, SessionError> {
+        let acceptor = session.need_with::<AcceptorProperty, _, _>(&EmptyProvider, |a| Ok(Arc::clone(a)))?;
+        Ok(GssapiExchange::new(acceptor))
+    }
 
-impl Authentication for GssapiServerSide {
-    fn step(
+    fn advance(
         &mut self,
         session: &mut MechanismData<'_, '_>,
         input: Option<&[u8]>,
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
-        let exchange = match &mut self.0 {
-            Some(exchange) => exchange,
-            none => {
-                let acceptor = session.need_with::<AcceptorProperty, _, _>(&EmptyProvider, |acceptor| {
-                    Ok(Arc::clone(acceptor))
-                })?;
-                none.insert(Mutex::new(GssapiExchange::new(acceptor)))
-            }
-        };
-        let exchange = exchange.get_mut().unwrap_or_else(PoisonError::into_inner);
-        match exchange.step(input.unwrap_or_default())? {
+        match self.step(input.unwrap_or_default())? {
             AcceptStep::Reply(token) => {
                 writer.write_all(&token)?;
                 Ok(State::Running)

@@ -47,6 +47,7 @@ mod realms;
 mod replay;
 pub(crate) mod resolver;
 mod rotation;
+mod sasl_adapter;
 pub mod server;
 mod skew;
 pub(crate) mod spnego;

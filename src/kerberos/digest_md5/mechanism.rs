@@ -9,8 +9,9 @@ use super::{
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::auth_error::{Broken, Refused};
-use rsasl::mechanism::{Authentication, EmptyProvider, MechanismData, ThisProvider};
-use rsasl::prelude::{Mechanism, Mechname, MessageSent, SASLError, SessionError, State};
+use crate::kerberos::sasl_adapter::{MechanismSide, start};
+use rsasl::mechanism::{EmptyProvider, MechanismData, ThisProvider};
+use rsasl::prelude::{Mechanism, Mechname, MessageSent, SessionError, State};
 use rsasl::property::{AuthId, SizedProperty};
 use rsasl::registry::{Matches, Named, Side};
 use std::io::Write;
@@ -40,16 +41,12 @@ pub(crate) const NAME: &Mechname = Mechname::const_new_unchecked(b"DIGEST-MD5");
 pub(crate) static DIGEST_MD5: Mechanism = Mechanism::build(
     NAME,
     0,
-    Some(start_client),
-    Some(|_| Ok(Box::<DigestServerSide>::default())),
+    Some(|| Ok(start::<DigestClient>())),
+    Some(|_| Ok(start::<DigestServer>())),
     Side::Server,
     |_| Some(Matches::<DigestMd5Name>::name()),
     |_| true,
 );
-
-fn start_client() -> Result<Box<dyn Authentication>, SASLError> {
-    Ok(Box::<DigestClientSide>::default())
-}
 
 /// Identifies this mechanism to rsasl's selection by name.
 struct DigestMd5Name;
@@ -71,24 +68,19 @@ fn nonce() -> Result<[u8; NONCE_BYTES], SessionError> {
     Ok(nonce)
 }
 
-#[derive(Default)]
-struct DigestServerSide(Option<DigestServer>);
+impl MechanismSide for DigestServer {
+    fn begin(session: &mut MechanismData<'_, '_>) -> Result<Self, SessionError> {
+        let config = session.need_with::<DigestUsers, _, _>(&EmptyProvider, |c| Ok(c.clone()))?;
+        Ok(DigestServer::new(config, nonce()?))
+    }
 
-impl Authentication for DigestServerSide {
-    fn step(
+    fn advance(
         &mut self,
         session: &mut MechanismData<'_, '_>,
         input: Option<&[u8]>,
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
-        let server = match &mut self.0 {
-            Some(server) => server,
-            none => {
-                let config = session.need_with::<DigestUsers, _, _>(&EmptyProvider, |c| Ok(c.clone()))?;
-                none.insert(DigestServer::new(config, nonce()?))
-            }
-        };
-        match server.step(input).map_err(Refused)? {
+        match self.step(input).map_err(Refused)? {
             DigestServerStep::Challenge(token) => {
                 writer.write_all(&token)?;
                 Ok(State::Running)
@@ -102,24 +94,19 @@ impl Authentication for DigestServerSide {
     }
 }
 
-#[derive(Default)]
-struct DigestClientSide(Option<DigestClient>);
+impl MechanismSide for DigestClient {
+    fn begin(session: &mut MechanismData<'_, '_>) -> Result<Self, SessionError> {
+        let login = session.need_with::<DigestLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
+        Ok(DigestClient::new(login, nonce()?))
+    }
 
-impl Authentication for DigestClientSide {
-    fn step(
+    fn advance(
         &mut self,
-        session: &mut MechanismData<'_, '_>,
+        _: &mut MechanismData<'_, '_>,
         input: Option<&[u8]>,
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
-        let client = match &mut self.0 {
-            Some(client) => client,
-            none => {
-                let login = session.need_with::<DigestLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
-                none.insert(DigestClient::new(login, nonce()?))
-            }
-        };
-        match client.step(input).map_err(Refused)? {
+        match self.step(input).map_err(Refused)? {
             ClientStep::Send(token) => {
                 writer.write_all(&token)?;
                 Ok(State::Running)

@@ -20,18 +20,18 @@
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::auth_error::Refused;
+use crate::kerberos::sasl_adapter::{MechanismSide, start};
 use crate::kerberos::unwrap::unwrap;
 use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext};
 use libgssapi::credential::Cred;
 use libgssapi::error::Error as GssError;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE, GSS_NT_KRB5_PRINCIPAL};
-use rsasl::mechanism::{Authentication, EmptyProvider, MechanismData};
-use rsasl::prelude::{Mechanism, Mechname, MessageSent, SASLError, SessionError, State};
+use rsasl::mechanism::{EmptyProvider, MechanismData};
+use rsasl::prelude::{Mechanism, Mechname, MessageSent, SessionError, State};
 use rsasl::property::SizedProperty;
 use rsasl::registry::{Matches, Named, Side};
 use std::io::Write;
-use std::sync::Mutex;
 
 /// The rsasl property through which the mechanism obtains the client's credential and the server's name.
 pub(crate) struct GssLogin;
@@ -83,16 +83,12 @@ pub(crate) const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
 pub(crate) static GSSAPI_CLIENT: Mechanism = Mechanism::build(
     NAME,
     300,
-    Some(start),
+    Some(|| Ok(start::<GssapiClientSide>())),
     None,
     Side::Client,
     |_| Some(Matches::<GssapiName>::name()),
     |_| true,
 );
-
-fn start() -> Result<Box<dyn Authentication>, SASLError> {
-    Ok(Box::<GssapiClientSide>::default())
-}
 
 /// Identifies this mechanism to rsasl's selection by name.
 struct GssapiName;
@@ -106,77 +102,70 @@ impl Named for GssapiName {
 /// The bit that means "no security layer", both in the server's offer and in the client's choice (RFC 4752).
 const NO_LAYER: u8 = 1;
 
+struct GssapiClientSide {
+    context: ClientCtx,
+    login: GssapiParameters,
+    stage: Stage,
+}
+
 /// The progress of the exchange.
-///
-/// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutexes exist only to satisfy
-/// that bound and are never locked.
-#[derive(Default)]
-enum GssapiClientSide {
-    #[default]
+enum Stage {
     Fresh,
     /// The security context is being established.
-    Establishing(Mutex<ClientCtx>, GssapiParameters),
+    Establishing,
     /// The context is established, and the server's offer of security layers comes next.
-    AwaitingLayerOffer(Mutex<ClientCtx>),
+    AwaitingLayerOffer,
+    /// The exchange has succeeded or failed.
     Finished,
 }
 
-impl Authentication for GssapiClientSide {
-    fn step(
+impl MechanismSide for GssapiClientSide {
+    fn begin(session: &mut MechanismData<'_, '_>) -> Result<Self, SessionError> {
+        let login = session.need_with::<GssLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
+        Ok(GssapiClientSide { context: new_context(&login)?, login, stage: Stage::Fresh })
+    }
+
+    fn advance(
         &mut self,
-        session: &mut MechanismData<'_, '_>,
+        _: &mut MechanismData<'_, '_>,
         input: Option<&[u8]>,
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
         let input = input.unwrap_or_default();
-        match std::mem::replace(self, GssapiClientSide::Finished) {
-            GssapiClientSide::Fresh => {
-                let login = session.need_with::<GssLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
-                let context = new_context(&login)?;
-                self.advance(Mutex::new(context), login, None, writer)
+        match std::mem::replace(&mut self.stage, Stage::Finished) {
+            Stage::Fresh => self.stage = self.establish(None, writer)?,
+            Stage::Establishing => self.stage = self.establish(Some(input), writer)?,
+            Stage::AwaitingLayerOffer => {
+                writer.write_all(&choose_layer(&mut self.context, input)?)?;
+                return Ok(State::Finished(MessageSent::Yes));
             }
-            GssapiClientSide::Establishing(context, login) => {
-                self.advance(context, login, Some(input), writer)
-            }
-            GssapiClientSide::AwaitingLayerOffer(context) => {
-                let mut context = context.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-                writer.write_all(&choose_layer(&mut context, input)?)?;
-                Ok(State::Finished(MessageSent::Yes))
-            }
-            GssapiClientSide::Finished => {
-                Err(refused(Reason::SaslSequence, "received a token after the exchange had ended"))
+            Stage::Finished => {
+                return Err(refused(Reason::SaslSequence, "received a token after the exchange had ended"));
             }
         }
+        Ok(State::Running)
     }
 }
 
 impl GssapiClientSide {
-    /// Performs one step of establishing the security context, and writes the resulting token.
-    fn advance(
-        &mut self,
-        mut context: Mutex<ClientCtx>,
-        login: GssapiParameters,
-        input: Option<&[u8]>,
-        writer: &mut dyn Write,
-    ) -> Result<State, SessionError> {
-        let gss = context.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let out = gss.step(input, None).map_err(|e| gssapi_error(e, login.service.text()))?;
+    /// Performs one step of establishing the security context, writes the resulting token, and returns the next
+    /// stage.
+    fn establish(&mut self, input: Option<&[u8]>, writer: &mut dyn Write) -> Result<Stage, SessionError> {
+        let out = self.context.step(input, None).map_err(|e| gssapi_error(e, self.login.service.text()))?;
         writer.write_all(out.as_deref().unwrap_or_default())?;
-        if !gss.is_complete() {
-            *self = GssapiClientSide::Establishing(context, login);
-            return Ok(State::Running);
+        if !self.context.is_complete() {
+            return Ok(Stage::Establishing);
         }
         // Requesting mutual authentication does not guarantee it. The flags of the established context show
         // whether it took place.
-        let proven = gss.flags().is_ok_and(|flags| flags.contains(CtxFlags::GSS_C_MUTUAL_FLAG));
-        if login.mutual && !proven {
+        let proven = self.context.flags().is_ok_and(|flags| flags.contains(CtxFlags::GSS_C_MUTUAL_FLAG));
+        if self.login.mutual && !proven {
             return Err(refused(
                 Reason::KrbOther,
                 "the server did not authenticate itself, but mutual authentication is required",
             ));
         }
-        *self = GssapiClientSide::AwaitingLayerOffer(context);
-        Ok(State::Running)
+        Ok(Stage::AwaitingLayerOffer)
     }
 }
 
