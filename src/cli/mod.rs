@@ -66,6 +66,12 @@ pub(crate) mod txnlog;
 mod undelete;
 pub mod walking;
 
+/// The name of [`error`] in the library of commit d2c76ce.
+#[deprecated(since = "0.3.0", note = "use `cli::error`")]
+pub mod fault {
+    pub use super::error::{ArchiveDamage, CommandError};
+}
+
 use std::ffi::OsString;
 use std::path::Path;
 

@@ -63,6 +63,8 @@ pub struct Certificate<'a> {
     pub signature_algorithm: &'a [u8],
     /// The complete DER encoding of the `SubjectPublicKeyInfo`.
     pub public_key: &'a [u8],
+    /// The complete DER encoding of the `TBSCertificate`, which is the part that the issuer signed.
+    pub tbs_certificate: &'a [u8],
     extensions: Der<'a>,
 }
 
@@ -78,7 +80,8 @@ impl<'a> Certificate<'a> {
         if !outer.is_empty() {
             return Err(Malformed);
         }
-        let mut signed = certificate.expect(SEQUENCE)?.children();
+        let covered = certificate.expect(SEQUENCE)?;
+        let mut signed = covered.children();
         let version = match signed.optional(0xa0) {
             // The encoded value is the version minus 1. A v1 certificate omits the field.
             Some(number) => {
@@ -119,6 +122,7 @@ impl<'a> Certificate<'a> {
             not_after,
             signature_algorithm: signed_with,
             public_key,
+            tbs_certificate: covered.whole,
             extensions,
         })
     }

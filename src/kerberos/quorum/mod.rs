@@ -14,6 +14,7 @@
 //!   or have this member's service name and realm together with the host of an ensemble member. A match of
 //!   only the service name, the host or the realm is not enough.
 
+mod blocking;
 mod config;
 mod config_check;
 mod held_tickets;
@@ -27,12 +28,15 @@ mod server;
 #[cfg(test)]
 mod tests;
 
+#[expect(deprecated)]
+pub use blocking::{DriveError, drive_learner, drive_server, member_name_mapper};
 pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use config_check::config_warning;
 pub(crate) use host_names::HostNaming;
-pub(crate) use judge::token_verifier;
+pub use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};
-pub(crate) use members::AllowedPrincipals;
+pub use members::AllowedPrincipals;
 pub(crate) use prefetch::LearnerLogin;
-pub(crate) use server::{AuthServer, LearnerAdmission, ServerStep, TokenVerdict, TokenVerifier};
+pub use server::LearnerAdmission;
+pub(crate) use server::{AuthServer, ServerStep, TokenVerdict, TokenVerifier};
