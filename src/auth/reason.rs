@@ -412,7 +412,7 @@ impl Reason {
             Reason::AclDenied => (
                 "ACL_DENIED",
                 "the znode's ACL does not permit the operation",
-                "run `oxkeeper doctor acl <path> --as <principal>` to see why",
+                "run `oxkeeper acl can <principal> <permission> <path>` to see why",
             ),
         }
     }
