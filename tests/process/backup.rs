@@ -9,9 +9,9 @@ use crate::need;
 use crate::support::dirs::{Dir, copy_into};
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
 use crate::support::small_disk::SmallDisk;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, Spec, ox, process};
 
 const STALE: &str = "recent writes may be missing";
@@ -222,6 +222,8 @@ fn the_newest_archive_that_covers_the_point_is_chosen() {
     assert_eq!(choice(&home, &format!("all --at {first_day}")), (daily.clone(), first_day.clone()));
     assert_eq!(choice(&home, "all/manifest.json"), ("all".to_owned(), first_day.clone()));
     assert!(run_in(&home, "backup verify all --at 0xffff", 1).contains(&daily));
+    run_in(&home, &format!("diff all {daily}"), 0);
+    assert!(run_in(&home, "diff all all/manifest.json", 1).contains("/later"));
 
     let snapshot = home.path().join(&daily).join("version-2/snapshot.0");
     let mut bytes = fs::read(&snapshot).unwrap();

@@ -122,7 +122,9 @@ fn commands_find_the_installed_configuration_or_use_the_profile() {
         assert!(run("ZOOCFGDIR", server.config().parent().unwrap(), line).contains("Using config"));
     }
     expect(&home, "backup verify backup", 0, "intact");
-    for line in ["restore --from backup --force", "fsck --repair --backup copy"] {
+    // The installed files may belong to another ensemble than a server that is named.
+    let undelete = format!("undelete /a --server {}", server.address());
+    for line in ["restore --from backup --force", "fsck --repair --backup copy", &undelete] {
         let mut command = ox::command(&line.split(' ').collect::<Vec<_>>());
         command.env("ZOOCFGDIR", server.config().parent().unwrap()).current_dir(home.path());
         let (status, output) = process::run(command, None, Duration::from_secs(60)).unwrap();

@@ -31,7 +31,11 @@ fn acl(perms: i32) -> Vec<Acl> {
 
 impl Site {
     fn start(paths: &[&str]) -> Site {
-        let server = ox::start(&Spec::new()).unwrap();
+        Site::with(&Spec::new(), paths)
+    }
+
+    fn with(spec: &Spec, paths: &[&str]) -> Site {
+        let server = ox::start(spec).unwrap();
         let zk = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap().0;
         let site = Site { zk, server, dir: Dir::new("prune") };
         site.create(paths.iter().map(|path| (*path).to_owned()));
@@ -291,6 +295,15 @@ fn the_znodes_of_known_components_are_deleted_only_by_name() {
     site.dir.write("plan", &plan.replace("#/p/hb", "/p/hb"));
     site.run(&format!("{APPLY} --only plan"), 0);
     assert_eq!(site.paths(), ["/p", "/p/yarn", "/p/yarn/ZKRMStateRoot", "/p/yarn/ZKRMStateRoot/app"]);
+}
+
+#[test]
+fn a_refused_question_does_not_make_a_subtree_a_component() {
+    let spec = Spec::new().cfg("policy.other.path=/p/hbaseid").cfg("policy.other.all=sasl:other");
+    let site = Site::with(&spec, &["/p", "/p/old"]);
+    assert!(site.zk.wait(site.zk.client().exists("/p/hbaseid", false)).is_err());
+    site.run(APPLY, 0);
+    assert_eq!(site.paths(), ["/p"]);
 }
 
 #[test]
