@@ -58,7 +58,7 @@ check:      ## check formatting and lints, run unit and architecture tests; run 
 	@packaging/setup.sh build
 	$(CARGO) fmt --check
 	$(CARGO) clippy --locked --lib --bins -- -D warnings
-	$(PLAIN) --lib --test architecture
+	$(PLAIN) --lib --test architecture --test public_items
 
 test:       ## check formatting, lints and dependencies, and run all tests
 	@tests/run
@@ -72,16 +72,16 @@ oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, a
 
 clients:    ## run real clients and Curator's full test suite against Java and Oxkeeper (15 minutes)
 	@packaging/setup.sh all
-	OXKEEPER_CLIENTS=full $(PLAIN) --test interop clients:: -- --nocapture --test-threads=1 $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test interop clients:: -- --nocapture --test-threads=1 $(ARGS)
 
 hadoop:     ## run Hadoop, HBase, Kafka and kazoo's suite against secure three-member ensembles, Oxkeeper and Java (30 minutes)
 	@packaging/setup.sh all
-	OXKEEPER_CLIENTS=full $(PLAIN) --test interop -- --nocapture --test-threads=1 clients::hadoop clients::kazoo $(ARGS)
-	OXKEEPER_CLIENTS=full $(PLAIN) --test process -- --nocapture tutorial::components $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test interop -- --nocapture --test-threads=1 clients::hadoop clients::kazoo $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test process -- --nocapture tutorial::components $(ARGS)
 
 process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
-	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
 faults:     ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; 45 minutes)
 	@packaging/setup.sh all
@@ -101,7 +101,7 @@ runbooks:   ## empty, copy, restore and prune data files in 300 drawn sequences,
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all
-	OXKEEPER_MIXED=full $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
 
 upgrade:    ## build the previous release from git history; test its data directories and a rolling upgrade under load
 	@packaging/setup.sh all

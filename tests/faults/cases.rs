@@ -7,8 +7,8 @@ use crate::fault::{Fault, Members};
 use crate::release::{Release, Variant};
 use crate::scenarios::{self, Scenario};
 use crate::setup::Ticks;
-use crate::support::ensemble::size;
 use crate::support::rng::Rng;
+use crate::support::size;
 use crate::{Result, draw, manual};
 
 #[derive(Clone, PartialEq, Eq, Debug)]

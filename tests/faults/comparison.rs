@@ -8,7 +8,7 @@ use crate::cases::{Case, Origin};
 use crate::judge::{self, Outcomes, Problem};
 use crate::outcome::Outcome;
 use crate::release::Variant;
-use crate::support::ensemble::size;
+use crate::support::size;
 use crate::{Result, run, store};
 
 /// How often to try a run that yields no outcome, for example because a busy machine delayed a fault.

@@ -7,7 +7,7 @@ use std::{env, fs, thread};
 use crate::cases::{self, Case};
 use crate::comparison::{Comparison, Scope};
 use crate::release::Variant;
-use crate::support::ensemble::size;
+use crate::support::size;
 use crate::support::skip;
 use crate::{Result, jvm, manual, report, run, store};
 

@@ -11,8 +11,8 @@ use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
 use crate::support::digest_md5::Answer;
 use crate::support::dirs::Dir;
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Server, Spec, ox};
 
 /// Long enough that no session expires during a test.

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use oxkeeper::audit::verify::verify;
 use oxkeeper::error::Code;
@@ -20,18 +20,10 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::raw_client::{Wire, create_record};
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, Spec, ox, process};
 
 const SEQUENTIAL: i32 = 2;
-
-/// Polls until `holds` returns true, and panics after `SETTLE`.
-pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + SETTLE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
 
 /// Returns the settings for a server with `audit.required=true`, whose audit log is in `folder` and rotates
 /// at 1 MiB.
@@ -136,7 +128,7 @@ fn write_as(
 fn kill_leader_under_load(group: &mut Group, parent: &str) {
     let leader = group.leader(SETTLE).expect("a leader");
     let leader_port = group.member(leader).port();
-    wait_until("the parent exists", || {
+    eventually("the parent exists", || {
         let created = Wire::connect(leader_port, 10_000).and_then(|mut wire| wire.create(parent, b"", 0));
         created.is_ok_and(|code| code == 0 || code == Code::NodeExists.number())
     });
@@ -241,7 +233,7 @@ fn a_member_records_the_writes_whose_result_it_never_learns() {
     expect(&mut wire, OpCode::Create, &plain("/answered", 0), Code::Ok);
     group.member(leader).signal(Signal::STOP);
     let status = format!("/proc/{}/stat", group.member(leader).pid().expect("it runs"));
-    wait_until("the leader is stopped", || {
+    eventually("the leader is stopped", || {
         std::fs::read_to_string(&status).is_ok_and(|text| text.contains(") T "))
     });
     assert!(wire.create("/unanswered", b"", 0).is_err());
@@ -333,7 +325,7 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
         for _ in 0..6 {
             expect(&mut wire, OpCode::Multi, &Request::Multi((0..200).map(|_| part()).collect()), Code::Ok);
         }
-        wait_until("the early deletion is reported", || reports_early_deletion(&server));
+        eventually("the early deletion is reported", || reports_early_deletion(&server));
         let found = audit_command(&["znode", "/evidence"], &folder.join("audit.log"));
         let created = |line: &str| {
             line.contains(",owner\t") && line.contains("\tcreate") && line.contains("\tsuccess\t")

@@ -23,10 +23,11 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::admin::http::{request, start};
-use crate::audit_complete::{break_audit_log, records, required_audit_spec, wait_until};
+use crate::audit_complete::{break_audit_log, records, required_audit_spec};
 use crate::audit_script::{create, delete, expect, login, plain, set};
 use crate::support::dirs::Dir;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, skip};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -290,13 +291,13 @@ fn administration_needs_its_role_and_is_recorded_before_and_after() {
             user = role.name();
         } else if needs == Whitelist {
             without_words.administer(route, "", session);
-            wait_until("the refusal is recorded", || without_words.outcomes(record) == ["denied by -"]);
+            eventually("the refusal is recorded", || without_words.outcomes(record) == ["denied by -"]);
         }
         let before = site.outcomes(record).len();
         let target = site.session("target");
         let answer = site.administer(route, user, target.session);
         if route == Sighup {
-            wait_until("the reload is recorded", || site.outcomes(record).len() == 2);
+            eventually("the reload is recorded", || site.outcomes(record).len() == 2);
         }
         let outcomes = site.outcomes(record).split_off(before);
         // These routes are expected to fail: a standalone server cannot transfer leadership or be promoted,
@@ -437,6 +438,6 @@ fn sessions_and_authentication_are_recorded() {
             _ => unreachable!("{op:?} needs a permission"),
         }
         let is_expected = |record: &Value| record["operation"] == operation && record["session"] == *session;
-        wait_until(&format!("{op:?} is recorded"), || records(&folder).iter().any(is_expected));
+        eventually(&format!("{op:?} is recorded"), || records(&folder).iter().any(is_expected));
     }
 }

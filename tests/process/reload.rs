@@ -6,8 +6,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::support::dirs::Dir;
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Server, Spec, fourlw, ox, platform, process};
 
 const TIMEOUT_MS: i32 = 30_000;

@@ -30,8 +30,11 @@ pub mod raw_client;
 pub mod readiness;
 pub mod rng;
 pub mod server;
+pub mod size;
 pub mod skip;
 pub mod small_disk;
+pub mod turns;
 pub mod verdict;
+pub mod wait;
 
 pub use server::{Kind, Server, Spec};

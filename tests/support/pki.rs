@@ -271,15 +271,6 @@ impl Pki {
     }
 }
 
-/// Polls `there` until it returns true. Panics after a minute, with `what` in the message.
-pub fn eventually(what: &str, mut there: impl FnMut() -> bool) {
-    let deadline = std::time::Instant::now() + LIMIT;
-    while !there() {
-        assert!(std::time::Instant::now() < deadline, "not within {LIMIT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 /// Checks that `tool` is on the `PATH`.
 ///
 /// # Errors

@@ -1,6 +1,6 @@
 //! Provides the results of Java ZooKeeper, which serve as the control for Oxkeeper's.
 //!
-//! With `OXKEEPER_CLIENTS=full`, the Java servers run in parallel with Oxkeeper. Otherwise, as in
+//! With `OXKEEPER_FULL=1`, the Java servers run in parallel with Oxkeeper. Otherwise, as in
 //! `make test`, their results are read from `tests/interop/clients/recorded`. Set `OXKEEPER_RECORD=1` to run
 //! the Java servers and regenerate those files.
 
@@ -10,6 +10,7 @@ use std::thread;
 
 use crate::clients::outcomes::Outcomes;
 use crate::support::Kind;
+use crate::support::size::is_full;
 
 /// A result that can be stored as text, in a form that is stable between runs.
 pub trait Recorded: Send {
@@ -45,7 +46,7 @@ pub fn run_with_control<T: Recorded>(name: &str, run: impl Fn(Kind) -> T + Sync)
     let record =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/interop/clients/recorded/{file}.txt"));
     let renew = std::env::var_os("OXKEEPER_RECORD").is_some();
-    if !crate::clients::full() && !renew {
+    if !is_full() && !renew {
         let text = fs::read_to_string(&record).unwrap_or_else(|e| panic!("{}: {e}", record.display()));
         return (T::read(&text), run(crate::clients::OURS));
     }

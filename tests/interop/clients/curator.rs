@@ -18,11 +18,12 @@ use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::size::is_full;
 use crate::support::{Kind, cache, ox, process, skip};
 
 /// Returns the number of JVMs that run tests in parallel. The tests spend most of their time waiting.
 fn parts() -> usize {
-    if crate::clients::full() { 8 } else { 4 }
+    if is_full() { 8 } else { 4 }
 }
 
 struct Suite {
@@ -117,7 +118,7 @@ fn curators_upstream_tests_pass_as_against_java() {
         "Curator: *Cluster, TestReconfiguration, TestReadOnly",
         "they start an ensemble in their own process",
     );
-    let full = crate::clients::full();
+    let full = is_full();
     let tests = list(if full { "all.txt" } else { "core.txt" });
     let limit = Duration::from_secs(if full { 1200 } else { 200 });
     let (control, mut ours) = run_with_control("Curator", |kind| suite.all(kind, &tests, limit));

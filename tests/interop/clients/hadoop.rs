@@ -11,7 +11,7 @@
 //!
 //! Both kinds of server get the same scenario and configuration, and the observations ("notes") of the two
 //! runs must be equal. `make test` uses one authentication setup and Java's recorded notes. `make hadoop`
-//! (`OXKEEPER_CLIENTS=full`) runs both kinds with a keytab and with a ticket cache, each with and without
+//! (`OXKEEPER_FULL=1`) runs both kinds with a keytab and with a ticket cache, each with and without
 //! TLS.
 
 mod elections;
@@ -35,6 +35,7 @@ use zkfc::Hdfs;
 use crate::clients::control::run_with_control;
 use crate::clients::transcript::difference;
 use crate::need;
+use crate::support::size::is_full;
 use crate::support::{Kind, actor, java};
 
 /// The authentication setups. `make test` uses only the first.
@@ -63,7 +64,7 @@ fn run_scenario(kind: Kind, way: ClientMode, tools: &Tools) -> Vec<String> {
     kafka.check_after_leader_kill(&mut field);
     hdfs.check_server_restart(&mut field, false);
     yarn.check_handover(&mut field);
-    if crate::clients::full() {
+    if is_full() {
         yarn.check_standby_stays_passive(&mut field);
         hdfs.check_pause_until_expiry(&mut field);
         hbase.kill_and_await_expiry(&mut field);
@@ -78,7 +79,7 @@ fn hadoop_hbase_and_kafka_behave_as_with_java() {
     need!(part, java::classpath(Kind::Java396));
     need!(part, crate::support::ensemble::site::available());
     let tools = need!(part, Tools::prepare());
-    for way in &WAYS[..if crate::clients::full() { WAYS.len() } else { 1 }] {
+    for way in &WAYS[..if is_full() { WAYS.len() } else { 1 }] {
         println!("{way:?}");
         let (control, ours) = run_with_control("Hadoop", |kind| run_scenario(kind, *way, &tools));
         assert_eq!(difference(&control, &ours), None, "{}", difference(&control, &ours).unwrap_or_default());

@@ -25,6 +25,7 @@ use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::size::is_full;
 use crate::support::{Kind, cache, java, ox, ports, process, skip};
 
 /// Matches the harness's settings to drop for tests without SASL: those of the TLS port and of the `sasl`
@@ -201,7 +202,7 @@ fn kazoos_sasl_tests_pass_as_against_java() {
     assert!(control.count(Outcome::Passed) >= 6, "too few tests passed on Java: {control:?}");
 }
 
-/// Runs the SASL tests and the tests that need three servers. With `OXKEEPER_CLIENTS=full`, also runs the
+/// Runs the SASL tests and the tests that need three servers. With `OXKEEPER_FULL=1`, also runs the
 /// rest of the suite.
 #[test]
 fn kazoos_tests_on_secure_ensembles_pass_as_against_java() {
@@ -211,7 +212,7 @@ fn kazoos_tests_on_secure_ensembles_pass_as_against_java() {
     let parts = [part(&files, "TestReconfig or test_read_only or update_host_list or SASL")];
     let control = compare("kazoo on secure ensembles", &suite, &parts, limit);
     assert!(control.count(Outcome::Passed) >= 11, "too few tests passed on Java: {control:?}");
-    if crate::clients::full() {
+    if is_full() {
         // Run the parts sequentially, because each one starts two ensembles.
         let passed: usize = PARTS
             .map(|files| {

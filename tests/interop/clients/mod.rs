@@ -1,6 +1,6 @@
 //! Runs real clients against real servers. Whatever works with Java ZooKeeper must also work with Oxkeeper.
 //!
-//! By default, only the quick tests run. `OXKEEPER_CLIENTS=full`, which `make clients` and `make hadoop` set,
+//! By default, only the quick tests run. `OXKEEPER_FULL=1`, which `make clients` and `make hadoop` set,
 //! adds all of Curator's tests, kazoo's suite on ensembles, and every way of authenticating to a secure
 //! ensemble. It also runs the long suites against Java servers instead of using their recorded results (see
 //! [`control`]).
@@ -24,11 +24,6 @@ use support::{Kind, Server, Spec};
 
 /// The server under test.
 const OURS: Kind = Kind::Oxkeeper;
-
-/// Returns whether the long-running tests are enabled.
-fn full() -> bool {
-    std::env::var("OXKEEPER_CLIENTS").is_ok_and(|value| value == "full")
-}
 
 /// Each cached version of the Java server starts, answers four-letter words, and exits on SIGTERM.
 #[test]

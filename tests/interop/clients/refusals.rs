@@ -23,9 +23,9 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
 use crate::support::small_disk::SmallDisk;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Spec, cache, java, ox, process, skip};
 
 /// Larger than the writes that are still accepted when the memory is full.

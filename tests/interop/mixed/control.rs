@@ -5,10 +5,12 @@ use crate::mixed::cell;
 use crate::mixed::matrix::{kinds, supports};
 use crate::need;
 use crate::support::ensemble::{Plan, Security};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, skip};
 
 fn control(kind: Kind, security: Security) {
-    let _turn = crate::mixed::run_exclusively();
+    let _turn = run_beside_others();
     need!(&format!("mixed: control on {kind:?}"), java::classpath(kind));
     let plan = Plan::of(&[kind; 3]).secured(security);
     if security.sasl == crate::support::ensemble::Sasl::Kerberos {
@@ -31,7 +33,7 @@ fn control(kind: Kind, security: Security) {
 
 #[test]
 fn java_only_ensembles_of_every_version_lose_no_writes() {
-    if !crate::mixed::full() {
+    if !is_full() {
         return skip::not_run("mixed: control with only ZooKeeper", "`make mixed` runs it");
     }
     // `OXKEEPER_CELL` selects versions by a substring of their name, as it does for cells.

@@ -11,11 +11,12 @@ use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, fourlw, java};
 
 #[test]
 fn a_java_follower_applies_the_expiry_of_a_large_session() {
-    let _turn = super::run_exclusively();
+    let _turn = run_beside_others();
     need!("mixed: a large session", java::java(Kind::Java396));
     let plan = Plan::of(&[Kind::Java396, Kind::Oxkeeper, Kind::Oxkeeper]);
     let mut group = Group::start_led_by(&plan, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}"));

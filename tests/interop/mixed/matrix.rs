@@ -9,6 +9,8 @@
 
 use crate::mixed::cell;
 use crate::support::ensemble::{Plan, Sasl, Security};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, skip};
 
 /// An ensemble of Oxkeeper servers and ZooKeeper servers of one version.
@@ -150,8 +152,8 @@ fn there_are_44_cells_and_more_than_60_kills() {
 
 #[test]
 fn mixed_ensembles_survive_leader_kills() {
-    let _turn = crate::mixed::run_exclusively();
-    let mut chosen = if crate::mixed::full() { cells() } else { few().to_vec() };
+    let _turn = run_beside_others();
+    let mut chosen = if is_full() { cells() } else { few().to_vec() };
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {
         chosen.retain(|cell| cell.name().contains(&part));
     }
@@ -177,8 +179,8 @@ fn mixed_ensembles_survive_leader_kills() {
     }
     println!("\n{} of {} cells:\n{}", table.len(), chosen.len(), table.join("\n"));
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-    assert!(!crate::mixed::full() || absent.is_empty(), "not run: {}", absent.join("; "));
-    if !crate::mixed::full() {
+    assert!(!is_full() || absent.is_empty(), "not run: {}", absent.join("; "));
+    if !is_full() {
         let rest = cells().len() - FEW;
         skip::not_run(&format!("mixed ensembles: {rest} more cells"), "make mixed runs them");
     }

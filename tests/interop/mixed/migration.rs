@@ -13,6 +13,8 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::{History, now};
 use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, cache, java, ox, process, skip};
 
 /// Replaces each member with a server of kind `to`, followers first, and verifies the clients' state after
@@ -102,14 +104,14 @@ fn a_running_ensemble_is_replaced_server_by_server_and_rolled_back() {
 
 #[test]
 fn a_running_3_4_ensemble_is_replaced_server_by_server_and_rolled_back() {
-    if !crate::mixed::full() {
+    if !is_full() {
         return skip::not_run("mixed: live migration from 3.4", "`make mixed` runs it");
     }
     migration_from(Kind::Java3414);
 }
 
 fn migration_from(java: Kind) {
-    let _turn = crate::mixed::run_exclusively();
+    let _turn = run_beside_others();
     need!(&format!("mixed: live migration from {java:?}"), java::classpath(java));
     if cache::kazoo_python().is_err() {
         skip::not_run("mixed: live migration under kazoo", &cache::why_not("kazoo"));

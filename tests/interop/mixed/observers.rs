@@ -17,6 +17,8 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, fourlw, java, ports, skip};
 
 /// Waits until `mntr` shows that the observer is connected to a server whose id satisfies `wanted`, and
@@ -105,7 +107,7 @@ fn run_scenario(voters: Kind, observer: Kind) -> Result<String, String> {
 
 #[test]
 fn observers_learn_from_followers_of_the_other_kind() {
-    let _turn = crate::mixed::run_exclusively();
+    let _turn = run_beside_others();
     need!("mixed: observers behind followers", java::classpath(Kind::Java396));
     for (voters, observer) in [(Kind::Java396, Kind::Oxkeeper), (Kind::Oxkeeper, Kind::Java396)] {
         match run_scenario(voters, observer) {
@@ -117,10 +119,10 @@ fn observers_learn_from_followers_of_the_other_kind() {
 
 #[test]
 fn observers_learn_from_followers_of_their_own_kind() {
-    if !crate::mixed::full() {
+    if !is_full() {
         return skip::not_run("mixed: observers of the same kind", "`make mixed` runs it");
     }
-    let _turn = crate::mixed::run_exclusively();
+    let _turn = run_beside_others();
     println!("{}", run_scenario(Kind::Oxkeeper, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}")));
     need!("mixed: control of observers behind followers", java::classpath(Kind::Java396));
     println!("{}", run_scenario(Kind::Java396, Kind::Java396).unwrap_or_else(|why| panic!("{why}")));

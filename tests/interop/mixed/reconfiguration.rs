@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 use crate::need;
 use crate::support::process::{Process, run};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, fourlw, java, ox, ports};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -213,14 +215,14 @@ fn run_scenario(kinds: [Kind; 4]) -> Result<Files, String> {
 
 #[test]
 fn java_and_oxkeeper_write_the_same_files() {
-    let _turn = crate::mixed::run_exclusively();
+    let _turn = run_beside_others();
     let java = Kind::Java396;
     let ox = Kind::Oxkeeper;
     need!("reconfiguration beside Java", java::classpath(java));
     let expected = run_scenario([java; 4]).expect("an ensemble");
     assert!(expected[&4].keys().any(|name| name.contains("dynamic.V")), "{expected:?}");
     let stories = [[ox, ox, java, ox], [ox; 4], [java, java, ox, java]];
-    for kinds in stories.into_iter().take(if crate::mixed::full() { 3 } else { 1 }) {
+    for kinds in stories.into_iter().take(if is_full() { 3 } else { 1 }) {
         let found = run_scenario(kinds).expect("an ensemble");
         assert_eq!(found, expected, "{kinds:?}");
     }

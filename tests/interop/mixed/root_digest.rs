@@ -9,6 +9,8 @@ use super::workload::{OK, PERSISTENT, create, multi, set};
 use crate::need;
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::{Group, Plan, state};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, fourlw, java};
 
 fn mismatches(group: &mut Group, id: u64) -> Result<u64, String> {
@@ -42,8 +44,8 @@ fn run(leader: Kind) -> Result<(), String> {
 
 #[test]
 fn a_follower_keeps_serving_when_a_java_leader_miscalculates_a_digest() {
-    let _turn = super::run_exclusively();
-    let leaders = if super::full() { &[Kind::Java396, Kind::Java364][..] } else { &[Kind::Java396] };
+    let _turn = run_beside_others();
+    let leaders = if is_full() { &[Kind::Java396, Kind::Java364][..] } else { &[Kind::Java396] };
     for leader in leaders {
         need!("mixed: a wrong digest", java::classpath(*leader));
         run(*leader).unwrap_or_else(|why| panic!("{leader:?}: {why}"));

@@ -11,6 +11,8 @@ use oxkeeper::types::Acl;
 use super::session::{Expect, Session};
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::{Group, Plan, state};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, ports, skip};
 
 const CLIENTS: u64 = 8;
@@ -291,9 +293,9 @@ pub fn multi(parts: &[(OpCode, Request<'_>)]) -> Vec<u8> {
 /// workload.
 #[test]
 fn learners_of_the_other_kind_answer_a_random_workload_in_order() {
-    let _turn = super::run_exclusively();
+    let _turn = run_beside_others();
     let seed = std::env::var("OXKEEPER_MIXED_SEED").map_or(0, |seed| seed.parse().expect("a number"));
-    let (mut chosen, rounds) = if super::full() { (cells(), 200) } else { (vec![DEFAULT], 30) };
+    let (mut chosen, rounds) = if is_full() { (cells(), 200) } else { (vec![DEFAULT], 30) };
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {
         chosen.retain(|cell| format!("{cell:?}").contains(&part));
     }
@@ -301,7 +303,7 @@ fn learners_of_the_other_kind_answer_a_random_workload_in_order() {
     for cell in chosen {
         if let Err(why) = java::classpath(cell.java()) {
             skip::not_run(&format!("mixed workload: {cell:?}"), &why);
-            failed.extend(super::full().then(|| format!("{cell:?} was not run: {why}")));
+            failed.extend(is_full().then(|| format!("{cell:?} was not run: {why}")));
             continue;
         }
         match cell.run(seed, rounds) {
@@ -313,7 +315,7 @@ fn learners_of_the_other_kind_answer_a_random_workload_in_order() {
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-    if !super::full() {
+    if !is_full() {
         skip::not_run(&format!("mixed workload: {} more cells", cells().len() - 1), "make mixed runs them");
     }
 }

@@ -237,10 +237,11 @@ fn under_test() -> Kind {
 }
 
 /// Replays the parts of a script that `OXKEEPER_ORACLE_KEEP` lists, and prints the lines on which the servers
-/// differ.
+/// differ. By default, these are its first steps.
 #[test]
 fn replay() {
-    let Some(keep) = setting("OXKEEPER_ORACLE_KEEP") else { return };
+    need!("a replay against ZooKeeper", java::classpath(Kind::Java396));
+    let keep = setting("OXKEEPER_ORACLE_KEEP").unwrap_or_else(|| "0.0,1.0,2.0,3.0".to_owned());
     let seed = setting("OXKEEPER_ORACLE_SEED").and_then(|s| s.parse().ok()).unwrap_or(1);
     let name = setting("OXKEEPER_ORACLE_PROFILE").unwrap_or_default();
     let profile = Profile::ALL.into_iter().find(|p| format!("{p:?}") == name).unwrap_or(Profile::Full);
@@ -258,5 +259,6 @@ fn replay() {
     for d in &found {
         println!("step {}: java: {}\n        ours: {}", d.step, d.java, d.ours);
     }
-    println!("{} differing lines", found.len());
+    assert!(!script.steps.is_empty(), "the script has none of these parts");
+    assert!(found.iter().all(|difference| difference.intended.is_some()), "the servers differ");
 }

@@ -8,8 +8,8 @@ use rustix::process::Signal;
 use crate::admin::http::{Response, get, request, start};
 use crate::support::digest_md5::Answer;
 use crate::support::dirs::Dir;
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, Spec};
 
 const CONF: &str = "/commands/conf";

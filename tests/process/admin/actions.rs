@@ -6,7 +6,7 @@ use oxkeeper::types::{Acl, CreateMode, SessionId};
 use crate::admin::console::digest;
 use crate::admin::http::{Response, get, request, start};
 use crate::admin::members::{ports_by_state, start_ensemble};
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Spec};
 
 /// Opens a session that owns the ephemeral `/lock`. Returns it with the console URL that ends it.

@@ -171,7 +171,7 @@ fn commands_report_and_change_the_server_state() {
     // This must come after `shed`. The connection of a four-letter word can remain registered after its
     // reply, and would then be shed too.
     assert_eq!(server.ask("gtmk"), "7", "the four-letter word reports the same mask");
-    crate::support::pki::eventually("the client comes back and its session lives on", || {
+    crate::support::wait::eventually("the client comes back and its session lives on", || {
         session.wait(session.client().exists("/e", false)).is_ok_and(|stat| stat.is_some())
     });
     assert_eq!(request(port, "POST", "/commands/shed", &[], b"{}").status, 400);

@@ -7,8 +7,8 @@ use crate::admin::console::digest;
 use crate::admin::http::request;
 use crate::support::ensemble::group::{Group, Plan, SETTLE};
 use crate::support::ensemble::site::Security;
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Kind, ports};
 
 const EPHEMERAL: i32 = 1;

@@ -77,7 +77,7 @@ fn kerberos_opens_what_the_role_allows_and_nothing_more() {
         assert_eq!(forged.status, 401, "{token}");
     }
     let text = || std::fs::read_to_string(&trail).unwrap_or_default();
-    crate::support::pki::eventually("the actions are audited", || {
+    crate::support::wait::eventually("the actions are audited", || {
         let text = text();
         let line = |who: &str, what: &str, how: &str| {
             text.lines().any(|l| l.contains(who) && l.contains(what) && l.contains(how))

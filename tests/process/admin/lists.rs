@@ -4,8 +4,8 @@ use oxkeeper::limits::CONSOLE_PAGE_ROWS;
 use oxkeeper::types::SessionId;
 
 use crate::admin::http::{get, start};
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Spec};
 
 const ROWS: usize = 2 * CONSOLE_PAGE_ROWS + 7;

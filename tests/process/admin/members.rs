@@ -8,7 +8,7 @@ use crate::admin::commands::{compared_commands, differences, populate};
 use crate::admin::http::{get, request};
 use crate::need;
 use crate::support::ensemble::group::{Group, Plan};
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 use crate::support::{Kind, ports};
 
 /// Starts an ensemble of two voters and an observer. Returns it with the members' admin ports.

@@ -1,10 +1,10 @@
 //! Members that die, restart, or cannot follow the leader.
 
 use super::lab::{Lab, Recording};
-use crate::ensemble::run_exclusively;
 use crate::ensemble::second_site::{prepare, promote_when_possible};
 use crate::support::ensemble::Security;
 use crate::support::skip;
+use crate::support::turns::run_exclusively;
 
 pub fn one_member_dies() -> Recording {
     let mut lab = Lab::plain(3, &[]);

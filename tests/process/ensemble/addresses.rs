@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 
-use super::{SETTLE, run_exclusively};
+use super::SETTLE;
 use crate::need;
 use crate::support::ensemble::network::Network;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java};
 
 type Outcome = Result<(), String>;
@@ -78,7 +79,7 @@ fn run(scenario: impl FnOnce() -> Outcome) {
 
 #[test]
 fn ensemble_members_listen_on_both_ip_versions_unless_ipv4_is_preferred() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: IPv6 in network namespaces", has_ipv6());
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &[], Network::add_ipv6)?;
@@ -92,7 +93,7 @@ fn ensemble_members_listen_on_both_ip_versions_unless_ipv4_is_preferred() {
 
 #[test]
 fn ensemble_java_members_reach_a_member_with_both_ip_versions() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: IPv6 beside Java", has_ipv6().and(java::classpath(Kind::Java396)));
     // The Oxkeeper member has the smallest id, so all of its election connections are opened by the ZooKeeper
     // members.
@@ -105,7 +106,7 @@ const LONG_LIMITS: [&str; 2] = ["connectToLearnerMasterLimit=2000", "cnxTimeout=
 
 #[test]
 fn ensemble_a_silent_address_of_a_name_delays_no_election() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: a name with a silent address", Network::new(1).map(drop));
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &LONG_LIMITS, Network::add_silent_address)?;
@@ -139,7 +140,7 @@ fn reports_both_addresses(group: &mut Group) -> Outcome {
 
 #[test]
 fn ensemble_a_silent_address_of_a_server_line_delays_no_election() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: multiAddress with a silent address", Network::new(1).map(drop));
     run(|| {
         let mut group = Group::new(&Plan { in_namespaces: true, ..Plan::of(&[Kind::Oxkeeper; 3]) })?;
@@ -159,7 +160,7 @@ fn ensemble_a_silent_address_of_a_server_line_delays_no_election() {
 
 #[test]
 fn ensemble_check_warns_about_a_name_that_is_only_loopback() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: a name for 127.0.1.1", Network::new(1).map(drop));
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &[], Network::add_silent_address)?;

@@ -7,11 +7,11 @@ use std::time::Instant;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::run_exclusively;
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::site::{REALM, available};
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, ox, ports, process};
 
 /// Starts an ensemble in which each member has its own address and no `clientPort`.
@@ -76,7 +76,7 @@ fn healthy(group: &Group) -> Value {
 #[test]
 fn every_command_takes_tls_and_kerberos_from_the_configuration() {
     need!("ensemble: Kerberos", available());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let group = start_tls_only(Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL));
     assert_eq!(healthy(&group)["can_stop"], json!([1, 2, 3]));
     let home = group.members[0].home().display();
@@ -121,7 +121,7 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
 #[test]
 fn top_adds_up_all_members_and_names_a_missing_one() {
     need!("ensemble: Kerberos", available());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let plan = Plan {
         lines: vec![format!("superUser=alice@{REALM}")],
         ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL)
@@ -144,7 +144,7 @@ fn top_adds_up_all_members_and_names_a_missing_one() {
 #[test]
 fn the_access_commands_see_every_member() {
     need!("ensemble: Kerberos", available());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let super_user = format!("superUser=alice@{REALM}");
     let lines = [super_user.as_str(), "policy.survey.path=/", "policy.survey.mode=report"];
     let plan = Plan {
@@ -188,7 +188,7 @@ fn the_access_commands_see_every_member() {
 
 #[test]
 fn silent_and_dead_members_forbid_stopping_another() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let plan = Plan {
         observers: vec![Kind::Oxkeeper; 3],
         lines: vec!["secondSite.servers=4,5,6".to_owned()],
@@ -217,7 +217,7 @@ fn silent_and_dead_members_forbid_stopping_another() {
 #[test]
 fn the_ensemble_view_includes_java_members() {
     need!("ensemble: ZooKeeper 3.9", java::classpath(Kind::Java396));
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let group =
         start_tls_only(Plan::of(&[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper]).secured(Security::TLS));
     assert_eq!(healthy(&group)["members"][1]["version"], "ZooKeeper 3.9.6");
@@ -226,7 +226,7 @@ fn the_ensemble_view_includes_java_members() {
 
 #[test]
 fn status_reports_other_session_secrets_and_a_member_that_cannot_start_again() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = Group::start(&Plan::of(&[Kind::Oxkeeper; 3])).expect("an ensemble");
     let servers =
         group.addresses().iter().zip(1..).map(|(address, id)| format!("{id}={address}")).collect::<Vec<_>>();

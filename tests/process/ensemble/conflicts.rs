@@ -7,10 +7,10 @@ use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::names;
 use oxkeeper::types::{Acl, CreateMode};
 
-use super::run_exclusively;
 use super::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, ox, process};
 
 const STRAY: u64 = 3;
@@ -82,7 +82,7 @@ fn after_standalone_start() -> Group {
 
 #[test]
 fn a_stray_member_gives_up_its_history_on_command() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = after_standalone_start();
     let shown = run(&mut group, STRAY, &["resolve"], 1);
     assert!(shown.contains("refuses the leader") && shown.contains("a standalone server"), "{shown}");
@@ -99,7 +99,7 @@ fn a_stray_member_gives_up_its_history_on_command() {
 
 #[test]
 fn the_operator_can_keep_the_history_of_the_stray_member() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = after_standalone_start();
     group.members.iter_mut().for_each(|member| member.kill());
     for (id, keep) in [(STRAY, "local"), (1, "other"), (2, "other")] {
@@ -111,7 +111,7 @@ fn the_operator_can_keep_the_history_of_the_stray_member() {
 
 #[test]
 fn a_member_without_its_logs_says_whom_it_waits_for_and_can_be_told_to_stop_waiting() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start();
     create(&mut group, 1, "/kept", 1);
     group.wait_in_sync().unwrap();
@@ -135,7 +135,7 @@ fn a_member_without_its_logs_says_whom_it_waits_for_and_can_be_told_to_stop_wait
 
 #[test]
 fn a_restore_prevails_over_an_overlooked_member_and_must_be_finished() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start();
     create(&mut group, 1, "/restored", 1);
     group.member(1).stop();
@@ -157,7 +157,7 @@ fn a_restore_prevails_over_an_overlooked_member_and_must_be_finished() {
 
 #[test]
 fn a_stray_zookeeper_member_does_not_replace_the_trees_that_mismatch_it() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut plan = Plan::of(&[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396]);
     plan.lines = ["preAllocSize=64", "tickTime=1000", "initLimit=5"].map(str::to_owned).to_vec();
     let mut group =

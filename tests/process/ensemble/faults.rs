@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::{LoadedGroup, plan, rounds, run_exclusively};
+use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::Kind;
 use crate::support::dirs::Dir;
@@ -15,10 +15,11 @@ use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Plan, Security};
 use crate::support::skip;
 use crate::support::small_disk::SmallDisk;
+use crate::support::turns::{run_beside_others, run_exclusively};
 
 #[test]
 fn ensemble_kills_of_the_leader_lose_nothing() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for round in 0..rounds(3, 50) {
@@ -51,7 +52,7 @@ impl LoadedGroup {
 
 #[test]
 fn ensemble_keeps_serving_while_a_member_is_paused() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 6) {
@@ -71,7 +72,7 @@ fn ensemble_keeps_serving_while_a_member_is_paused() {
 
 #[test]
 fn ensemble_a_full_disk_affects_only_its_member() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let home = Dir::new("small");
     let disk = need!("ensemble: a full disk", SmallDisk::mount(home.path(), 48));

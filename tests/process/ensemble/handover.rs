@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::{LoadedGroup, plan, rounds, run_exclusively};
+use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{ox, process, skip};
 
 /// Runs `oxkeeper transfer` against the rescue socket of member `of`, and returns its exit code and output.
@@ -21,7 +22,7 @@ pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i
 #[test]
 fn ensemble_leadership_is_transferred_without_losing_sessions() {
     need!("ensemble: transfer", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let lines = vec!["rescue.socket={home}/rescue.sock".to_owned()];
     let mut loaded = LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"));

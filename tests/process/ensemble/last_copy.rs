@@ -10,11 +10,13 @@ use std::time::{Duration, Instant};
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
-use super::{rounds, run_exclusively};
+use super::rounds;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::member::{Member, Mode};
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
+use crate::support::wait;
 
 /// A change to an ensemble. The members with the lowest ids are the ones that exist both before and after it.
 #[derive(Clone, Copy, Debug)]
@@ -289,15 +291,8 @@ fn create(zk: &Blocking) -> Result<String, ClientError> {
 }
 
 /// Repeats an attempt until it succeeds, for at most [`SETTLE`].
-fn retry<T, E: ToString>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, String> {
-    let deadline = Instant::now() + SETTLE;
-    loop {
-        match attempt() {
-            Ok(value) => return Ok(value),
-            Err(why) if Instant::now() > deadline => return Err(why.to_string()),
-            Err(_) => sleep(Duration::from_millis(50)),
-        }
-    }
+fn retry<T, E: ToString>(attempt: impl FnMut() -> Result<T, E>) -> Result<T, String> {
+    wait::retry(SETTLE, attempt).map_err(|why| why.to_string())
 }
 
 /// Returns the permutation of `ids` with index `number`.
@@ -314,7 +309,7 @@ fn permutation(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
 /// `OXKEEPER_ROUNDS` selects individual rounds, for example `OXKEEPER_ROUNDS=17,31`.
 #[test]
 fn growing_shrinking_and_repairing_lose_nothing_in_any_start_order() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let numbers: Vec<usize> = match std::env::var("OXKEEPER_ROUNDS") {
         Ok(list) => list.split(',').map(|number| number.parse().expect("a number")).collect(),
         Err(_) => (0..rounds(FEW, 200)).collect(),

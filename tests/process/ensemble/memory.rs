@@ -1,15 +1,16 @@
 //! Tests ensembles whose tree, buffers or watches grow to the limit of their memory.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use oxkeeper::proto::{MultiOp, OpCode, Request};
 use rustix::process::Signal;
 
-use super::run_exclusively;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::raw_client::{Wire, set_record};
+use crate::support::turns::run_beside_others;
+use crate::support::wait::within;
 use crate::support::{Kind, ox};
 
 const VALUE: usize = 450_000;
@@ -37,12 +38,9 @@ fn connect(group: &mut Group) -> Wire {
     Wire::connect(group.member(leader).port(), 120_000).unwrap()
 }
 
-fn wait_until(group: &Group, what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + SETTLE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "never: {what}\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+#[track_caller]
+fn wait_until(group: &Group, what: &str, holds: impl FnMut() -> bool) {
+    assert!(within(SETTLE, holds), "never: {what}\n{}", group.logs());
 }
 
 /// Returns the resident memory without the pages of the binary.
@@ -54,7 +52,7 @@ fn heap_mebibytes(member: &Member) -> usize {
 
 #[test]
 fn a_full_ensemble_resynchronizes_restarts_and_gives_its_memory_back() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start(|member| {
         member.resource_limits = vec![format!("--data={}", 256 << 20)];
         member.lines = vec!["forceSnapshotSync=true".to_owned()];
@@ -88,7 +86,7 @@ fn a_full_ensemble_resynchronizes_restarts_and_gives_its_memory_back() {
 
 #[test]
 fn the_capacity_of_a_quorum_counts_whichever_member_leads() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start(|member| member.lines = vec!["memory.maxDataMb=1".to_owned()]);
     let mut client = connect(&mut group);
     assert_eq!(client.fill(VALUE).unwrap().len(), 2);
@@ -141,7 +139,7 @@ fn put_reads(client: &mut Wire, out: &mut Vec<u8>, path: &str, reads: usize) {
 
 #[test]
 fn a_crowd_of_large_writes_passes_stalled_senders_and_a_paused_follower() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, _client, port) = start_small();
     let mut stalled = crowd(port, 10);
     for client in &mut stalled {
@@ -161,7 +159,7 @@ fn a_crowd_of_large_writes_passes_stalled_senders_and_a_paused_follower() {
 
 #[test]
 fn replies_that_together_exceed_the_memory_reach_the_clients_that_read() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (_group, mut client, port) = start_small();
     let mut paused = crowd(port, 150);
     for client in &mut paused {
@@ -189,7 +187,7 @@ fn replies_that_together_exceed_the_memory_reach_the_clients_that_read() {
 
 #[test]
 fn queued_reads_of_a_znode_that_another_session_enlarges_all_arrive() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, mut writer, port) = start_small();
     let mut reader = connect(&mut group);
     assert_eq!(writer.create("/small", b"", 0).unwrap(), 0);
@@ -220,7 +218,7 @@ fn queued_reads_of_a_znode_that_another_session_enlarges_all_arrive() {
 
 #[test]
 fn a_client_that_fills_the_memory_with_watches_is_refused_alone() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, mut client, _) = start_small();
     let watch = |client: &mut Wire, path: String| {
         client.request(OpCode::Exists, &Request::Exists { path: path.into(), watch: true }).unwrap().err
@@ -241,7 +239,7 @@ fn a_client_that_fills_the_memory_with_watches_is_refused_alone() {
 
 #[test]
 fn a_crowd_reads_through_a_full_member_while_small_requests_pass() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (_group, mut client, port) = start_small();
     assert_eq!(client.create("/cached", &[7; 15_000], 0).unwrap(), 0);
     client.fill(VALUE).unwrap();
@@ -265,7 +263,7 @@ fn a_crowd_reads_through_a_full_member_while_small_requests_pass() {
 #[test]
 fn a_slow_reader_of_events_does_not_delay_the_reads_of_others() {
     const EVENTS: usize = 160;
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (_group, mut client, port) = start_small();
     let path = format!("/{}", "e".repeat(100_000));
     assert_eq!(client.create(&path, b"", 0).unwrap(), 0);
@@ -297,7 +295,7 @@ fn a_slow_reader_of_events_does_not_delay_the_reads_of_others() {
 
 #[test]
 fn writes_are_refused_before_a_limited_address_space_is_exhausted() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start(|member| member.resource_limits = vec![format!("--as={}", 512 << 20)]);
     let paths = connect(&mut group).fill(VALUE).unwrap();
     assert!(paths.len() * VALUE > 128 << 20, "only {} znodes fit", paths.len());
@@ -306,7 +304,7 @@ fn writes_are_refused_before_a_limited_address_space_is_exhausted() {
 
 #[test]
 fn a_member_is_not_safe_to_stop_if_the_others_would_refuse_writes() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let mut group = start(|member| {
         member.lines = vec![format!("memory.maxDataMb={}", if member.id == 1 { 1 } else { 9 })]
     });

@@ -4,7 +4,7 @@
 //! A scenario under load must end with all members serving, the same state in all data directories, and no
 //! acknowledged write lost (see `support::ensemble::check`).
 //!
-//! `make test` runs a few rounds of each scenario, and `make process` (`OXKEEPER_PROCESS=full`) runs all
+//! `make test` runs a few rounds of each scenario, and `make process` (`OXKEEPER_FULL=1`) runs all
 //! rounds.
 
 mod addresses;
@@ -24,7 +24,6 @@ mod upgrade;
 pub mod wan;
 
 use std::fmt::Write as _;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::support::Kind;
@@ -35,13 +34,7 @@ use crate::support::ensemble::{Group, Plan, Security};
 
 /// Returns the number of rounds for a scenario: `few` under `make test`, and `many` under `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
-    if crate::support::ensemble::size::is_full() { many } else { few }
-}
-
-/// Takes the lock that lets only one ensemble run at a time.
-pub fn run_exclusively() -> MutexGuard<'static, ()> {
-    static ONE: Mutex<()> = Mutex::new(());
-    ONE.lock().unwrap_or_else(PoisonError::into_inner)
+    if crate::support::size::is_full() { many } else { few }
 }
 
 /// Returns the plan for three Oxkeeper servers with all security features enabled. Log preallocation is small

@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, run_exclusively};
+use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::ensemble::member::Mode;
 use crate::support::ensemble::network::Network;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::turns::run_beside_others;
 
 /// A network fault that the test injects.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +37,7 @@ const SLOW_LINK_KBIT: u32 = 200;
 
 #[test]
 fn ensemble_partitions_lose_nothing_and_heal() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: partitions in network namespaces", Network::new(1).map(drop));
     // The KDC listens on the host's loopback interface, which is unreachable from a namespace, so this test
     // uses DIGEST-MD5 instead of Kerberos.

@@ -4,15 +4,16 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, run_exclusively};
+use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::ensemble::site::{REALM, USER, available};
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{ox, process};
 
 #[test]
 fn ensemble_rolling_restarts_lose_no_session() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 8) {
@@ -36,7 +37,7 @@ fn ensemble_rolling_restarts_lose_no_session() {
 
 #[test]
 fn ensemble_keys_and_certificates_change_under_load() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 3) {
@@ -66,7 +67,7 @@ fn start_reconfigurable() -> LoadedGroup {
 
 #[test]
 fn ensemble_reconfiguration_moves_ports_and_all_members_use_them() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = start_reconfigurable();
     // Always move the ports of the same member. The load's clients know only the original ports, and at least
@@ -106,7 +107,7 @@ fn ensemble_reconfiguration_moves_ports_and_all_members_use_them() {
 
 #[test]
 fn ensemble_members_leave_and_come_back_by_reconfiguration() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = start_reconfigurable();
     for _ in 0..rounds(1, 4) {

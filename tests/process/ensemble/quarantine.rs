@@ -4,17 +4,18 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, run_exclusively};
+use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
+use crate::support::turns::run_beside_others;
 
 /// Length of the header of a log record, which consists of a checksum and the length of the body.
 const RECORD_HEADER_LEN: usize = 8 + 4;
 
 #[test]
 fn ensemble_a_diverged_member_writes_a_report_and_repairs_itself() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 3) {

@@ -15,12 +15,12 @@ use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 
-use super::run_exclusively;
 use super::second_site::wait_until;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::state::State;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, fourlw, ox, process};
 
 /// The data, ACL and stat of each znode, by path.
@@ -209,7 +209,7 @@ fn replace_data_with_snapshot(data: &Path, snapshot: &Path) {
 
 #[test]
 fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let lines = vec!["preAllocSize=64".to_owned(), "snapCount=20".to_owned()];
     let mut group =
         Group::start(&Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }).unwrap_or_else(|why| panic!("{why}"));
@@ -287,7 +287,7 @@ fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::pa
 
 #[test]
 fn ensemble_is_restored_from_a_backup_after_all_disks_were_lost() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let lines = vec!["preAllocSize=64".to_owned(), "snapCount=100".to_owned()];
     let plan = Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) };
     let mut group = Group::start(&plan).unwrap_or_else(|why| panic!("{why}"));

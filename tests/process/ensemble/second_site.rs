@@ -13,7 +13,7 @@ use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::wan::Wan;
-use super::{LoadedGroup, plan, rounds, run_exclusively, shape};
+use super::{LoadedGroup, plan, rounds, shape};
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::{Act, Op, now};
@@ -21,6 +21,8 @@ use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::state::State;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::turns::run_beside_others;
+use crate::support::wait::within;
 use crate::support::{Kind, ox, ports, process, skip};
 
 /// Returns the ids of the members that vote in a generation. The sites swap roles with each generation.
@@ -84,11 +86,7 @@ fn promote(group: &mut Group, at: u64, flags: &[&str]) -> (Option<i32>, String) 
 
 #[track_caller]
 pub(super) fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&mut Group) -> bool) {
-    let deadline = Instant::now() + SETTLE;
-    while !holds(group) {
-        assert!(Instant::now() < deadline, "not within {SETTLE:?}: {what}\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    assert!(within(SETTLE, || holds(group)), "not within {SETTLE:?}: {what}\n{}", group.logs());
 }
 
 /// Waits until a dry run succeeds, then promotes the site through member `at`. Returns the command's output.
@@ -115,7 +113,7 @@ fn median_and_max(mut seconds: Vec<f64>) -> String {
 #[test]
 fn ensemble_a_planned_switch_of_sites_loses_nothing() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let (mut loaded, _wan) = start_loaded();
     wait_until(&mut loaded.group, "a refusal", |group| {
@@ -215,7 +213,7 @@ fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> SiteLoss
 #[test]
 fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     need!("ensemble: Kerberos", available());
     let (mut loaded, wan) = start_loaded();
     let losses: Vec<SiteLoss> =
@@ -268,7 +266,7 @@ fn create(session: &Blocking, path: &str, bytes: usize) {
 
 #[test]
 fn ensemble_the_link_between_sites_is_rate_limited_and_resumes_from_the_log() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, wan) =
         start(Security::PLAIN, &["secondSite.bandwidth=8", "snapshotSizeFactor=1", "snapCount=400"]);
     let writer = session(&mut group, 1);
@@ -295,7 +293,7 @@ fn ensemble_the_link_between_sites_is_rate_limited_and_resumes_from_the_log() {
 #[test]
 fn ensemble_a_partitioned_site_sets_its_lost_writes_aside_for_diff() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, wan) = start(Security::PLAIN, &[]);
     create(&session(&mut group, 4), "/both", 1);
     wan.cut(true);
@@ -312,7 +310,7 @@ fn ensemble_a_partitioned_site_sets_its_lost_writes_aside_for_diff() {
 #[test]
 fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "no objection", |group| promote(group, 4, &["--force", "--dry-run"]).0 == Some(0));
     let socket = group.member(4).home().join("rescue.sock");
@@ -337,7 +335,7 @@ fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
 #[test]
 fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "heartbeats show that the standby site has the data", |group| {
         let (_, said) = promote(group, 4, &["--dry-run"]);
@@ -363,7 +361,7 @@ fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
 #[test]
 fn ensemble_a_frozen_site_does_not_resume_after_a_promotion() {
     need!("ensemble: promote", skip::root());
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     // The roles would outlast the freeze.
     let (mut group, wan) = start(Security::PLAIN, &["syncLimit=300"]);
     create(&session(&mut group, 4), "/both", 1);

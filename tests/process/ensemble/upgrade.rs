@@ -13,13 +13,14 @@ use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::second_site::{self, site_members};
-use super::{LoadedGroup, plan, run_exclusively, shape};
+use super::{LoadedGroup, plan, shape};
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, skip};
 
 fn previous_binary() -> Result<PathBuf, String> {
@@ -40,7 +41,7 @@ fn launch_all(group: &mut Group, binary: Option<&Path>) {
 
 #[test]
 fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let previous = need!("upgrade: one member at a time", previous_binary());
     need!("upgrade: Kerberos", available());
     let mut group = Group::new(&plan()).unwrap_or_else(|why| panic!("{why}"));
@@ -59,7 +60,7 @@ fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
 
 #[test]
 fn two_sites_are_upgraded_and_downgraded_one_member_at_a_time_under_load() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let previous = need!("upgrade: two sites", previous_binary());
     need!("upgrade: promote", skip::root());
     need!("upgrade: Kerberos", available());
@@ -102,7 +103,7 @@ fn restart_in_turn(loaded: &mut LoadedGroup, mut ids: Vec<u64>, binary: Option<&
 
 #[test]
 fn directories_of_the_previous_release_open_unchanged() {
-    let _turn = run_exclusively();
+    let _turn = run_beside_others();
     let previous = need!("upgrade: directories", previous_binary());
     for members in [1, 3] {
         for clean_stop in [true, false] {

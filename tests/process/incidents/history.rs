@@ -13,9 +13,10 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
-use crate::support::pki::{Authority, eventually};
+use crate::support::pki::Authority;
 use crate::support::raw_client::Wire;
 use crate::support::server::Server;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Spec, ox};
 
 /// Returns the exit status and the timeline, which is null if none was printed.

@@ -6,8 +6,8 @@ use oxkeeper::proto::OpCode;
 use serde_json::{Value, json};
 
 use crate::support::dirs::Dir;
-use crate::support::pki::eventually;
 use crate::support::raw_client::Wire;
+use crate::support::wait::eventually;
 use crate::support::{Server, Spec, ox, process};
 
 const READER: &str = "digest:ops:secret";

@@ -31,7 +31,7 @@ END"#;
 #[test]
 fn yarn_hbase_and_kafka_work_with_the_generated_settings() {
     let part = "the generated settings for YARN, HBase and Kafka";
-    if !std::env::var("OXKEEPER_CLIENTS").is_ok_and(|size| size == "full") {
+    if !crate::support::size::is_full() {
         return not_run(part, "`make hadoop` runs it");
     }
     let hbase_jars = need!(part, cache::jars("hbase-2.5.11"));

@@ -5,7 +5,7 @@ use super::site::{ADMIN, NAMENODE, Site, full_name};
 use super::{THREE, certificates, install, manual, wait_for_mode};
 use crate::need;
 use crate::support::actor::Actor;
-use crate::support::ensemble::size::is_full;
+use crate::support::size::is_full;
 use crate::support::skip::not_run;
 
 const FIVE: [&str; 5] = ["zk1", "zk2", "zk3", "zk4", "zk5"];

@@ -15,7 +15,7 @@ mod users;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan, Security};
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 
 /// Configures an ensemble of two members without starting it.
 fn two_members(security: Security) -> Result<Group, String> {

@@ -8,8 +8,8 @@ use super::{can_authenticate, run, shell};
 use crate::login::site::{SERVICE, Site, start};
 use crate::need;
 use crate::support::kdc::Realm;
-use crate::support::pki::eventually;
 use crate::support::process::Process;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, ox, ports};
 
 struct Observed {

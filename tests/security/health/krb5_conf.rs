@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::can_authenticate;
 use crate::login::site::{SERVICE, Site, start};
 use crate::need;
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, ports};
 
 const PROBLEM: &str = "krb5_conf_rejected";

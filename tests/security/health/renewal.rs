@@ -6,7 +6,8 @@ use super::run;
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan, Security};
-use crate::support::pki::{Authority, eventually};
+use crate::support::pki::Authority;
+use crate::support::wait::eventually;
 use crate::support::{Kind, ox};
 
 /// Returns the path that follows `prefix` in `text`.

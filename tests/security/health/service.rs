@@ -7,9 +7,9 @@ use std::process::Command;
 use super::{can_authenticate, run};
 use crate::login::site::{Site, start};
 use crate::need;
-use crate::support::pki::eventually;
 use crate::support::platform::NOBODY;
 use crate::support::skip::root;
+use crate::support::wait::eventually;
 use crate::support::{Kind, ox};
 
 fn sh(directory: &Path, script: &str) {

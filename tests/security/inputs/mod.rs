@@ -7,10 +7,11 @@ mod cases;
 mod ensemble;
 
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::need;
 use crate::support::ensemble::site::available;
+use crate::support::wait::within;
 use crate::support::{Kind, java, skip};
 use cases::{Damage, Input};
 use ensemble::Ensemble;
@@ -39,17 +40,6 @@ impl Outcome {
         let word = |is_met| if is_met { "yes" } else { "NO" };
         [self.authenticates, self.elects, self.recovers].map(word).join(" / ")
     }
-}
-
-fn within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + limit;
-    while !condition() {
-        if Instant::now() > deadline {
-            return false;
-        }
-        sleep(Duration::from_millis(100));
-    }
-    true
 }
 
 fn run(ensemble: &mut Ensemble, inputs: &[Input], damage: Damage) -> Outcome {

@@ -5,7 +5,7 @@ use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::site::{Site, available};
 use crate::support::ensemble::{Group, Plan, Security};
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 
 #[test]
 fn members_with_aliases_and_addresses_authenticate_before_during_and_after_a_dns_outage() {

@@ -10,8 +10,8 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::site::{REALM, available};
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::kdc::Realm;
-use crate::support::pki::eventually;
 use crate::support::platform::give_to_server;
+use crate::support::wait::eventually;
 
 const HOST: &str = "localhost";
 const ACCOUNT: &str = "zkquorum/localhost";

@@ -13,8 +13,8 @@ use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::kdc::Realm;
-use crate::support::pki::eventually;
 use crate::support::platform::give_to_server;
+use crate::support::wait::eventually;
 
 /// Waits until a write that was issued after this call is acknowledged.
 fn wait_for_progress(group: &Group, load: &Load) {

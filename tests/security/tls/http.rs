@@ -7,7 +7,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::need;
-use crate::support::pki::{Authority, Pki, eventually, require_tool};
+use crate::support::pki::{Authority, Pki, require_tool};
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, ports, process};
 use crate::tls::rotate::served_serial;
 

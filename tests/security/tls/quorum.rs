@@ -13,8 +13,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::need;
-use crate::support::pki::{PASSWORD, Pki, eventually, require_tool};
+use crate::support::pki::{PASSWORD, Pki, require_tool};
 use crate::support::process::{self, Process};
+use crate::support::wait::eventually;
 use crate::support::{Kind, java, ports};
 
 const LIMIT: Duration = Duration::from_secs(60);

@@ -9,7 +9,8 @@ use oxkeeper::client::{Blocking, ClientError};
 use rcgen::{CertificateParams, CustomExtension, SanType, date_time_ymd};
 
 use crate::need;
-use crate::support::pki::{Authority, Pki, eventually, require_tool};
+use crate::support::pki::{Authority, Pki, require_tool};
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server, Spec, java, skip};
 
 /// Waits until the server has logged a rejected TLS client with this reason.

@@ -5,7 +5,8 @@ use std::thread;
 
 use oxkeeper::types::{Acl, CreateMode};
 
-use crate::support::pki::{Pki, eventually};
+use crate::support::pki::Pki;
+use crate::support::wait::eventually;
 use crate::support::{Kind, Server};
 
 /// The number of times that the certificate is replaced.

@@ -16,7 +16,7 @@ use super::site::{Security, Site};
 use super::state::{self, State};
 use crate::support::Kind;
 use crate::support::dirs::Dir;
-use crate::support::pki::eventually;
+use crate::support::wait::eventually;
 
 /// How long to wait for an ensemble to have a serving leader. Java servers on a busy machine can be slow.
 pub const SETTLE: Duration = Duration::from_secs(90);

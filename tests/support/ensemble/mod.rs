@@ -13,7 +13,6 @@ pub mod load;
 pub mod member;
 pub mod network;
 pub mod site;
-pub mod size;
 pub mod state;
 
 pub use group::{Group, Plan};

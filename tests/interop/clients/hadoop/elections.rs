@@ -11,7 +11,7 @@ use std::process::Command;
 use super::actor::{Actor, LIMIT};
 use super::field::{ClientMode, SESSION_MS, Testbed, Tools};
 use crate::need;
-use crate::support::ensemble::size;
+use crate::support::size;
 use crate::support::{Kind, cache, java};
 
 /// The member that the clients connect to. It has the lowest id, so it loses every election among members

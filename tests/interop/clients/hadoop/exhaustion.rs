@@ -8,6 +8,7 @@ use crate::support::Kind;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Member;
 use crate::support::raw_client::Wire;
+use crate::support::size::is_full;
 use crate::support::small_disk::SmallDisk;
 
 const OPEN_FILES: usize = 400;
@@ -97,7 +98,7 @@ fn exhaust_disk(field: &mut Testbed<'_>, active: &mut Actor, disk: &SmallDisk) {
 #[test]
 fn an_elector_keeps_its_lock_while_descriptors_memory_and_disks_run_out() {
     let part = "Hadoop's elector while resources run out";
-    if !crate::clients::full() {
+    if !is_full() {
         return crate::support::skip::not_run(part, "`make hadoop` runs it");
     }
     need!(part, crate::support::ensemble::site::available());

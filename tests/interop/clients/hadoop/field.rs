@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use super::actor::{Actor, LIMIT};
 use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::REALM;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::wait::retry;
 use crate::support::{Kind, cache, ox, ports, process};
 
 /// The short name and principal of each user. The last two belong to none of the services.
@@ -322,14 +321,8 @@ impl<'a> Testbed<'a> {
     /// Polls `so` until it returns a value. Panics with the description `what` and the servers' logs if that
     /// takes longer than `LIMIT`.
     pub fn wait_until<T>(&mut self, what: &str, mut so: impl FnMut(&mut Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + LIMIT;
-        loop {
-            if let Some(found) = so(self) {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "{:?}: never: {what}\n{}", self.kind, self.group.logs());
-            sleep(Duration::from_millis(50));
-        }
+        let found = retry(LIMIT, || so(self).ok_or(()));
+        found.unwrap_or_else(|()| panic!("{:?}: never: {what}\n{}", self.kind, self.group.logs()))
     }
 }
 

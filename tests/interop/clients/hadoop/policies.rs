@@ -6,6 +6,7 @@ use super::field::{ClientMode, SESSION_MS, Testbed, Tools};
 use super::{kafka, rm, zkfc};
 use crate::need;
 use crate::support::process::{self, Process};
+use crate::support::size::is_full;
 use crate::support::{Kind, ox, skip};
 
 const OPEN_ACL: &str = "world:anyone:rwcda";
@@ -123,7 +124,7 @@ fn assert_unchangeable(field: &Testbed<'_>, paths: &[&str]) {
 
 #[test]
 fn the_proposed_lines_close_a_running_cluster() {
-    if !crate::clients::full() {
+    if !is_full() {
         return skip::not_run("policies for Hadoop, HBase and Kafka", "`make hadoop` runs it");
     }
     let part = "policies for Hadoop, HBase and Kafka";

@@ -5,6 +5,7 @@ use super::actor::{Actor, LIMIT};
 use super::field::{ClientMode, Testbed, Tools};
 use super::{kafka, rm};
 use crate::need;
+use crate::support::size::is_full;
 use crate::support::{Kind, ox, ports, process, skip};
 
 const OPERATOR: &str = "operator";
@@ -13,7 +14,7 @@ const TOPIC: &str = "/brokers/topics/orders";
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
 fn with_ensemble(part: &str, scenario: impl FnOnce(&mut Testbed<'_>)) {
-    if !crate::clients::full() {
+    if !is_full() {
         return skip::not_run(part, "`make hadoop` runs it");
     }
     need!(part, crate::support::ensemble::site::available());

@@ -20,6 +20,8 @@ use crate::support::ensemble::history::{Act, History};
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::{Security, site};
 use crate::support::locale::{self, Locale};
+use crate::support::size::is_full;
+use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, process, skip};
 use chinese::ChineseWriter;
 use hosts::Hosts;
@@ -137,11 +139,11 @@ fn run(release: Kind, locale: Locale) -> Result<String, String> {
 /// `OXKEEPER_CELL` selects cells by a substring of their name, such as `Java363 in zh_CN.GBK`.
 #[test]
 fn a_site_that_follows_the_report_is_migrated_and_rolled_back() {
-    let _turn = super::run_exclusively();
+    let _turn = run_beside_others();
     let all = Kind::MIGRATED.into_iter().flat_map(|release| locale::NAMES.map(|name| (release, name)));
     let selected = std::env::var("OXKEEPER_CELL").unwrap_or_default();
     let mut failed = Vec::new();
-    for (release, name) in all.filter(|cell| super::full() || FEW.contains(cell)) {
+    for (release, name) in all.filter(|cell| is_full() || FEW.contains(cell)) {
         let cell = format!("{release:?} in {name}");
         if !cell.contains(&selected) {
             continue;
@@ -156,19 +158,19 @@ fn a_site_that_follows_the_report_is_migrated_and_rolled_back() {
             },
             Err(why) => {
                 skip::not_run(&format!("mixed sites: {cell}"), &why);
-                failed.extend(super::full().then(|| format!("{cell} was not run: {why}")));
+                failed.extend(is_full().then(|| format!("{cell} was not run: {why}")));
             }
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-    if !super::full() {
+    if !is_full() {
         skip::not_run("mixed sites: the other releases and locales", "make mixed runs them");
     }
 }
 
 #[test]
 fn a_plain_site_of_the_current_release_gets_a_short_report() {
-    let _turn = super::run_exclusively();
+    let _turn = run_beside_others();
     need!("mixed sites: the report for 3.9.6", java::classpath(Kind::Java396));
     let locale = Locale::new("C").expect("a built-in locale");
     let mut hosts =

@@ -5,13 +5,15 @@ use std::time::Duration;
 use super::pipeline::{Pipelines, add_tls_ports};
 use super::{LONG_HOLD, epoch, must, others, summary};
 use crate::ensemble::second_site::{self, wait_until};
-use crate::ensemble::{handover, operations, plan, rounds, run_exclusively};
+use crate::ensemble::{handover, operations, plan, rounds};
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
-use crate::support::ensemble::{Group, Security, size};
+use crate::support::ensemble::{Group, Security};
+use crate::support::size;
 use crate::support::skip;
+use crate::support::turns::run_exclusively;
 
 /// The environment variable that sets the number of leader changes in the first test. The second test makes a
 /// third as many.

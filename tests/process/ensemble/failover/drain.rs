@@ -10,10 +10,11 @@ use tokio::task::JoinHandle;
 
 use super::{LONG_HOLD, LONG_SESSION, must, others, runtime};
 use crate::admin::http;
-use crate::ensemble::run_exclusively;
 use crate::ensemble::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;
-use crate::support::ensemble::{Group, Plan, size};
+use crate::support::ensemble::{Group, Plan};
+use crate::support::size;
+use crate::support::turns::run_exclusively;
 use crate::support::{Kind, fourlw, ports};
 
 const DRAINING: &str = "closing client connections gradually";

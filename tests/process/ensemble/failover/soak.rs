@@ -8,11 +8,13 @@ use oxkeeper::client::MultiOperation;
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LONG_SESSION, connect, ensure, epoch, must, runtime};
-use crate::ensemble::{LoadedGroup, rounds, run_exclusively};
+use crate::ensemble::{LoadedGroup, rounds};
 use crate::need;
 use crate::support::Kind;
 use crate::support::ensemble::network::Network;
-use crate::support::ensemble::{Group, Plan, size};
+use crate::support::ensemble::{Group, Plan};
+use crate::support::size;
+use crate::support::turns::run_exclusively;
 
 /// Creates `thousands` times 1,000 znodes, so that writing a snapshot takes a noticeable time.
 async fn fill(address: &str, thousands: usize) {

@@ -1,7 +1,7 @@
-//! Selects the size of a scenario: a short run in `make test`, or a full run with `OXKEEPER_PROCESS=full`.
+//! Selects the size of a scenario: a short run in `make test`, or a full run with `OXKEEPER_FULL=1`.
 
 pub fn is_full() -> bool {
-    std::env::var("OXKEEPER_PROCESS").is_ok_and(|value| value == "full")
+    std::env::var("OXKEEPER_FULL").is_ok_and(|value| value == "1")
 }
 
 /// Returns the number in the environment variable `name`. If it is not set, returns `short` or `full`
