@@ -308,6 +308,6 @@ fn only_what_another_crate_can_use_is_listed() {
     fs::write(src.path().join("inner.rs"), inner).unwrap();
     let found: Vec<String> =
         public_items(src.path()).iter().map(|path| path.replace("oxkeeper::", "")).collect();
-    let expected = "Kind Kind::Named Kind::Named::name Kind::Plain Old Old::new() Old::x Spot Spot::new() Spot::x _::Unnamed::0";
+    let expected = "_::Unnamed::0 Kind Kind::Named Kind::Named::name Kind::Plain Old Old::new() Old::x Spot Spot::new() Spot::x";
     assert_eq!(found.join(" "), expected);
 }
