@@ -37,12 +37,14 @@ set_timer() {
     fi || fail "The backup timer could not be changed. See journalctl -u oxkeeper-backup on $HOST."
 }
 
-# A running server keeps its old keys if the new ones are wrong, so a reload would not reveal them reliably.
+# A running server keeps its old keys if the new ones are wrong, so a reload would not reveal them reliably. Only the KDC
+# is asked: after a rotation, the member rejects every new ticket until it has this keytab.
 test_keytab() {
     local principal
     grep -q '^would change: .*/zookeeper.keytab$' "$folder/installed" && is_serving || return 0
     principal=$(sed -n 's/^ *principal="\(.*\)";$/\1/p' "$FILES/jaas.conf" | head -n 1)
-    authenticate "$(own_status | own_address)" --keytab "$FILES/zookeeper.keytab" --principal "$principal" ||
+    oxkeeper doctor keytab "$FILES/zookeeper.keytab" --principal "$principal" > "$folder/doctor" 2>&1
+    ! grep -E '^error +(DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY) ' "$folder/doctor" >&2 ||
         fail "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one."
 }
 

@@ -60,10 +60,10 @@ may_stop() {
 
 require_safe_stop() { may_stop || fail "It is not safe to stop $HOST, so it was not changed. Repair the other members first."; }
 
-# authenticate ADDRESS [OPTION...]: `sync` needs no permission, and its reply comes through the leader. As in
+# authenticate ADDRESS: `sync` needs no permission, and its reply comes through the leader. As in
 # zkCli.sh, its failure does not change the exit status.
 authenticate() {
-    timeout 60 oxkeeper shell --config "$CONFIG" --server "$1" "${@:2}" sync / > "$folder/session" 2>&1
+    timeout 60 oxkeeper shell --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session" || { grep -vE '^(WATCHER::|$)' "$folder/session" >&2; return 1; }
 }
 
