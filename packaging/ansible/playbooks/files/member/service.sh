@@ -49,7 +49,11 @@ own_status() {
 # rolling change.
 problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | grep -oE '\([a-z0-9_]+\);' | sort -u; }
 
-has_rejected_file() { own_status | problem_kinds | grep -E '_rejected|startup_file_unusable' > /dev/null; }
+# If the rejected file is zoo.cfg, `status --json` cannot read it either.
+has_rejected_file() {
+    [[ $(own_status | problem_kinds) =~ _rejected|startup_file_unusable ]] ||
+        [[ $(oxkeeper status --json --config "$CONFIG" 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
+}
 
 is_safe_to_stop() { oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
 
@@ -77,7 +81,9 @@ begin_change() {
     fi
     mkdir "$PENDING" || exit 1
     ! is_running || touch "$PENDING/was-running"
-    ! is_serving || own_status | problem_kinds > "$PENDING/problems"
+    is_serving || return 0
+    own_status > "$folder/status"
+    [ ! -s "$folder/status" ] || problem_kinds < "$folder/status" > "$PENDING/problems"
 }
 
 end_change() { rm -rf "$PENDING"; }
