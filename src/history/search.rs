@@ -10,7 +10,7 @@ use crate::limits::{TIMELINE_EVENTS, TIMELINE_PATH_CHARS};
 use crate::os::disk::RealDisk;
 use crate::storage::log::follows;
 use crate::storage::log::read::SegmentReader;
-use crate::storage::log::walk::{Gaps, LogWalk, SegmentOutcome};
+use crate::storage::log::walk::{Gaps, LogWalk};
 use crate::storage::names::{self, SegmentFile};
 use crate::storage::{Dirs, SnapshotFile, StorageError};
 use crate::txn::{self, Change, Record, Txn, TxnHeader};
@@ -136,12 +136,8 @@ impl<'a> Scan<'a> {
                 Ok(flow.map_break(drop))
             });
             flow?;
-            match outcome {
-                Ok(SegmentOutcome::Torn(end)) if end.hides_records => {
-                    self.add_gap(Gap::Unreadable(end.notice))
-                }
-                Ok(_) => {}
-                Err(error) => self.add_gap(Gap::Unreadable(error.to_string())),
+            if let Err(error) = outcome {
+                self.add_gap(Gap::Unreadable(error.to_string()));
             }
         }
         let Some(last) = self.previous else {

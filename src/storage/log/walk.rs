@@ -37,7 +37,8 @@ const RESCANS: usize = 8;
 pub(crate) enum Gaps {
     /// Up to the zxid of a snapshot. A ZooKeeper learner that receives one keeps appending to its existing log file.
     UpTo(Zxid),
-    /// Anywhere. A record that does not have a higher zxid than all before it is skipped.
+    /// Anywhere. A record that does not have a higher zxid than all before it is skipped. So is everything after
+    /// the first zeros in a segment, because searching the padding of every segment would take seconds.
     Anywhere,
 }
 
@@ -135,6 +136,10 @@ impl<'a, D: Disk> LogWalk<'a, D> {
                 // of this segment contains.
                 break;
             }
+            let is_strict = matches!(self.order.gaps, Gaps::UpTo(_));
+            if !is_strict && end.flaw.is_none() {
+                break;
+            }
             // Sequential reading has stopped. Search the rest of the file for valid records, to distinguish
             // the end of the log from damage in the middle of it.
             let tail = scan_tail(&reader, end.offset.max(HEADER as u64), last)?;
@@ -150,8 +155,8 @@ impl<'a, D: Disk> LogWalk<'a, D> {
                 Some(_) if next.is_none() && grew && attempt < RESCANS => {}
                 // The valid records that follow the invalid one are close enough to belong to the same group
                 // commit. A crash can leave any part of a group commit unwritten, so this is a torn write
-                // too.
-                Some(_) if next.is_none() && tail.far.is_none() => {
+                // too. A search reports it as damage all the same, because it may miss those records.
+                Some(_) if next.is_none() && tail.far.is_none() && (is_strict || grew) => {
                     // A busy server can outrun every rescan.
                     return Ok(SegmentOutcome::Torn(torn_end(path, end.offset, !grew)));
                 }
@@ -161,7 +166,12 @@ impl<'a, D: Disk> LogWalk<'a, D> {
                         "{why}, but a valid record for {} follows at offset {}",
                         hidden.zxid, hidden.offset
                     );
-                    return Err(StorageError::damage(path, end.offset, last.next(), what));
+                    return Err(StorageError::damage(
+                        path,
+                        end.offset,
+                        self.order.last().and_then(Zxid::next),
+                        what,
+                    ));
                 }
             }
         }
@@ -326,6 +336,17 @@ mod tests {
         assert!(walk.read_segment(0, &mut visit).is_err());
         assert!(matches!(walk.read_segment(1, &mut visit), Ok(SegmentOutcome::Complete)));
         assert_eq!(seen, [1, 7, 9]);
+    }
+
+    #[test]
+    fn only_a_strict_walk_searches_the_padding() {
+        let d = disk();
+        let logs = [segment(&d, 1, &[(1, 1), (2, 2), (3, 3)], 0)];
+        d.damage(&logs[0].path, |f| f[16 + 53..16 + 2 * 53].fill(0));
+        let read =
+            |gaps| LogWalk::new(&d, &logs, gaps).read_segment(0, &mut |_| Ok(ControlFlow::Continue(())));
+        assert!(matches!(read(Gaps::UpTo(Zxid::ZERO)), Ok(SegmentOutcome::Torn(end)) if end.hides_records));
+        assert!(matches!(read(Gaps::Anywhere), Ok(SegmentOutcome::Complete)));
     }
 
     #[test]
