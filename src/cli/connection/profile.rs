@@ -30,6 +30,9 @@ pub(super) fn read(path: &Path) -> Result<ConnectionConfig, ClientError> {
         set(&mut profile, &entry.key, &entry.value, directory)
             .map_err(|why| wrong(&format_args!("line {}: {why}", entry.line)))?;
     }
+    if profile.tls.is_contradictory() {
+        return Err(wrong(&"tls=false contradicts the other TLS options; remove it, or remove them"));
+    }
     match profile.server {
         Some(_) => Ok(profile),
         None => Err(wrong(&"the profile names no server; add a line such as server=zk1.example.com:2281")),
@@ -39,8 +42,10 @@ pub(super) fn read(path: &Path) -> Result<ConnectionConfig, ClientError> {
 /// Returns the reason if the line is invalid.
 fn set(profile: &mut ConnectionConfig, key: &str, value: &str, directory: &Path) -> Result<(), String> {
     let file = || directory.join(value);
-    let is_on = || value.parse::<bool>().map_err(|_| format!("{key} must be true or false"));
+    let is_on =
+        || value.to_ascii_lowercase().parse::<bool>().map_err(|_| format!("{key} must be true or false"));
     match key {
+        _ if value.is_empty() => return Err("this line has no value; complete or remove it".to_owned()),
         "server" => profile.server = Some(value.to_owned()),
         "tls" => profile.tls.set(if is_on()? { "--tls" } else { "--no-tls" }, ""),
         "tls-ca" | "tls-cert" | "tls-password-file" => profile.tls.set(&format!("--{key}"), file()),
@@ -48,16 +53,29 @@ fn set(profile: &mut ConnectionConfig, key: &str, value: &str, directory: &Path)
         "keytab" => profile.login.keytab = Some(file()),
         "password-file" => profile.login.password_file = Some(file()),
         "auth-file" => profile.auth_file = Some(file()),
-        "principal" | "ccache" | "server-principal" | "user" => {
+        "ccache" => profile.login.ccache = Some(cache_name(value, directory)),
+        "principal" | "server-principal" | "user" => {
             profile.login.set_flag(&format!("--{key}"), value);
         }
         // A file that is not a profile may hold a secret, so only a plausible key is quoted.
-        _ if key.len() < 20 && !value.is_empty() => {
+        _ if key.len() < 20 => {
             return Err(format!("{} is not a connection option; see docs/command-line.md", clip(key)));
         }
         _ => return Err("this is not a connection option; see docs/command-line.md".to_owned()),
     }
     Ok(())
+}
+
+/// Resolves the path in the name of a ticket cache, if its type has one.
+fn cache_name(value: &str, directory: &Path) -> String {
+    match value.split_once(':').filter(|(kind, _)| !kind.contains('/')) {
+        None => format!("FILE:{}", directory.join(value).display()),
+        // `DIR::` is followed by an absolute path.
+        Some((kind @ ("FILE" | "DIR"), path)) if !path.starts_with(':') => {
+            format!("{kind}:{}", directory.join(path).display())
+        }
+        Some(_) => value.to_owned(),
+    }
 }
 
 impl ConnectionConfig {
@@ -119,12 +137,23 @@ mod tests {
     }
 
     #[test]
+    fn a_relative_ticket_cache_starts_at_the_profile() {
+        let names = ["a.cc", "FILE:a.cc", "/a.cc", "DIR:d", "DIR::/d/tkt", "KEYRING:persistent:0"];
+        assert_eq!(
+            names.map(|name| cache_name(name, Path::new("/p"))),
+            ["FILE:/p/a.cc", "FILE:/p/a.cc", "FILE:/a.cc", "DIR:/p/d", "DIR::/d/tkt", "KEYRING:persistent:0"]
+        );
+    }
+
+    #[test]
     fn a_mistake_in_the_profile_is_an_error() {
         for (text, expected) in [
             ("server=a:1\ntls_ca=x", "line 2: tls_ca is not a connection option"),
             ("server=a:1\ntls=yes", "tls must be true or false"),
             ("tls=true", "names no server"),
-            ("SECRET", "line 1: this is not"),
+            ("server=a:1\nprincipal=", "line 2: this line has no value"),
+            ("server=a:1\ntls-ca=x\ntls=False", "tls=false contradicts"),
+            ("SECRET", "line 1: this line has no value"),
         ] {
             let error = completed(&ConnectionArgs::default(), text).unwrap_err();
             assert!(error.contains(expected), "{error}");

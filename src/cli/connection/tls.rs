@@ -68,6 +68,10 @@ impl TlsArgs {
         (is_requested || self.no_tls).then_some(is_requested)
     }
 
+    pub(super) fn is_contradictory(&self) -> bool {
+        self.no_tls && self.requested() == Some(true)
+    }
+
     /// Returns the client's TLS settings.
     ///
     /// If any `zookeeper.ssl.*` property is set, the TLS settings in `zoo.cfg` are ignored entirely. In
