@@ -28,6 +28,7 @@ pub mod ports;
 pub mod process;
 pub mod raw_client;
 pub mod readiness;
+pub mod repository;
 pub mod rng;
 pub mod server;
 pub mod size;

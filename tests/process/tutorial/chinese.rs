@@ -3,10 +3,12 @@
 //! A block after `<!-- step: NAME -->` is a copy of that step of the tutorial or of the migration guide. Any other
 //! block is a copy of a command in the test of the migration.
 
-const PAGE: &str = include_str!("../../../docs/quick-start.zh-CN.md");
-const MIGRATION_TEST: &str = include_str!("../../packages/hosts/migration.sh");
-const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
-const MIGRATION_GUIDE: &str = include_str!("../../../docs/migration.md");
+use crate::support::repository::read;
+
+const PAGE: &str = "docs/quick-start.zh-CN.md";
+const MIGRATION_TEST: &str = "tests/packages/hosts/migration.sh";
+const TUTORIAL: &str = "docs/tutorial.md";
+const MIGRATION_GUIDE: &str = "docs/migration.md";
 
 fn words(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -19,8 +21,8 @@ fn commands(block: &str) -> Vec<&str> {
 /// Returns the commands of an English step that a test runs. [`super::manual`] checks that this is true of every
 /// step of the tutorial.
 fn tested_step(marker: &str, name: &str) -> Vec<&'static str> {
-    let is_migration_step = words(MIGRATION_TEST).contains(&format!(" migration {name} "));
-    let page = if is_migration_step { MIGRATION_GUIDE } else { TUTORIAL };
+    let is_migration_step = words(read(MIGRATION_TEST)).contains(&format!(" migration {name} "));
+    let page = read(if is_migration_step { MIGRATION_GUIDE } else { TUTORIAL });
     let Some((_, rest)) = page.split_once(&format!("{marker}\n\n")) else {
         panic!("no test runs an English step named {name}");
     };
@@ -29,8 +31,8 @@ fn tested_step(marker: &str, name: &str) -> Vec<&'static str> {
 
 #[test]
 fn every_block_is_a_copy_of_tested_commands() {
-    assert!(!PAGE.contains("```"), "indent the commands, so that this test finds them");
-    let paragraphs: Vec<&str> = PAGE.split("\n\n").collect();
+    assert!(!read(PAGE).contains("```"), "indent the commands, so that this test finds them");
+    let paragraphs: Vec<&str> = read(PAGE).split("\n\n").collect();
     let mut checked = 0;
     for (before, block) in paragraphs.iter().zip(&paragraphs[1..]) {
         let copied = commands(block);
@@ -39,18 +41,18 @@ fn every_block_is_a_copy_of_tested_commands() {
         } else if !copied.is_empty() {
             // The test of the migration passes its commands in single quotes.
             let command = format!("{}'", words(block));
-            assert!(words(MIGRATION_TEST).contains(&command), "no test runs this command:\n{block}");
+            assert!(words(read(MIGRATION_TEST)).contains(&command), "no test runs this command:\n{block}");
         }
         checked += copied.len();
     }
-    assert_eq!(checked, PAGE.lines().filter(|line| line.starts_with("    ")).count());
+    assert_eq!(checked, read(PAGE).lines().filter(|line| line.starts_with("    ")).count());
 }
 
 #[test]
 fn every_oxkeeper_command_in_the_text_is_in_an_english_page() {
-    let spans = PAGE.split('`').skip(1).step_by(2);
+    let spans = read(PAGE).split('`').skip(1).step_by(2);
     for command in spans.filter(|span| span.starts_with("oxkeeper ")) {
-        let mut english = TUTORIAL.lines().chain(MIGRATION_GUIDE.lines());
+        let mut english = read(TUTORIAL).lines().chain(read(MIGRATION_GUIDE).lines());
         assert!(english.any(|line| line.trim() == command), "{command}");
     }
 }
