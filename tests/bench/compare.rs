@@ -3,71 +3,41 @@
 //! A row counts as better or worse only if the difference exceeds the spread between runs of the same build.
 //! A single run per build therefore gives no verdict.
 
-use std::fmt::Write as _;
-
-use crate::Results;
-use crate::report::number;
-use crate::rows::{Measurement, ROWS, Row};
-use crate::servers::Kind;
+use crate::format::{Table, number, percent};
+use crate::kind::Kind;
+use crate::record::Record;
 use crate::stats::{median, spread};
+use crate::verdict::{Line, lines};
 
-/// The results of both builds for one row.
-struct Line {
-    row: &'static Row,
-    before: f64,
-    now: f64,
-    spread: f64,
-}
-
-impl Line {
-    fn new(row: &'static Row, results: &Results) -> Option<Line> {
-        let of = |kind| {
-            median(&results.runs(row.id, kind).iter().flat_map(|s| s.values.clone()).collect::<Vec<_>>())
-        };
-        let among = |kind| {
-            let runs = results.runs(row.id, kind).iter();
-            spread(&runs.filter_map(|seen: &Measurement| median(&seen.values)).collect::<Vec<_>>())
-                .unwrap_or(f64::INFINITY)
-        };
-        let spread = among(Kind::Before).max(among(Kind::Oxkeeper));
-        Some(Line { row, before: of(Kind::Before)?, now: of(Kind::Oxkeeper)?, spread })
-    }
-
-    fn verdict(&self) -> &'static str {
-        let ratio = self.now / self.before;
-        match ratio {
-            _ if self.spread.is_infinite() => "needs at least two runs",
-            _ if ratio > 1.0 + self.spread => "WORSE",
-            _ if ratio < 1.0 - self.spread => "better",
-            _ => "the same",
-        }
-    }
+/// Returns the larger of the two builds' spreads between runs.
+fn spread_between_runs(line: &Line) -> Option<f64> {
+    let of = |build| spread(&line.runs(build).filter_map(|run| median(&run.values)).collect::<Vec<_>>());
+    Some(of(Kind::Previous)?.max(of(Kind::Oxkeeper)?))
 }
 
 /// Formats the comparison table and a summary line.
-pub fn text(results: &Results) -> String {
-    let lines: Vec<Line> = ROWS.iter().filter_map(|row| Line::new(row, results)).collect();
-    let mut text = format!(
-        "{:<48} {:<14} {:>9} {:>9} {:>6} {:>7}  verdict\n",
-        "row (less is better)", "unit", "before", "now", "ratio", "spread"
-    );
-    for line in &lines {
-        let _ = writeln!(
-            text,
-            "{:<48} {:<14} {:>9} {:>9} {:>6.2} {:>5.0} %  {}",
-            line.row.title,
-            line.row.unit,
-            number(Some(line.before)),
-            number(Some(line.now)),
-            line.now / line.before,
-            line.spread * 100.0,
-            line.verdict()
-        );
+pub fn text(record: &Record) -> String {
+    let mut table =
+        Table::new(&["row (less is better)", "unit", "before", "now", "ratio", "spread", "verdict"]);
+    let mut worse = 0;
+    for line in lines(record) {
+        let (Some(before), Some(now)) = (line.value(Kind::Previous), line.value(Kind::Oxkeeper)) else {
+            continue;
+        };
+        let spread = spread_between_runs(&line);
+        let verdict = match spread {
+            None => "needs at least two runs",
+            Some(spread) if now > before * (1.0 + spread) => {
+                worse += 1;
+                "WORSE"
+            }
+            Some(spread) if now < before * (1.0 - spread) => "better",
+            Some(_) => "the same",
+        };
+        let mut cells = vec![line.row.title.to_owned(), line.row.unit.to_owned()];
+        cells.extend([before, now, now / before].map(|value| number(Some(value))));
+        cells.extend([percent(spread), verdict.to_owned()]);
+        table.push(cells);
     }
-    let worse = lines.iter().filter(|line| line.verdict() == "WORSE").count();
-    let _ = write!(text, "{worse} of {} rows are worse than before", lines.len());
-    for failure in &results.failures {
-        let _ = write!(text, "\nFAILED {failure}");
-    }
-    text
+    format!("{}{worse} rows are worse than before", table.text())
 }

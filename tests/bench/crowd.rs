@@ -6,18 +6,20 @@
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::load::Window;
-use crate::procfs::{Cpu, rss};
-use crate::session::Session;
-use crate::stats::Histogram;
+use crate::load::{self, Outcome};
+use crate::procfs::rss;
+use crate::session::{SESSION_MS, Session};
+use crate::warm::Times;
 use crate::wire::{self, op};
 
 /// Read buffer size for sessions that only receive small frames.
 const SMALL_BUFFER: usize = 1 << 10;
+/// Half of the session timeout.
+const PING_EVERY: Duration = Duration::from_millis(SESSION_MS as u64 / 2);
 
 /// Opens `count` sessions from several threads, so that the server can use group commit.
 pub fn open_many(addr: SocketAddr, count: usize) -> io::Result<Vec<Session>> {
@@ -44,63 +46,34 @@ pub fn open_many(addr: SocketAddr, count: usize) -> io::Result<Vec<Session>> {
     Ok(all)
 }
 
-/// The result of a fan-out run.
-pub struct Fanout {
-    /// One entry per group of rounds.
-    pub windows: Vec<Window>,
-    /// Time from the `setData` to the last event, with one sample per round.
-    pub latency: Histogram,
-}
-
-/// The parameters of a fan-out run.
-#[derive(Clone, Copy)]
-pub struct FanoutParams {
-    /// Sessions with a persistent watch on the node.
-    pub watchers: usize,
-    /// Number of measured windows. An additional window runs first as a warm-up.
-    pub groups: usize,
-    /// Number of rounds per window.
-    pub rounds: usize,
-    /// Number of `setData` requests sent together in each round.
-    pub burst: usize,
-}
-
-/// Repeatedly writes to `path` and waits until every watcher has received every event.
-pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: FanoutParams) -> io::Result<Fanout> {
-    let FanoutParams { watchers, groups, rounds, burst } = shape;
-    let mut crowd = open_many(addr, watchers)?;
+/// Repeatedly sends `burst` sets of `path` at once, and waits until every watcher has received every event. An
+/// operation is one event, and a latency runs from the sets to the last event.
+pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, burst: usize, times: Times) -> io::Result<Outcome> {
+    const WATCHERS: usize = 1000;
+    let mut crowd = open_many(addr, WATCHERS)?;
     let arm = wire::add_persistent_watch(path);
     for session in &mut crowd {
         session.expect(&arm, &[])?;
     }
-    let mut writer = Session::open(addr)?;
     let sets = wire::set(path, &[b'x'; 100]).repeat(burst);
-    let mut outcome = Fanout { windows: Vec::new(), latency: Histogram::default() };
-    for group in 0..=groups {
-        let before = Cpu::of(pid)?;
-        let start = Instant::now();
-        for _ in 0..rounds {
-            let begun = Instant::now();
-            writer.stream.write_all(&sets)?;
-            skip_frames(&mut writer, burst)?;
-            for session in &mut crowd {
-                skip_frames(session, burst)?;
-            }
-            if group > 0 {
-                outcome.latency.record(begun.elapsed());
+    let ping = wire::request(-2, op::PING, |_| {});
+    let state = Mutex::new((Session::open(addr)?, crowd, Instant::now()));
+    let outcome = load::repeat(&[pid], 1, (WATCHERS * burst) as u64, times, || {
+        let (writer, crowd, pinged) = &mut *state.lock().expect("only one thread takes the lock");
+        writer.stream.write_all(&sets)?;
+        skip_frames(writer, burst)?;
+        crowd.iter_mut().try_for_each(|session| skip_frames(session, burst))?;
+        // Receiving events does not keep a session alive, and a warm-up can outlast the session timeout.
+        if pinged.elapsed() > PING_EVERY {
+            *pinged = Instant::now();
+            for session in crowd {
+                session.stream.write_all(&ping)?;
+                skip_frames(session, 1)?;
             }
         }
-        let took = start.elapsed();
-        // Let the server finish any remaining work before sampling its CPU time.
-        thread::sleep(Duration::from_millis(3));
-        let cpu = Cpu::of(pid)?.since(&before);
-        let events = (rounds * watchers * burst) as f64;
-        if group > 0 {
-            outcome
-                .windows
-                .push(Window { cpu_per_million: cpu / events * 1e6, rate: events / took.as_secs_f64() });
-        }
-    }
+        Ok(())
+    })?;
+    let (writer, crowd, _) = state.into_inner().expect("only one thread takes the lock");
     close_all(crowd)?;
     writer.close()?;
     Ok(outcome)
@@ -133,59 +106,9 @@ pub fn close_all(crowd: Vec<Session>) -> io::Result<()> {
     Ok(())
 }
 
-/// The result of a connect-and-close run.
-pub struct Churn {
-    /// One entry per window.
-    pub windows: Vec<Window>,
-    /// Time from connecting until the reply to `closeSession`.
-    pub latency: Histogram,
-}
-
-/// Runs `hands` client threads, each of which repeatedly connects, opens a session and closes it.
-pub fn churn(addr: SocketAddr, pid: u32, hands: usize, times: crate::load::Times) -> io::Result<Churn> {
-    let ops = AtomicU64::new(0);
-    let end = Instant::now() + times.warm + times.window * times.windows as u32;
-    let mut outcome = Churn { windows: Vec::new(), latency: Histogram::default() };
-    thread::scope(|scope| -> io::Result<()> {
-        let workers: Vec<_> = (0..hands)
-            .map(|_| {
-                scope.spawn(|| -> io::Result<Histogram> {
-                    let mut latency = Histogram::default();
-                    while Instant::now() < end {
-                        let begun = Instant::now();
-                        Session::open_sized(addr, SMALL_BUFFER)?.close()?;
-                        latency.record(begun.elapsed());
-                        ops.fetch_add(1, Relaxed);
-                    }
-                    Ok(latency)
-                })
-            })
-            .collect();
-        thread::sleep(times.warm);
-        let mut cpu = Cpu::of(pid)?;
-        let mut n = ops.load(Relaxed);
-        let mut at = Instant::now();
-        for _ in 0..times.windows {
-            thread::sleep(times.window);
-            let cpu2 = Cpu::of(pid)?;
-            let n2 = ops.load(Relaxed);
-            let at2 = Instant::now();
-            let done = n2.saturating_sub(n).max(1) as f64;
-            outcome.windows.push(Window {
-                cpu_per_million: cpu2.since(&cpu) / done * 1e6,
-                rate: done / (at2 - at).as_secs_f64(),
-            });
-            (cpu, n, at) = (cpu2, n2, at2);
-        }
-        for worker in workers {
-            match worker.join() {
-                Ok(seen) => outcome.latency.merge(&seen?),
-                Err(_) => return Err(io::Error::other("a client thread panicked")),
-            }
-        }
-        Ok(())
-    })?;
-    Ok(outcome)
+/// Runs eight client threads, each of which repeatedly connects, opens a session and closes it.
+pub fn churn(addr: SocketAddr, pid: u32, times: Times) -> io::Result<Outcome> {
+    load::repeat(&[pid], 8, 1, times, || Session::open_sized(addr, SMALL_BUFFER)?.close())
 }
 
 /// Opens `count` idle sessions and returns the growth of the server's resident memory per session, in bytes.

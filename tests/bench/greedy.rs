@@ -69,7 +69,7 @@ pub fn run(
              without a limit, {limited:.2} with a limit of {ALLOWED}; during {ALLOWED} writes/s: \
              {modest:.2}"
         );
-        Ok((id, Measurement { values, rates: Vec::new(), latency: None }))
+        Ok((id, Measurement { values, ..Measurement::default() }))
     };
     SIZES.into_iter().filter(|(id, _)| wanted(id)).map(row).collect()
 }

@@ -14,9 +14,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::multiplex;
-use crate::procfs::Cpu;
+use crate::procfs::Meter;
+use crate::rows::Measurement;
 use crate::session::Session;
-use crate::stats::Histogram;
+use crate::stats::{Histogram, median};
+use crate::syscalls;
+use crate::warm::{self, Phase, Series, Times};
 use crate::wire;
 
 /// A request frame that is sent repeatedly.
@@ -58,147 +61,175 @@ pub struct Shape {
     pub ahead: usize,
 }
 
-/// How long to run.
-#[derive(Clone, Copy)]
-pub struct Times {
-    /// Warm-up time before the first window.
-    pub warm: Duration,
-    /// Length of a window.
-    pub window: Duration,
-    /// Number of windows.
-    pub windows: usize,
-}
-
-/// The measurements of one window.
-#[derive(Clone, Copy, Debug)]
-pub struct Window {
-    /// Server CPU seconds per million operations.
-    pub cpu_per_million: f64,
-    /// Operations per second.
-    pub rate: f64,
-}
+/// The length of a burst in [`run_in_bursts`].
+const BURST: Duration = Duration::from_secs(1);
 
 /// The result of a closed-loop run.
 pub struct Outcome {
-    /// One entry per window.
-    pub windows: Vec<Window>,
-    /// Round-trip times of the blocks, over all windows.
+    pub series: Series,
+    /// Round-trip times of the blocks, over all measured windows.
     pub latency: Histogram,
-    /// Total operations of each client thread, including the warm-up.
-    pub operations: Vec<u64>,
+    /// System calls of the servers per operation, if they could be counted.
+    pub system_calls: Option<f64>,
 }
 
-/// Runs a closed loop. `template` is called once for each client thread.
+/// Converts an outcome for a row whose unit is CPU time.
+impl From<Outcome> for Measurement {
+    fn from(outcome: Outcome) -> Self {
+        let windows = outcome.series.windows;
+        Self {
+            values: windows.iter().map(|window| window.cpu_per_million).collect(),
+            rates: windows.iter().map(|window| window.rate).collect(),
+            latency: Some(outcome.latency),
+            wake_ups: median(&windows.iter().map(|window| window.wake_ups).collect::<Vec<_>>()),
+            system_calls: outcome.system_calls,
+            warm_up: Some(outcome.series.warm_up),
+        }
+    }
+}
+
+/// State that the client threads share with the thread that samples the windows.
+#[derive(Default)]
+pub struct Progress {
+    pub stop: AtomicBool,
+    /// Whether latencies are being recorded.
+    pub measuring: AtomicBool,
+    pub completed: AtomicU64,
+}
+
+impl Progress {
+    /// Warms the servers up under the running load, and measures them. Returns the windows and the system calls
+    /// per operation.
+    pub fn sample(&self, pids: &[u32], times: Times) -> io::Result<(Series, Option<f64>)> {
+        let series = warm::series(times, |phase| self.window(pids, times.window, phase))?;
+        self.measuring.store(false, Relaxed);
+        let completed = || self.completed.load(Relaxed);
+        let system_calls = (times.windows > 0).then(|| syscalls::per_operation(pids, completed)).flatten();
+        Ok((series, system_calls))
+    }
+
+    fn window(&self, pids: &[u32], length: Duration, phase: Phase) -> io::Result<warm::Window> {
+        if self.stop.load(Relaxed) {
+            return Err(io::Error::other("a client has stopped"));
+        }
+        self.measuring.store(phase == Phase::Measured, Relaxed);
+        let meter = Meter::start(pids)?;
+        let before = self.completed.load(Relaxed);
+        thread::sleep(length);
+        meter.finish(self.completed.load(Relaxed) - before)
+    }
+}
+
+/// Runs `client` on `threads` threads until `observe` returns. Returns the result of `observe` and the merged
+/// latencies of the clients.
+pub fn drive<T>(
+    threads: usize,
+    client: impl Fn(usize, &Progress) -> io::Result<Histogram> + Sync,
+    observe: impl FnOnce(&Progress) -> io::Result<T>,
+) -> io::Result<(T, Histogram)> {
+    let progress = Progress::default();
+    let run = |n| client(n, &progress).inspect_err(|_| progress.stop.store(true, Relaxed));
+    thread::scope(|scope| {
+        let clients: Vec<_> = (0..threads).map(|n| scope.spawn(move || run(n))).collect();
+        let observed = observe(&progress);
+        progress.stop.store(true, Relaxed);
+        let mut latency = Histogram::default();
+        // A client's error comes first, because it is the cause if the observer has failed too.
+        for client in clients {
+            latency.merge(&client.join().map_err(|_| io::Error::other("a client thread panicked"))??);
+        }
+        Ok((observed?, latency))
+    })
+}
+
+/// Runs a closed loop. The client threads are assigned to `addrs` round-robin, and the CPU time is summed over
+/// all `pids`. `template` is called once for each client thread.
 pub fn run(
-    addr: SocketAddr,
-    pid: u32,
-    shape: Shape,
-    times: Times,
-    template: impl Fn(usize) -> Template,
-) -> io::Result<Outcome> {
-    run_over(&[addr], &[pid], shape, times, template)
-}
-
-/// Like [`run`], but for several servers. The client threads are assigned to `addrs` round-robin, and the CPU
-/// time is summed over all `pids`.
-pub fn run_over(
     addrs: &[SocketAddr],
     pids: &[u32],
     shape: Shape,
     times: Times,
-    template: impl Fn(usize) -> Template,
+    template: impl Fn(usize) -> Template + Sync,
 ) -> io::Result<Outcome> {
-    let mut around = addrs.iter().copied().cycle();
-    let stop = AtomicBool::new(false);
-    let measuring = AtomicBool::new(false);
-    let counters: Vec<AtomicU64> = (0..shape.threads).map(|_| AtomicU64::new(0)).collect();
-    let total = || counters.iter().map(|c| c.load(Relaxed)).sum::<u64>();
-    let mut windows = Vec::new();
-    let mut latency = Histogram::default();
-    thread::scope(|scope| -> io::Result<()> {
-        let workers: Vec<_> = counters
-            .iter()
-            .enumerate()
-            .map(|(n, counter)| {
-                let worker = Worker { shape, counter, stop: &stop, measuring: &measuring };
-                let template = template(n);
-                let addr = around.next();
-                scope.spawn(move || {
-                    let addr = addr.ok_or_else(|| io::Error::other("no server to load"))?;
-                    let outcome = worker.run(addr, &template);
-                    if outcome.is_err() {
-                        worker.stop.store(true, Relaxed);
-                    }
-                    outcome
-                })
-            })
-            .collect();
-        let sampled = sample(pids, times, &stop, &measuring, &total, &mut windows);
-        stop.store(true, Relaxed);
-        for worker in workers {
-            match worker.join() {
-                Ok(seen) => latency.merge(&seen?),
-                Err(_) => return Err(io::Error::other("a client thread panicked")),
-            }
-        }
-        sampled
-    })?;
-    let operations = counters.iter().map(|c| c.load(Relaxed)).collect();
-    Ok(Outcome { windows, latency, operations })
+    let client = |n: usize, progress: &Progress| {
+        Worker { shape, progress }.run(addrs[n % addrs.len()], &template(n)).map(|(latency, _)| latency)
+    };
+    let ((series, system_calls), latency) =
+        drive(shape.threads, client, |progress| progress.sample(pids, times))?;
+    Ok(Outcome { series, latency, system_calls })
 }
 
-/// Waits for the warm-up to pass, then records the CPU time and the rate of each window.
-pub fn sample(
+/// Like [`run`], but for creates, which would fill the memory during a long warm-up. Each window is a short
+/// burst, after which `clean_up` is called with the number of requests that each client thread has sent.
+pub fn run_in_bursts(
+    addrs: &[SocketAddr],
     pids: &[u32],
+    shape: Shape,
     times: Times,
-    stop: &AtomicBool,
-    measuring: &AtomicBool,
-    total: &impl Fn() -> u64,
-    windows: &mut Vec<Window>,
-) -> io::Result<()> {
-    thread::sleep(times.warm);
-    measuring.store(true, Relaxed);
-    let all = || pids.iter().map(|pid| Cpu::of(*pid)).collect::<io::Result<Vec<_>>>();
-    let mut cpu = all()?;
-    let mut ops = total();
-    let mut at = Instant::now();
-    for _ in 0..times.windows {
-        if stop.load(Relaxed) {
-            // A worker failed; its error is reported when it is joined.
-            return Ok(());
+    template: impl Fn(usize) -> Template + Sync,
+    clean_up: impl Fn(&[u64]) -> io::Result<()>,
+) -> io::Result<Outcome> {
+    let mut latency = Histogram::default();
+    let series = warm::series(times, |phase| {
+        let counts: Vec<AtomicU64> = (0..shape.threads).map(|_| AtomicU64::new(0)).collect();
+        let client = |n: usize, progress: &Progress| {
+            let (latency, sent) = Worker { shape, progress }.run(addrs[n % addrs.len()], &template(n))?;
+            counts[n].store(sent, Relaxed);
+            Ok(latency)
+        };
+        let (window, burst) = drive(shape.threads, client, |progress| progress.window(pids, BURST, phase))?;
+        latency.merge(&burst);
+        clean_up(&counts.into_iter().map(AtomicU64::into_inner).collect::<Vec<_>>())?;
+        Ok(window)
+    })?;
+    Ok(Outcome { series, latency, system_calls: None })
+}
+
+/// Calls `once` in a loop on several threads, and measures the servers' CPU time per operation. Each call
+/// performs `operations` of them.
+pub fn repeat(
+    pids: &[u32],
+    threads: usize,
+    operations: u64,
+    times: Times,
+    once: impl Fn() -> io::Result<()> + Sync,
+) -> io::Result<Outcome> {
+    let client = |_, progress: &Progress| {
+        let mut latency = Histogram::default();
+        while !progress.stop.load(Relaxed) {
+            let begun = Instant::now();
+            once()?;
+            if progress.measuring.load(Relaxed) {
+                latency.record(begun.elapsed());
+            }
+            progress.completed.fetch_add(operations, Relaxed);
         }
-        thread::sleep(times.window);
-        let cpu2 = all()?;
-        let ops2 = total();
-        let at2 = Instant::now();
-        let done = ops2.saturating_sub(ops).max(1) as f64;
-        let used: f64 = cpu2.iter().zip(&cpu).map(|(now, before)| now.since(before)).sum();
-        windows.push(Window { cpu_per_million: used / done * 1e6, rate: done / (at2 - at).as_secs_f64() });
-        (cpu, ops, at) = (cpu2, ops2, at2);
-    }
-    Ok(())
+        Ok(latency)
+    };
+    let ((series, system_calls), latency) = drive(threads, client, |progress| progress.sample(pids, times))?;
+    Ok(Outcome { series, latency, system_calls })
 }
 
 struct Worker<'a> {
     shape: Shape,
-    counter: &'a AtomicU64,
-    stop: &'a AtomicBool,
-    measuring: &'a AtomicBool,
+    progress: &'a Progress,
 }
 
 impl Worker<'_> {
-    fn run(&self, addr: SocketAddr, template: &Template) -> io::Result<Histogram> {
+    /// Returns the latencies, and how many sequence numbers were used.
+    fn run(&self, addr: SocketAddr, template: &Template) -> io::Result<(Histogram, u64)> {
         if self.shape.conns > 1 {
-            return multiplex::run(
+            let latency = multiplex::run(
                 addr,
                 self.shape.conns,
                 template,
-                || self.stop.load(Relaxed),
-                || self.measuring.load(Relaxed),
+                || self.progress.stop.load(Relaxed),
+                || self.progress.measuring.load(Relaxed),
                 |n| {
-                    self.counter.fetch_add(n, Relaxed);
+                    self.progress.completed.fetch_add(n, Relaxed);
                 },
-            );
+            )?;
+            return Ok((latency, 0));
         }
         let mut session = Session::open(addr)?;
         let mut latency = Histogram::default();
@@ -210,18 +241,18 @@ impl Worker<'_> {
         }
         while let Some(begun) = sent.pop_front() {
             self.receive(&mut session, template.reply)?;
-            self.counter.fetch_add(self.shape.block as u64, Relaxed);
+            self.progress.completed.fetch_add(self.shape.block as u64, Relaxed);
             let now = Instant::now();
-            if self.measuring.load(Relaxed) {
+            if self.progress.measuring.load(Relaxed) {
                 latency.record(now - begun);
             }
-            if !self.stop.load(Relaxed) {
+            if !self.progress.stop.load(Relaxed) {
                 session.stream.write_all(block.next())?;
                 sent.push_back(now);
             }
         }
         session.close()?;
-        Ok(latency)
+        Ok((latency, block.number))
     }
 
     /// Reads and checks the replies to one block.

@@ -39,13 +39,13 @@ impl Schedule {
     /// Returns when request `i` is due. Each request gets an offset within its time slot, spread evenly using
     /// multiples of the golden ratio. Strictly periodic requests would either always or never coincide with
     /// the machine's periodic work, which would bias a whole run.
-    fn due(&self, i: u64) -> Duration {
+    pub fn due(&self, i: u64) -> Duration {
         let slot = 1_000_000_000 / u64::from(self.rate.max(1));
         let within = ((i.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) * slot) >> 32;
         Duration::from_nanos(i * slot + within)
     }
 
-    fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         (self.length.as_secs_f64() * f64::from(self.rate)) as u64
     }
 }

@@ -6,9 +6,12 @@
 
 use std::fmt::Write as _;
 
-use crate::report::{Report, number};
+use crate::format::number;
+use crate::kind::Kind;
+use crate::record::Record;
+use crate::verdict::{Verdict, lines};
 
-const LEFT: f64 = 300.0;
+const LEFT: f64 = 400.0;
 const WIDTH: f64 = 520.0;
 const STEP: f64 = 26.0;
 const TOP: f64 = 60.0;
@@ -22,9 +25,9 @@ fn x(ratio: f64) -> f64 {
     LEFT + share * WIDTH
 }
 
-/// Draws the report.
-pub fn svg(report: &Report) -> String {
-    let rows: Vec<_> = report.lines.iter().filter(|l| l.ratio().is_some()).collect();
+/// Draws the rows of `record` that have a ratio.
+pub fn svg(record: &Record) -> String {
+    let rows: Vec<_> = lines(record).into_iter().filter(|l| l.ratio_of(Kind::Oxkeeper).is_some()).collect();
     let bottom = TOP + STEP * rows.len() as f64;
     let width = LEFT + WIDTH + 80.0;
     let height = bottom + 50.0;
@@ -32,7 +35,7 @@ pub fn svg(report: &Report) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
          font-family=\"sans-serif\" font-size=\"13\">\n\
          <rect width=\"{width}\" height=\"{height}\" fill=\"#ffffff\"/>\n\
-         <text x=\"16\" y=\"26\" font-size=\"16\">Oxkeeper over Java ZooKeeper (less is better)</text>\n"
+         <text x=\"16\" y=\"26\" font-size=\"16\">Oxkeeper divided by ZooKeeper (lower is better, logarithmic scale)</text>\n"
     );
     for tick in [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0] {
         let at = x(tick);
@@ -46,8 +49,12 @@ pub fn svg(report: &Report) -> String {
     }
     for (n, line) in rows.iter().enumerate() {
         let y = TOP + STEP * n as f64;
-        let ratio = line.ratio().unwrap_or(HIGH);
-        let colour = if line.is_met() { "#3a7d5d" } else { "#d1742f" };
+        let ratio = line.ratio_of(Kind::Oxkeeper).unwrap_or(HIGH);
+        let colour = match line.verdict() {
+            Verdict::Met => "#3a7d5d",
+            Verdict::Missed(_) => "#d1742f",
+            Verdict::Inconclusive | Verdict::NotJudged => "#999999",
+        };
         let _ = writeln!(
             s,
             "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>\
@@ -58,21 +65,21 @@ pub fn svg(report: &Report) -> String {
             line.row.title,
             y + 5.0,
             x(ratio) - LEFT,
-            x(ratio) + 5.0,
+            LEFT + WIDTH + 15.0,
             y + 16.0,
             number(Some(ratio)),
         );
-        if let Some(target) = line.target_ratio() {
-            mark(&mut s, x(target), y, "#000000");
+        if let Some(goal) = line.goal_ratio() {
+            mark(&mut s, x(goal), y, "#000000");
         }
-        if let (Some(floor), Some(java)) = (line.floor, line.java) {
-            mark(&mut s, x(floor / java), y, "#2b6cb0");
+        if let Some(floor) = line.ratio_of(Kind::Floor) {
+            mark(&mut s, x(floor), y, "#2b6cb0");
         }
     }
     let _ = writeln!(
         s,
-        "<text x=\"{LEFT}\" y=\"{:.1}\" fill=\"#555555\">black mark: target, blue mark: echo floor, \
-         green: met, orange: missed</text>\n</svg>",
+        "<text x=\"{LEFT}\" y=\"{:.1}\" fill=\"#555555\">black mark: goal, blue mark: floor, \
+         green: met, orange: missed, gray: inconclusive</text>\n</svg>",
         bottom + 40.0
     );
     s

@@ -1,4 +1,4 @@
-//! Reads the CPU time and resident memory of a server process from `/proc`.
+//! Reads the CPU time, context switches and resident memory of a server process from `/proc`.
 //!
 //! CPU time is the sum of the scheduler's nanosecond counters (`schedstat`) over all threads. The counter of
 //! a thread disappears when the thread exits. For an interval in which that happened, the process-wide
@@ -7,15 +7,49 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io;
+use std::time::Instant;
+
+use rustix::process::{Pid, setpriority_process};
+
+use crate::warm::Window;
 
 /// A sample of the CPU time a process has used since it started.
 pub struct Cpu {
-    threads: HashMap<u64, u64>,
+    threads: HashMap<i32, Thread>,
     ticks: u64,
+}
+
+/// The counters of one thread.
+#[derive(Clone, Copy, Default)]
+struct Thread {
+    running_ns: u64,
+    /// Time for which the thread was runnable, but waited for a processor.
+    waiting_ns: u64,
+    voluntary_switches: u64,
+    /// Whether this is one of a JVM's just-in-time compilers.
+    is_compiler: bool,
 }
 
 /// Length of a clock tick in `/proc/<pid>/stat`. The kernel's ABI fixes it at 100 ticks per second.
 const TICK_NS: u64 = 1_000_000_000 / 100;
+/// The nice value that a JVM's compiler threads get.
+const COMPILER_NICE: i32 = -20;
+
+impl Thread {
+    fn read(dir: &std::path::Path) -> Option<Self> {
+        let schedstat = fs::read_to_string(dir.join("schedstat")).ok()?;
+        let mut times = schedstat.split_ascii_whitespace().map(str::parse);
+        let status = fs::read_to_string(dir.join("status")).ok()?;
+        let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        Some(Self {
+            running_ns: times.next()?.ok()?,
+            waiting_ns: times.next()?.ok()?,
+            voluntary_switches: field("voluntary_ctxt_switches:")?.parse().ok()?,
+            // The kernel truncates "C1 CompilerThread0" and "C2 CompilerThread0".
+            is_compiler: field("Name:")?.ends_with(" CompilerThre"),
+        })
+    }
+}
 
 impl Cpu {
     /// Samples the process `pid`.
@@ -23,12 +57,9 @@ impl Cpu {
         let mut threads = HashMap::new();
         for entry in fs::read_dir(format!("/proc/{pid}/task"))? {
             let entry = entry?;
-            let Ok(tid) = entry.file_name().to_string_lossy().parse::<u64>() else { continue };
+            let Ok(tid) = entry.file_name().to_string_lossy().parse() else { continue };
             // A thread may end between the listing and the read.
-            let Ok(text) = fs::read_to_string(entry.path().join("schedstat")) else { continue };
-            if let Some(ns) = text.split_ascii_whitespace().next().and_then(|t| t.parse().ok()) {
-                threads.insert(tid, ns);
-            }
+            threads.extend(Thread::read(&entry.path()).map(|thread| (tid, thread)));
         }
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
         // The command name may contain spaces and parentheses, so count the fields from its end.
@@ -39,17 +70,88 @@ impl Cpu {
         Ok(Self { threads, ticks: field(11) + field(12) })
     }
 
-    /// CPU seconds used from `earlier` to this sample.
+    /// Sums the growth of a counter over all threads.
+    fn growth(&self, earlier: &Self, counter: impl Fn(&Thread) -> u64) -> u64 {
+        let growth =
+            |(tid, thread)| counter(thread).saturating_sub(earlier.threads.get(tid).map_or(0, &counter));
+        self.threads.iter().map(growth).sum()
+    }
+
+    /// CPU seconds used from `earlier` to this sample, without a JVM's compiler threads.
     pub fn since(&self, earlier: &Self) -> f64 {
         let lost = earlier.threads.keys().any(|tid| !self.threads.contains_key(tid));
-        let exact: u64 = self
-            .threads
-            .iter()
-            .map(|(tid, ns)| ns.saturating_sub(earlier.threads.get(tid).copied().unwrap_or(0)))
-            .sum();
+        let exact = self.growth(earlier, |thread| thread.running_ns);
         let coarse = self.ticks.saturating_sub(earlier.ticks) * TICK_NS;
         let ns = if lost { exact.max(coarse) } else { exact };
-        ns as f64 / 1e9
+        let compiling = self.growth(earlier, |thread| if thread.is_compiler { thread.running_ns } else { 0 });
+        (ns - compiling) as f64 / 1e9
+    }
+
+    /// Seconds for which the compiler threads were runnable since `earlier`, or `None` if this is not a JVM.
+    fn compiling_since(&self, earlier: &Self) -> Option<f64> {
+        let runnable =
+            |thread: &Thread| if thread.is_compiler { thread.running_ns + thread.waiting_ns } else { 0 };
+        let is_jvm = self.threads.values().any(|thread| thread.is_compiler);
+        is_jvm.then(|| self.growth(earlier, runnable) as f64 / 1e9)
+    }
+
+    /// Raises the priority of the compiler threads. They compete with hundreds of busy threads, and would
+    /// otherwise need minutes for their work. Without the permission, the warm-up only takes longer.
+    fn prefer_compilers(&self) {
+        for (tid, _) in self.threads.iter().filter(|(_, thread)| thread.is_compiler) {
+            let _ = setpriority_process(Pid::from_raw(*tid), COMPILER_NICE);
+        }
+    }
+}
+
+/// Measures the servers during one window.
+pub struct Meter {
+    /// The first sample of each server, followed by that of the client process if there is one.
+    samples: Vec<(u32, Cpu)>,
+    servers: usize,
+    begun: Instant,
+}
+
+impl Meter {
+    pub fn start(servers: &[u32]) -> io::Result<Self> {
+        Self::start_with_client(servers, None)
+    }
+
+    /// Like [`Meter::start`], but also watches the compilers of a client. Its CPU time is not counted.
+    pub fn start_with_client(servers: &[u32], client: Option<u32>) -> io::Result<Self> {
+        let mut samples = Vec::new();
+        // Read the client first. It has many threads, and the window must begin right after the servers' samples.
+        for pid in client.iter().chain(servers) {
+            let sample = Cpu::of(*pid)?;
+            sample.prefer_compilers();
+            samples.push((*pid, sample));
+        }
+        samples.rotate_left(usize::from(client.is_some()));
+        Ok(Self { samples, servers: servers.len(), begun: Instant::now() })
+    }
+
+    /// Ends the window, in which `operations` were completed.
+    pub fn finish(self, operations: u64) -> io::Result<Window> {
+        let length = self.begun.elapsed();
+        let mut cpu = 0.0;
+        let mut switches = 0;
+        let mut compiling = Vec::new();
+        for (index, (pid, earlier)) in self.samples.iter().enumerate() {
+            let now = Cpu::of(*pid)?;
+            compiling.extend(now.compiling_since(earlier));
+            if index < self.servers {
+                cpu += now.since(earlier);
+                switches += now.growth(earlier, |thread| thread.voluntary_switches);
+            }
+        }
+        let operations = operations.max(1) as f64;
+        Ok(Window {
+            length,
+            cpu_per_million: cpu / operations * 1e6,
+            rate: operations / length.as_secs_f64(),
+            wake_ups: switches as f64 / operations,
+            compiling: compiling.into_iter().reduce(f64::max).map(|seconds| seconds / length.as_secs_f64()),
+        })
     }
 }
 

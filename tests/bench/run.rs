@@ -1,16 +1,13 @@
 //! The entry point of `make bench`, which compares Java ZooKeeper, Oxkeeper and a minimal echo server.
 //!
-//! The servers run one at a time in alternation (A B A B A). For the latency rows, they all run at once and
+//! The servers run one at a time in alternation (A B A B). For the latency rows, they all run at once and
 //! take turns receiving load. Every server gets a fresh directory on the same file system, the same
-//! configuration with real syncing, and the same load generator.
-//!
-//! The result of a row is the median of its windows over all runs. The variation between runs of the same
-//! server is reported as the A/A spread.
+//! configuration with real syncing, and the same load generator. `method.md` describes the figures.
 //!
 //! # Invariants
 //!
 //! * A row that could not be measured is reported as failed, never omitted.
-//! * Only a full run writes the report to `docs/`, unless `--write` is given.
+//! * Only a full run publishes its results, unless `--write` or `--append` is given.
 
 mod alone;
 mod arrival;
@@ -19,15 +16,18 @@ mod compare;
 mod crowd;
 mod etcd;
 mod floor;
+mod format;
 mod fresh;
 mod greedy;
 mod hiccup;
+mod kind;
 mod load;
 mod multiplex;
 mod open;
 mod perf;
 mod plot;
 mod procfs;
+mod record;
 mod report;
 mod rows;
 mod scenes;
@@ -39,50 +39,65 @@ mod session;
 mod stats;
 #[path = "../support/mod.rs"]
 mod support;
+mod syscalls;
 mod tree;
 mod trio;
 mod turns;
+mod verdict;
+mod warm;
 mod wire;
 
-use std::collections::HashMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use format::{number, percentiles};
+use record::{Conditions, Merge, Record, Run};
 use rows::{Group, Measurement, ROWS};
 use scenes::Scale;
 use servers::{Kind, Programs};
+use warm::{Ending, Times};
 
 const HELP: &str = "\
 usage: cargo bench --bench bench -- [options] [rows]
        cargo bench --bench bench -- big --help    what crowds do to three servers
 
   rows            names of rows (see --list); none means all
-  --list          list the rows with their targets
+  --list          list the rows with their goals
   --quick         short windows, one run a server: for developers
-  --only a,b      servers: java, oxkeeper, floor, etcd
-  --runs N        runs of each server (default 2, and one more of Java; 1 with --quick, 6 with --before)
+  --only a,b      servers: java, oxkeeper, previous, floor, etcd
+  --runs N        runs of each server (default 2; 1 with --quick, 6 with --before)
   --perf          attach perf during the rows of CPU and print the hot spots
   --leaves N      size of the large tree (default 1000000)
   --oxkeeper FILE the server under test (default: the one cargo has just built)
-  --before FILE   an earlier build of it: both run by turns, and the rows that are worse are named
+  --previous FILE the previous release, as a further server in the tables
+  --before FILE   an earlier build: only the two builds run, and the rows that are worse are named
   --dir D         where data directories are made (default: below target/)
-  --write         write docs/benchmarks.md and .svg although the run is partial
+  --write         publish the measured rows in docs/benchmarks.md, and keep the other rows
+  --append        like --write, but keep earlier runs of these rows under the same conditions
+  --note TEXT     a further line for the published conditions
+  --report        measure nothing, and generate the page again from tests/bench/results.json
 ";
+
+const ALL_KINDS: [Kind; 5] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor, Kind::Etcd];
 
 /// The parsed command line.
 struct Options {
     rows: Vec<String>,
     quick: bool,
-    write: bool,
+    /// How the results are published, if they are.
+    publish: Option<Merge>,
+    notes: Vec<String>,
     perf: bool,
     runs: Option<usize>,
     kinds: Vec<Kind>,
     leaves: u64,
     dir: PathBuf,
     oxkeeper: PathBuf,
-    before: Option<PathBuf>,
+    previous: Option<PathBuf>,
+    /// Whether only two builds are compared, as with `--before`.
+    compares_builds: bool,
 }
 
 fn main() -> ExitCode {
@@ -92,6 +107,7 @@ fn main() -> ExitCode {
             Ok(port) => floor::run(port, Path::new(log)),
             Err(_) => Err(io::Error::other("--floor needs a port")),
         },
+        ["--floor-member", config] => floor::member::run(Path::new(config)),
         ["--crowd", plain, tls, token] => secure::crowd(plain, tls, Path::new(token)),
         ["--greedy", address, rate, size, principal, keytab] => greedy::greedy(
             address,
@@ -116,6 +132,7 @@ fn main() -> ExitCode {
             list_rows();
             Ok(())
         }
+        list if list.contains(&"--report") => publish(Record::default(), Merge::Replace),
         list if list.contains(&"--help") => {
             print!("{HELP}");
             Ok(())
@@ -133,7 +150,7 @@ fn main() -> ExitCode {
 
 fn list_rows() {
     for row in ROWS {
-        println!("{:<12} {:<52} {:<14} {}", row.id, row.title, row.unit, report::target(row));
+        println!("{:<12} {:<54} {:<14} {}", row.id, row.title, row.unit, report::goal(row));
     }
 }
 
@@ -143,14 +160,16 @@ fn parse(args: &[&str]) -> io::Result<Options> {
     let mut options = Options {
         rows: Vec::new(),
         quick: false,
-        write: false,
+        publish: None,
+        notes: Vec::new(),
         perf: false,
         runs: None,
-        kinds: vec![Kind::Java, Kind::Oxkeeper, Kind::Floor, Kind::Etcd],
+        kinds: ALL_KINDS.to_vec(),
         leaves: 1_000_000,
         dir: target.join("bench-data"),
         oxkeeper: base.to_path_buf(),
-        before: None,
+        previous: None,
+        compares_builds: false,
     };
     let bad = |what: &str| io::Error::other(format!("{what}\n\n{HELP}"));
     let mut args = args.iter().filter(|a| **a != "--bench");
@@ -158,16 +177,20 @@ fn parse(args: &[&str]) -> io::Result<Options> {
         let mut value = || args.next().copied().ok_or_else(|| bad("an option lacks its value"));
         match *arg {
             "--quick" => options.quick = true,
-            "--write" => options.write = true,
+            "--write" => options.publish = Some(Merge::Replace),
+            "--append" => options.publish = Some(Merge::Append),
+            "--note" => options.notes.push(value()?.to_owned()),
             "--perf" => options.perf = true,
             "--runs" => options.runs = Some(value()?.parse().map_err(|_| bad("--runs: a number"))?),
             "--leaves" => {
                 options.leaves = value()?.parse().map_err(|_| bad("--leaves: a number"))?;
             }
             "--oxkeeper" => options.oxkeeper = PathBuf::from(value()?),
+            "--previous" => options.previous = Some(PathBuf::from(value()?)),
             "--before" => {
-                options.before = Some(PathBuf::from(value()?));
-                options.kinds = vec![Kind::Before, Kind::Oxkeeper];
+                options.previous = Some(PathBuf::from(value()?));
+                options.compares_builds = true;
+                options.kinds = vec![Kind::Previous, Kind::Oxkeeper];
             }
             "--dir" => options.dir = PathBuf::from(value()?),
             "--only" => options.kinds = kinds(value()?).ok_or_else(|| bad("--only: servers"))?,
@@ -175,18 +198,18 @@ fn parse(args: &[&str]) -> io::Result<Options> {
             other => return Err(bad(&format!("unknown row or option {other}"))),
         }
     }
+    if options.rows.is_empty() && !options.quick && options.kinds == ALL_KINDS {
+        options.publish.get_or_insert(Merge::Replace);
+    }
+    if options.previous.is_none() {
+        options.kinds.retain(|kind| *kind != Kind::Previous);
+    }
     Ok(options)
 }
 
 fn kinds(list: &str) -> Option<Vec<Kind>> {
     list.split(',')
-        .map(|name| match name {
-            "java" => Some(Kind::Java),
-            "oxkeeper" => Some(Kind::Oxkeeper),
-            "floor" => Some(Kind::Floor),
-            "etcd" => Some(Kind::Etcd),
-            _ => None,
-        })
+        .map(|name| ALL_KINDS.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name)))
         .collect()
 }
 
@@ -195,78 +218,86 @@ impl Options {
         self.rows.is_empty() || self.rows.iter().any(|r| r == id)
     }
 
+    /// Returns the selected rows of a group.
+    fn rows_of(&self, group: Group) -> impl Iterator<Item = &'static str> {
+        ROWS.iter().filter(move |row| row.group == group && self.wants(row.id)).map(|row| row.id)
+    }
+
     fn pace(&self) -> Scale {
         let ms = Duration::from_millis;
         let s = Duration::from_secs;
         let leaves = self.leaves;
         if self.quick {
-            let times = load::Times { warm: ms(600), window: ms(500), windows: 3 };
+            let times = Times { warm_up_limit: s(2), window: ms(500), windows: 3 };
             let get_open = s(4);
             let set_open = s(6);
-            return Scale { times, warm: s(4), get_open, set_open, snapshot: s(20), idle: 2000, leaves };
+            return Scale { times, get_open, set_open, snapshot: s(20), idle: 2000, leaves };
         }
-        let times = load::Times { warm: ms(1200), window: ms(1000), windows: 3 };
+        let times = Times { warm_up_limit: s(300), window: s(3), windows: 5 };
         let get_open = s(30);
         let set_open = s(60);
-        Scale { times, warm: s(6), get_open, set_open, snapshot: s(30), idle: 10_000, leaves }
+        Scale { times, get_open, set_open, snapshot: s(30), idle: 10_000, leaves }
     }
 
     /// Returns the number of runs per server.
     fn runs(&self) -> usize {
         // Two builds may differ by only a few percent, which takes many runs to distinguish from the noise of
         // the host.
-        let usual = if self.before.is_some() { 6 } else { 2 - usize::from(self.quick) };
+        let usual = if self.compares_builds { 6 } else { 2 - usize::from(self.quick) };
         self.runs.unwrap_or(usual)
     }
 
-    /// Returns the order in which the servers run, alternating A B A B. In the main group, whose runs are
-    /// short, the echo server runs after each B, and A gets an extra run for the A/A spread.
+    /// Returns the order in which the servers run, alternating A B A B.
     fn order(&self, group: Group) -> Vec<Kind> {
-        let runs = match group {
-            Group::Greedy => 1,
-            Group::Grown | Group::Backup if self.before.is_none() => 1,
-            _ => self.runs(),
-        };
-        let mut order = Vec::new();
-        for _ in 0..runs {
-            order.extend([Kind::Java, Kind::Before, Kind::Oxkeeper]);
-            if group == Group::Main {
-                order.push(Kind::Floor);
+        let mut round = match group {
+            Group::Main | Group::Latency | Group::Tree | Group::Trio | Group::Setup => {
+                vec![Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor]
             }
-        }
-        if runs > 1 && group == Group::Main {
-            order.extend([Kind::Java, Kind::Before]);
-        }
-        order.retain(|k| *k != Kind::Floor || !matches!(group, Group::Secure | Group::Flood | Group::Trio));
-        order.retain(|k| matches!(k, Kind::Before | Kind::Oxkeeper) || group != Group::Backup);
-        order.retain(|k| group != Group::Greedy || *k == Kind::Oxkeeper && self.before.is_none());
-        order.retain(|k| self.kinds.contains(k));
-        order
+            Group::Idle | Group::Grown | Group::Secure | Group::Flood => {
+                vec![Kind::Java, Kind::Oxkeeper, Kind::Previous]
+            }
+            Group::Backup => vec![Kind::Oxkeeper, Kind::Previous],
+            Group::Greedy if self.compares_builds => Vec::new(),
+            Group::Greedy => vec![Kind::Oxkeeper],
+        };
+        round.retain(|kind| self.kinds.contains(kind));
+        // A run of the greedy rows has several rounds of its own.
+        round.repeat(if group == Group::Greedy { 1 } else { self.runs() })
     }
 }
 
-/// All measurements, by row and server, with one entry per run.
-#[derive(Default)]
+/// The measurements of this run of the benchmark.
 pub struct Results {
-    measurements: HashMap<(&'static str, &'static str), Vec<Measurement>>,
-    /// Rows that could not be measured, with the reason.
-    pub failures: Vec<String>,
+    record: Record,
+    /// The reasons why rows could not be measured.
+    failures: Vec<String>,
 }
 
 impl Results {
-    /// The runs of `id` on `kind`.
-    pub fn runs(&self, id: &'static str, kind: Kind) -> &[Measurement] {
-        self.measurements.get(&(id, kind.name())).map_or(&[], Vec::as_slice)
+    fn add(&mut self, id: &'static str, kind: Kind, measurement: Measurement) {
+        let run = Run::new(kind, &measurement);
+        let mut line = format!("  {:<9} {id:<12} {:>9}", kind.name(), number(stats::median(&run.values)));
+        if let Some(rate) = run.rate {
+            line += &format!("  {}/s", number(Some(rate)));
+        }
+        if run.latency.is_some() {
+            line += &format!("  {} µs", percentiles(run.latency));
+        }
+        if let Some(warm_up) = run.warm_up {
+            let limit = if warm_up.ending == Ending::Steady { "" } else { ", which reached its limit" };
+            line += &format!("  after a warm-up of {} s{limit}", warm_up.seconds);
+        }
+        println!("{line}");
+        self.record.add(id, run);
     }
 
-    fn add(&mut self, id: &'static str, kind: Kind, seen: Measurement) {
-        report::progress(id, kind, &seen);
-        self.measurements.entry((id, kind.name())).or_default().push(seen);
-    }
-
-    fn fail(&mut self, what: &str, kind: Kind, error: &io::Error) {
-        let text = format!("{what} on {}: {error}", kind.name());
-        println!("  FAILED {text}");
+    fn fail(&mut self, ids: impl IntoIterator<Item = &'static str>, kind: Kind, error: &io::Error) {
+        let ids: Vec<&str> = ids.into_iter().collect();
+        for id in &ids {
+            self.record.add_failure(id, kind);
+        }
+        let text = format!("FAILED {} on {}: {error}", ids.join(", "), kind.name());
+        println!("  {text}");
         self.failures.push(text);
     }
 }
@@ -282,9 +313,9 @@ fn raise_descriptor_limit() -> io::Result<()> {
 fn run(options: &Options) -> io::Result<()> {
     raise_descriptor_limit()?;
     let mut programs = Programs::find(options.oxkeeper.clone(), options.dir.clone())?;
-    programs.before = options.before.clone();
+    programs.previous = options.previous.clone();
     let begun = Instant::now();
-    let mut results = Results::default();
+    let mut results = Results { record: Record::new(conditions(options, &programs)?), failures: Vec::new() };
     for group in [
         Group::Main,
         Group::Latency,
@@ -298,37 +329,83 @@ fn run(options: &Options) -> io::Result<()> {
         Group::Trio,
         Group::Setup,
     ] {
-        let wanted = ROWS.iter().any(|r| r.group == group && options.wants(r.id));
         match group {
-            _ if !wanted => {}
+            _ if options.rows_of(group).next().is_none() => {}
             Group::Latency => latency_group(options, &programs, &mut results),
             _ => run_group(options, &programs, group, &mut results)?,
         }
     }
-    if options.before.is_some() {
-        println!("\n{}", compare::text(&results));
-        return check_for_failures(&results);
+    etcd_rows(options, &programs, &mut results);
+    let text =
+        if options.compares_builds { compare::text(&results.record) } else { report::text(&results.record) };
+    println!("\n{text}\nThe run took {:.1} minutes.", begun.elapsed().as_secs_f64() / 60.0);
+    if let Some(merge) = options.publish.filter(|_| !options.perf && !options.compares_builds) {
+        publish(results.record, merge)?;
     }
-    let etcd = etcd_rows(options, &programs, &mut results)?;
-    let facts = report::RunInfo { quick: options.quick, leaves: options.leaves, took: begun.elapsed(), etcd };
-    let report = report::Report::new(&programs, &facts, &results);
-    println!("\n{}", report.text());
-    let full = options.rows.is_empty() && !options.quick && options.kinds.len() == 4;
-    if (options.write || full) && !options.perf {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-        std::fs::create_dir_all(&docs)?;
-        std::fs::write(docs.join("benchmarks.md"), report.markdown())?;
-        std::fs::write(docs.join("benchmarks.svg"), plot::svg(&report))?;
-        println!("written: docs/benchmarks.md, docs/benchmarks.svg");
-    }
-    check_for_failures(&results)
+    if results.failures.is_empty() { Ok(()) } else { Err(io::Error::other(results.failures.join("\n"))) }
 }
 
-fn check_for_failures(results: &Results) -> io::Result<()> {
-    match results.failures.len() {
-        0 => Ok(()),
-        n => Err(io::Error::other(format!("{n} measurements failed, see above"))),
+/// Describes this run for the published page.
+fn conditions(options: &Options, programs: &Programs) -> io::Result<Conditions> {
+    let machine = procfs::Machine::read(&programs.base);
+    let times = options.pace().times;
+    let mut builds = format!("Oxkeeper {}", oxkeeper_version(&programs.oxkeeper)?);
+    if let Some(previous) = &programs.previous {
+        builds += &format!("; previous: {}", oxkeeper_version(previous)?);
     }
+    let jvm = Command::new("java").arg("-version").output()?.stderr;
+    let jvm = String::from_utf8_lossy(&jvm).lines().next().unwrap_or("an unknown JVM").replace('"', "");
+    let mut lines = vec![
+        format!(
+            "Measured on {}: {}, {}, Linux {}, {} with every commit synced",
+            jiff::Timestamp::now().strftime("%F"),
+            machine.cpu,
+            machine.memory,
+            machine.kernel,
+            machine.filesystem
+        ),
+        builds,
+        format!("{} on {jvm}, {}", programs.java_version, servers::JVM.join(" ")),
+        format!(
+            "{} windows of {} s per run, after a warm-up of at most {} s; the large tree has {} leaves",
+            times.windows,
+            times.window.as_secs_f64(),
+            times.warm_up_limit.as_secs(),
+            number(Some(options.leaves as f64))
+        ),
+    ];
+    if let Ok(program) = support::cache::etcd()
+        && options.kinds.contains(&Kind::Etcd)
+    {
+        lines.push(etcd::version(&program)?);
+    }
+    if !alone::realtime_permitted() {
+        lines.push("Without real-time scheduling, so other processes affect the latency rows".to_owned());
+    }
+    lines.extend(options.notes.iter().cloned());
+    Ok(lines)
+}
+
+/// Returns the version and the commit of an Oxkeeper binary, such as `0.2.0-e8b91fc4`.
+fn oxkeeper_version(binary: &Path) -> io::Result<String> {
+    let output = Command::new(binary).arg("--version").output();
+    let output = output.map_err(|e| io::Error::other(format!("cannot run {}: {e}", binary.display())))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let version = text.split_once("-oxkeeper-").and_then(|(_, rest)| rest.split_ascii_whitespace().next());
+    Ok(version.unwrap_or("of an unknown version").to_owned())
+}
+
+/// Merges `newer` into the published record, and generates the page and its chart from the result.
+fn publish(newer: Record, merge: Merge) -> io::Result<()> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let file = root.join("tests/bench/results.json");
+    let mut record = Record::load(&file)?;
+    record.merge(newer, merge);
+    record.save(&file)?;
+    std::fs::write(root.join("docs/benchmarks.md"), report::markdown(&record))?;
+    std::fs::write(root.join("docs/benchmarks.svg"), plot::svg(&record))?;
+    println!("written: tests/bench/results.json, docs/benchmarks.md, docs/benchmarks.svg");
+    Ok(())
 }
 
 fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut Results) -> io::Result<()> {
@@ -359,7 +436,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
                 None => Ok(()),
             },
             (Group::Flood, _) => match &secure_env {
-                Some(secure_env) => secure::flood(programs, kind, secure_env, options.quick)
+                Some(secure_env) => secure::flood(programs, kind, secure_env, pace.times, options.quick)
                     .map(|seen| add_wanted(options, kind, vec![("flood", seen)], results)),
                 None => Ok(()),
             },
@@ -382,7 +459,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
             }
         };
         if let Err(e) = outcome {
-            results.fail(&format!("{group:?} rows"), kind, &e);
+            results.fail(options.rows_of(group), kind, &e);
         }
     }
     if let Some(seed) = seed {
@@ -391,22 +468,20 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
     Ok(())
 }
 
-/// Runs the rows that etcd has. Returns its version, or `None` if it is not wanted or not installed.
-fn etcd_rows(options: &Options, programs: &Programs, results: &mut Results) -> io::Result<Option<String>> {
-    if !options.kinds.contains(&Kind::Etcd) {
-        return Ok(None);
+/// Runs the rows that etcd has, if it is wanted and installed.
+fn etcd_rows(options: &Options, programs: &Programs, results: &mut Results) {
+    let ids: Vec<_> = etcd::SINGLE.into_iter().chain(etcd::ENSEMBLE).filter(|id| options.wants(id)).collect();
+    if ids.is_empty() || !options.kinds.contains(&Kind::Etcd) {
+        return;
     }
-    let Ok(program) = support::cache::etcd().inspect_err(|why| println!("not run: {why}")) else {
-        return Ok(None);
-    };
+    let Ok(program) = support::cache::etcd().inspect_err(|why| println!("not run: {why}")) else { return };
     for _ in 0..options.runs() {
         println!("{}", Kind::Etcd.name());
         match etcd::run(&program, &programs.base, options.pace().times, &|id| options.wants(id)) {
             Ok(found) => add_wanted(options, Kind::Etcd, found, results),
-            Err(e) => results.fail("rows", Kind::Etcd, &e),
+            Err(e) => results.fail(ids.iter().copied(), Kind::Etcd, &e),
         }
     }
-    etcd::version(&program).map(Some)
 }
 
 fn latency_group(options: &Options, programs: &Programs, results: &mut Results) {
@@ -433,7 +508,6 @@ fn main_group(
 ) -> io::Result<()> {
     let server = servers::start(programs, kind, "")?;
     scenes::prepare(server.addr)?;
-    scenes::warm_up(&server, pace.warm)?;
     for row in ROWS.iter().filter(|r| r.group == Group::Main && options.wants(r.id)) {
         let profiler = match options.perf {
             true => Some(perf::Profiler::attach(server.pid(), &programs.base, row.id)?),
@@ -443,7 +517,7 @@ fn main_group(
         profiler.map_or(Ok(()), perf::Profiler::report)?;
         match seen {
             Ok(seen) => results.add(row.id, kind, seen),
-            Err(e) => results.fail(row.title, kind, &e),
+            Err(e) => results.fail([row.id], kind, &e),
         }
     }
     Ok(())
@@ -456,7 +530,7 @@ fn idle_group(
     pace: &Scale,
     results: &mut Results,
 ) -> io::Result<()> {
-    if matches!(kind, Kind::Oxkeeper | Kind::Before) {
+    if matches!(kind, Kind::Oxkeeper | Kind::Previous) {
         add_wanted(options, kind, fresh::run(programs, kind, &|id| options.wants(id))?, results);
     }
     if !options.wants("idle") {

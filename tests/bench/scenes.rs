@@ -9,10 +9,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::crowd;
-use crate::load::{self, DIGITS, Shape, Template, Times};
+use crate::load::{self, DIGITS, Shape, Template};
 use crate::rows::{Measurement, child_name};
 use crate::servers::RunningServer;
 use crate::session::{self, Session};
+use crate::warm::{Times, WarmUp};
 use crate::wire::{self, op};
 
 /// Size of an encoded `Stat`, in bytes.
@@ -35,8 +36,6 @@ const DEPTH_1: Shape = Shape { threads: 1, conns: 32, block: 1, ahead: 1 };
 pub struct Scale {
     /// Timing of the closed-loop rows.
     pub times: Times,
-    /// Unmeasured load after the start of a server.
-    pub warm: Duration,
     /// Duration of the open-loop reads.
     pub get_open: Duration,
     /// Duration of the open-loop writes.
@@ -78,14 +77,10 @@ fn multi_paths(conn: usize) -> Vec<String> {
     (0..10).map(|i| format!("/bench/m{conn}-{i}")).collect()
 }
 
-/// Exercises the common code paths before any measurement, so that the JVM can compile them.
-pub fn warm_up(server: &RunningServer, length: Duration) -> io::Result<()> {
-    for id in ["get-pipe", "set-pipe", "get"] {
-        let (shape, template) = closed_loop_row(id).ok_or_else(|| io::Error::other("no such load"))?;
-        let times = Times { warm: length / 3, window: Duration::ZERO, windows: 0 };
-        load::run(server.addr, server.pid(), shape, times, template)?;
-    }
-    Ok(())
+/// Runs the closed-loop row `id` until the server is warm, to prepare it for a row with a fixed rate.
+pub fn warm_up(server: &RunningServer, id: &str, times: Times) -> io::Result<WarmUp> {
+    let (shape, template) = closed_loop_row(id).ok_or_else(|| io::Error::other("no such load"))?;
+    Ok(load::run(&[server.addr], &[server.pid()], shape, times.warm_up_only(), template)?.series.warm_up)
 }
 
 type MakeTemplate = fn(usize) -> Template;
@@ -122,42 +117,23 @@ fn closed_loop_row(id: &str) -> Option<(Shape, MakeTemplate)> {
 pub fn main_row(id: &str, server: &RunningServer, pace: &Scale) -> io::Result<Measurement> {
     let addr = server.addr;
     let pid = server.pid();
-    if let Some((shape, template)) = closed_loop_row(id) {
-        let outcome = load::run(addr, pid, shape, pace.times, template)?;
-        if id == "create-pipe" {
-            remove_created(addr, &outcome.operations)?;
+    let outcome = match (id, closed_loop_row(id)) {
+        ("create-pipe", Some((shape, template))) => {
+            load::run_in_bursts(&[addr], &[pid], shape, pace.times, template, |counts| {
+                remove_created(addr, counts)
+            })
         }
-        return Ok(from_windows(&outcome.windows, outcome.latency));
-    }
-    match id {
-        "fanout" | "fanout-burst" => {
-            let shape = crowd::FanoutParams {
-                watchers: 1000,
-                groups: pace.times.windows,
-                rounds: if id == "fanout" { 20 } else { 10 },
-                burst: if id == "fanout" { 1 } else { 10 },
-            };
-            let seen = crowd::fan_out(addr, pid, "/bench/watched", shape)?;
-            Ok(from_windows(&seen.windows, seen.latency))
-        }
-        "churn" => {
-            let seen = crowd::churn(addr, pid, 8, pace.times)?;
-            Ok(from_windows(&seen.windows, seen.latency))
-        }
+        (_, Some((shape, template))) => load::run(&[addr], &[pid], shape, pace.times, template),
+        ("fanout", _) => crowd::fan_out(addr, pid, "/bench/watched", 1, pace.times),
+        ("fanout-burst", _) => crowd::fan_out(addr, pid, "/bench/watched", 10, pace.times),
+        ("churn", _) => crowd::churn(addr, pid, pace.times),
         _ => Err(io::Error::other(format!("no row {id} in this group"))),
-    }
+    };
+    outcome.map(Measurement::from)
 }
 
-fn from_windows(windows: &[load::Window], latency: crate::stats::Histogram) -> Measurement {
-    Measurement {
-        values: windows.iter().map(|w| w.cpu_per_million).collect(),
-        rates: windows.iter().map(|w| w.rate).collect(),
-        latency: Some(latency),
-    }
-}
-
-/// Deletes the znodes that the create row made. `counts` has one entry per connection.
-fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
+/// Deletes the znodes that a create row made. `counts` has one entry per connection.
+pub fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
     in_parallel(counts.len(), |n| {
         let count = counts.get(n).copied().unwrap_or(0);
         let deletes = (0..count).map(move |i| wire::delete(&format!("/bench/c{n}/{i:012}")));

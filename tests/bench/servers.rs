@@ -16,35 +16,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+pub use crate::kind::Kind;
 use crate::support::ports;
-
-/// A kind of server.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
-    /// Apache ZooKeeper on a JVM.
-    Java,
-    /// The server under test.
-    Oxkeeper,
-    /// An earlier build of Oxkeeper.
-    Before,
-    /// The minimal echo server in `floor.rs`, which gives a lower bound on the cost.
-    Floor,
-    /// etcd, which has a protocol and a runner of its own: see [`crate::etcd`].
-    Etcd,
-}
-
-impl Kind {
-    /// The name in tables.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Java => "Java",
-            Self::Oxkeeper => "Oxkeeper",
-            Self::Before => "before",
-            Self::Floor => "echo floor",
-            Self::Etcd => "etcd",
-        }
-    }
-}
 
 /// The locations of the server programs and their data.
 #[derive(Clone)]
@@ -55,8 +28,8 @@ pub struct Programs {
     pub java_version: String,
     /// The server under test.
     pub oxkeeper: PathBuf,
-    /// An earlier build of Oxkeeper, if `--before` was given.
-    pub before: Option<PathBuf>,
+    /// An earlier build of Oxkeeper, if `--previous` or `--before` was given.
+    pub previous: Option<PathBuf>,
     /// Parent directory of the data directories.
     pub base: PathBuf,
 }
@@ -84,7 +57,7 @@ const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logbac
 impl Programs {
     /// Returns the Oxkeeper binary to run for `kind`.
     pub fn binary(&self, kind: Kind) -> &Path {
-        self.before.as_ref().filter(|_| kind == Kind::Before).unwrap_or(&self.oxkeeper)
+        self.previous.as_ref().filter(|_| kind == Kind::Previous).unwrap_or(&self.oxkeeper)
     }
 
     /// Locates the Java server, preferring the cache that `packaging/setup.sh` fills over Debian's package.
@@ -102,7 +75,7 @@ impl Programs {
             None => return Err(io::Error::other("no Java ZooKeeper found: run packaging/setup.sh")),
         };
         fs::create_dir_all(&base)?;
-        Ok(Self { class_path, java_version, oxkeeper, before: None, base })
+        Ok(Self { class_path, java_version, oxkeeper, previous: None, base })
     }
 }
 
@@ -122,7 +95,7 @@ pub struct RunningServer {
 /// Creates a working directory for `kind` with an empty data directory inside, and returns the working
 /// directory.
 pub fn prepare(programs: &Programs, kind: Kind) -> io::Result<PathBuf> {
-    let name = format!("{}-{}", kind.name().replace(' ', "-"), std::process::id());
+    let name = format!("{}-{}", kind.name(), std::process::id());
     let dir = programs.base.join(name);
     if dir.exists() {
         fs::remove_dir_all(&dir)?;
@@ -195,9 +168,14 @@ pub fn command(
             c.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
             c
         }
-        Kind::Oxkeeper | Kind::Before => {
+        Kind::Oxkeeper | Kind::Previous => {
             let mut c = Command::new(programs.binary(kind));
             c.arg("serve").arg(config);
+            c
+        }
+        Kind::Floor if dir.join("data/myid").exists() => {
+            let mut c = Command::new(std::env::current_exe()?);
+            c.arg("--floor-member").arg(config);
             c
         }
         Kind::Floor => {

@@ -18,14 +18,17 @@ pub fn median(values: &[f64]) -> Option<f64> {
     Some((lo + hi) / 2.0)
 }
 
-/// Returns the A/A spread of repeated runs, which is `(max - min) / median`.
+/// Returns `(max - min) / median`, or `None` for fewer than two values. The highest and the lowest tenth of the
+/// values are left out, because the range would otherwise grow with their number.
 pub fn spread(values: &[f64]) -> Option<f64> {
-    if values.len() < 2 {
-        return None;
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let outliers = sorted.len() / 10;
+    let [min, .., max] = sorted[outliers..sorted.len() - outliers] else { return None };
+    if min == max {
+        return Some(0.0);
     }
-    let max = values.iter().copied().fold(f64::MIN, f64::max);
-    let min = values.iter().copied().fold(f64::MAX, f64::min);
-    median(values).filter(|m| *m > 0.0).map(|m| (max - min) / m)
+    Some((max - min) / median(values)?)
 }
 
 /// Buckets per power of two.
@@ -110,11 +113,4 @@ impl Histogram {
 
 /// The lowest slowdown that is taken for a measurement. Extra load cannot make a server faster, so a lower
 /// ratio means that something else disturbed the baseline.
-const LEAST_SLOWDOWN: f64 = 0.9;
-
-/// Returns whether the ratios of a latency with and without extra load, one per run, say nothing about
-/// `target`: some run meets it, but a baseline was disturbed or another run misses it.
-pub fn is_noise(slowdowns: &[f64], target: f64) -> bool {
-    slowdowns.iter().any(|ratio| *ratio <= target)
-        && slowdowns.iter().any(|ratio| !(LEAST_SLOWDOWN..=target).contains(ratio))
-}
+pub const LEAST_SLOWDOWN: f64 = 0.9;

@@ -7,19 +7,23 @@
 //!   page cache.
 //! * A write counts as "during a snapshot" if it was sent while a snapshot file was growing. This is observed
 //!   from outside, in the same way for both servers.
+//! * The snapshot rows use normal scheduling. Under a real-time policy, Java's snapshot thread would hold a
+//!   processor for whole time slices, while Oxkeeper's would be exempt because it lowers its own priority.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::alone::{RealtimeGuard, normal_priority_command};
-use crate::open::{self, Sample, Schedule};
+use crate::floor;
+use crate::load::{self, Shape, Template};
+use crate::open::{self, Outcome, Sample, Schedule};
 use crate::procfs::rss;
 use crate::rows::Measurement;
 use crate::scenes::{self, Scale};
@@ -28,6 +32,7 @@ use crate::seed;
 use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::stats::Histogram;
 use crate::support::ports;
+use crate::warm::WarmUp;
 use crate::wire;
 
 /// Value of every leaf.
@@ -57,8 +62,12 @@ pub fn run(
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
 ) -> io::Result<Measurements> {
+    let wants_snapshots = ["snap", "snap-between", "snap-calm"].into_iter().any(wanted);
+    if kind == Kind::Floor {
+        return if wants_snapshots { plain_file_writer(programs, seed, pace) } else { Ok(Vec::new()) };
+    }
     let mut results = Vec::new();
-    let empty = empty_rss(programs, kind)?;
+    let empty = empty_memory(&servers::start(programs, kind, "")?)?;
     let dir = servers::prepare(programs, kind)?;
     let copy = dir.join("data/version-2").join(seed.file_name().unwrap_or_default());
     fs::copy(seed, &copy)?;
@@ -67,18 +76,38 @@ pub fn run(
     check_loaded(&server, pace.leaves)?;
     results.push(("start", Measurement::one(server.startup_time.as_secs_f64())));
     thread::sleep(Duration::from_secs(3));
-    let loaded = rss(server.pid())?;
-    results.push(("rss", Measurement::one(per_leaf(loaded, empty, pace.leaves))));
-    if wanted("snap") || wanted("snap-calm") {
-        let _alone = RealtimeGuard::acquire(&[server.pid()]);
-        let (during, calm) = latency_during_snapshots(&server, pace)?;
-        if let (Some(d), Some(c)) = (during.quantile_us(0.99), calm.quantile_us(0.99)) {
-            results.push(("snap-calm", Measurement::one(d / c)));
-            let seen = Measurement { values: vec![d], rates: Vec::new(), latency: Some(during) };
-            results.push(("snap", seen));
-        }
+    results.extend(["rss", "heap"].into_iter().zip(Memory::of(&server)?.per_leaf(&empty, pace.leaves)));
+    if wants_snapshots {
+        let warm_up = warm_up(&server, pace)?;
+        let mut monitor = SnapshotMonitor::new(server.data.clone());
+        let outcome = open::run(server.addr, snapshot_schedule(pace), &leaf_sets(), |_| monitor.poll())?;
+        let intervals = monitor.intervals(outcome.begun);
+        results.extend(snapshot_rows(outcome, &intervals, Some(warm_up))?);
     }
     Ok(results)
+}
+
+/// Runs the control for the snapshot rows.
+fn plain_file_writer(programs: &Programs, seed: &Path, pace: &Scale) -> io::Result<Measurements> {
+    let dir = tempfile::tempdir_in(&programs.base)?;
+    flush_file_system(dir.path())?;
+    let (outcome, intervals) = floor::disk::run(dir.path(), snapshot_schedule(pace), seed.metadata()?.len())?;
+    snapshot_rows(outcome, &intervals, None)
+}
+
+/// Warms up the code for writes and for snapshots, and waits until the disk is idle again.
+fn warm_up(server: &RunningServer, pace: &Scale) -> io::Result<WarmUp> {
+    // Few writers, because the server starts a new log file every few thousand writes.
+    let shape = Shape { threads: 4, conns: 1, block: 1, ahead: 1 };
+    let set = |n: usize| Template::fixed(wire::set(&seed::leaf(n as u64, 0), &VALUE), 0);
+    let outcome = load::run(&[server.addr], &[server.pid()], shape, pace.times.warm_up_only(), set)?;
+    SnapshotMonitor::new(server.data.clone()).wait_until_idle();
+    flush_file_system(&server.data)?;
+    Ok(outcome.series.warm_up)
+}
+
+fn flush_file_system(dir: &Path) -> io::Result<()> {
+    Ok(rustix::fs::syncfs(File::open(dir)?)?)
 }
 
 /// Starts `kind` from the seed, scrapes it, and backs it up under load.
@@ -106,8 +135,7 @@ pub fn run_backup(
     let _alone = RealtimeGuard::acquire(&[server.pid()]);
     let (during, calm) = latency_during_backups(programs, &server, pace)?;
     if let (Some(d), Some(c)) = (during.quantile_us(0.99), calm.quantile_us(0.99)) {
-        results
-            .push(("backup", Measurement { values: vec![d / c], rates: Vec::new(), latency: Some(during) }));
+        results.push(("backup", Measurement { latency: Some(during), ..Measurement::one(d / c) }));
     }
     Ok(results)
 }
@@ -115,22 +143,48 @@ pub fn run_backup(
 /// Builds the tree through client requests on a fresh server, and measures the memory use.
 pub fn run_grown(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<Measurements> {
     let server = servers::start(programs, kind, "")?;
-    thread::sleep(Duration::from_secs(1));
-    let empty = rss(server.pid())?;
+    let empty = empty_memory(&server)?;
     scenes::grow(server.addr, pace.leaves, &VALUE)?;
     thread::sleep(Duration::from_secs(3));
-    let grown = rss(server.pid())?;
-    Ok(vec![("grown", Measurement::one(per_leaf(grown, empty, pace.leaves)))])
+    Ok(["grown", "grown-heap"].into_iter().zip(Memory::of(&server)?.per_leaf(&empty, pace.leaves)).collect())
 }
 
-fn per_leaf(full: u64, empty: u64, leaves: u64) -> f64 {
-    full.saturating_sub(empty) as f64 / leaves as f64
+/// The memory use of a server, in bytes.
+struct Memory {
+    resident: u64,
+    /// Java's live heap. For Oxkeeper, this is the resident memory as well.
+    live: u64,
 }
 
-fn empty_rss(programs: &Programs, kind: Kind) -> io::Result<u64> {
-    let server = servers::start(programs, kind, "")?;
+impl Memory {
+    fn of(server: &RunningServer) -> io::Result<Self> {
+        // The collection can shrink the heap, so read the resident memory first.
+        let resident = rss(server.pid())?;
+        let live = if server.kind == Kind::Java { live_heap(server.pid())? } else { resident };
+        Ok(Self { resident, live })
+    }
+
+    /// Returns the growth of the resident and of the live memory per leaf.
+    fn per_leaf(&self, empty: &Self, leaves: u64) -> [Measurement; 2] {
+        [self.resident.saturating_sub(empty.resident), self.live.saturating_sub(empty.live)]
+            .map(|bytes| Measurement::one(bytes as f64 / leaves as f64))
+    }
+}
+
+fn empty_memory(server: &RunningServer) -> io::Result<Memory> {
     thread::sleep(Duration::from_secs(1));
-    rss(server.pid())
+    Memory::of(server)
+}
+
+/// Returns the total size of a JVM's reachable objects. Taking the histogram forces a full collection.
+fn live_heap(pid: u32) -> io::Result<u64> {
+    let output = Command::new("jcmd").arg(pid.to_string()).arg("GC.class_histogram").output();
+    let output = output.map_err(|e| io::Error::other(format!("cannot run the JDK's jcmd: {e}")))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let total = text.lines().find_map(|line| line.strip_prefix("Total"));
+    total
+        .and_then(|counts| counts.split_ascii_whitespace().nth(1)?.parse().ok())
+        .ok_or_else(|| io::Error::other("jcmd printed no class histogram"))
 }
 
 /// Checks that the last leaf exists. A server that ignored the snapshot would otherwise get an excellent
@@ -143,16 +197,21 @@ fn check_loaded(server: &RunningServer, leaves: u64) -> io::Result<()> {
     session.close()
 }
 
-/// Sends 500 writes per second while the server takes snapshots. Returns the latencies during snapshots and
-/// between them.
-fn latency_during_snapshots(server: &RunningServer, pace: &Scale) -> io::Result<(Histogram, Histogram)> {
+fn snapshot_schedule(pace: &Scale) -> Schedule {
     let warm = Duration::from_secs(1);
-    let schedule = Schedule { rate: 500, length: pace.snapshot + warm, warm, conns: 16 };
-    let frames: Vec<_> =
-        (0..997u64).map(|i| wire::set(&seed::leaf(i % seed::PARENTS, i % 7), &VALUE)).collect();
-    let mut watch = SnapshotMonitor::new(server.data.clone());
-    let outcome = open::run(server.addr, schedule, &frames, |_| watch.poll())?;
-    let intervals = watch.intervals(outcome.begun);
+    Schedule { rate: 500, length: pace.snapshot + warm, warm, conns: 16 }
+}
+
+fn leaf_sets() -> Vec<Vec<u8>> {
+    (0..997u64).map(|i| wire::set(&seed::leaf(i % seed::PARENTS, i % 7), &VALUE)).collect()
+}
+
+/// Separates the writes that were sent during the snapshots in `intervals` from those between them.
+fn snapshot_rows(
+    outcome: Outcome,
+    intervals: &[(Duration, Duration)],
+    warm_up: Option<WarmUp>,
+) -> io::Result<Measurements> {
     let mut during = Histogram::default();
     let mut calm = Histogram::default();
     for Sample { sent, latency } in outcome.samples {
@@ -173,7 +232,10 @@ fn latency_during_snapshots(server: &RunningServer, pace: &Scale) -> io::Result<
         );
         return Err(io::Error::other(text));
     }
-    Ok((during, calm))
+    let [during, calm] =
+        [during, calm].map(|latency| Measurement { warm_up, ..Measurement::quantile(latency, 0.99) });
+    let slowdown = Measurement { warm_up, ..Measurement::one(during.values[0] / calm.values[0]) };
+    Ok(vec![("snap", during), ("snap-between", calm), ("snap-calm", slowdown)])
 }
 
 /// Sends 500 writes per second while backups run. Returns the latencies during backups and between them.
@@ -184,8 +246,7 @@ fn latency_during_backups(
 ) -> io::Result<(Histogram, Histogram)> {
     let warm = Duration::from_secs(1);
     let schedule = Schedule { rate: 500, length: 2 * pace.snapshot + warm, warm, conns: 16 };
-    let frames: Vec<_> =
-        (0..997u64).map(|i| wire::set(&seed::leaf(i % seed::PARENTS, i % 7), &VALUE)).collect();
+    let frames = leaf_sets();
     let ended = AtomicBool::new(false);
     let (outcome, backups) = thread::scope(|s| {
         let backups = s.spawn(|| backups(programs, &server.data, &ended));
@@ -268,6 +329,18 @@ impl SnapshotMonitor {
             self.changes.push(Instant::now());
         }
         self.first = false;
+    }
+
+    /// Waits until no snapshot file has grown for a second.
+    fn wait_until_idle(mut self) {
+        self.poll();
+        loop {
+            thread::sleep(Duration::from_secs(1));
+            self.poll();
+            if self.changes.pop().is_none() {
+                return;
+            }
+        }
     }
 
     /// Returns the intervals in which a snapshot file grew, relative to `begun`.

@@ -22,11 +22,12 @@ use crate::rows::Measurement;
 use crate::scenes::{self, Scale};
 use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::stats::Histogram;
+use crate::warm::{Times, WarmUp};
 use crate::wire::{self, op};
 
 /// Number of turns per server in one run.
 const TURNS: u32 = 6;
-/// Unmeasured warm-up at the start of each turn.
+/// Unmeasured load at the start of each turn.
 const WARM: Duration = Duration::from_secs(1);
 
 /// A load of requests at a fixed rate.
@@ -39,19 +40,21 @@ pub struct FixedRateLoad {
     frames: Vec<Vec<u8>>,
     /// Sensitivity of the detection of host pauses.
     sensitivity: Sensitivity,
+    /// The closed-loop row that warms a standalone server up for this load.
+    warm_up_row: &'static str,
 }
 
 impl FixedRateLoad {
     /// Reads of 1 KiB at 5,000 per second.
     fn gets(length: Duration) -> FixedRateLoad {
         let frames = vec![wire::read(op::GET, "/bench/get", false)];
-        FixedRateLoad { rate: 5000, length, frames, sensitivity: hiccup::FOR_READS }
+        FixedRateLoad { rate: 5000, length, frames, sensitivity: hiccup::FOR_READS, warm_up_row: "get" }
     }
 
     /// Writes of 100 bytes at 500 per second.
     pub fn sets(length: Duration) -> FixedRateLoad {
         let frames = (0..16).map(|n| wire::set(&format!("/bench/s{n}"), &[b'o'; 100])).collect();
-        FixedRateLoad { rate: 500, length, frames, sensitivity: hiccup::FOR_WRITES }
+        FixedRateLoad { rate: 500, length, frames, sensitivity: hiccup::FOR_WRITES, warm_up_row: "writer" }
     }
 
     /// Runs the load. Returns the latencies of the requests that no host pause affected (see
@@ -66,13 +69,9 @@ impl FixedRateLoad {
 }
 
 /// Builds the measurement for a run, and prints the share of requests that were discarded.
-pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64) -> Measurement {
+pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64, warm_up: WarmUp) -> Measurement {
     println!("             discarded because of host pauses: {:.2} %", left_out * 100.0);
-    Measurement {
-        values: latency.quantile_us(quantile).into_iter().collect(),
-        rates: Vec::new(),
-        latency: Some(latency),
-    }
+    Measurement { warm_up: Some(warm_up), ..Measurement::quantile(latency, quantile) }
 }
 
 /// Runs the selected rows once, on a fresh server of each kind.
@@ -85,23 +84,22 @@ pub fn run(
 ) {
     let mut running = Vec::new();
     for kind in kinds.iter().filter(|kind| **kind != Kind::Etcd) {
-        match start(programs, *kind, pace) {
+        match start(programs, *kind) {
             Ok(server) => running.push(server),
-            Err(e) => results.fail("latency rows", *kind, &e),
+            Err(e) => results.fail(["get-open", "set-open"].into_iter().filter(|id| wants(id)), *kind, &e),
         }
     }
     if wants("get-open") {
-        row("get-open", &FixedRateLoad::gets(pace.get_open / TURNS), 0.999, &running, results);
+        row("get-open", &FixedRateLoad::gets(pace.get_open / TURNS), 0.999, pace.times, &running, results);
     }
     if wants("set-open") {
-        row("set-open", &FixedRateLoad::sets(pace.set_open / TURNS), 0.99, &running, results);
+        row("set-open", &FixedRateLoad::sets(pace.set_open / TURNS), 0.99, pace.times, &running, results);
     }
 }
 
-fn start(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<RunningServer> {
+fn start(programs: &Programs, kind: Kind) -> io::Result<RunningServer> {
     let server = servers::start(programs, kind, "")?;
     scenes::prepare(server.addr)?;
-    scenes::warm_up(&server, pace.warm)?;
     Ok(server)
 }
 
@@ -109,13 +107,19 @@ fn row(
     id: &'static str,
     beat: &FixedRateLoad,
     quantile: f64,
+    times: Times,
     running: &[RunningServer],
     results: &mut Results,
 ) {
-    let mut all: Vec<_> = running.iter().map(|_| Some((Histogram::default(), 0.0))).collect();
+    let mut all = Vec::new();
+    for server in running {
+        let warm_up = scenes::warm_up(server, beat.warm_up_row, times);
+        let warm_up = warm_up.inspect_err(|e| results.fail([id], server.kind, e)).ok();
+        all.push(warm_up.map(|warm_up| (Histogram::default(), 0.0, warm_up)));
+    }
     for _ in 0..TURNS {
         for (server, so_far) in running.iter().zip(&mut all) {
-            let Some((latency, left_out)) = so_far else { continue };
+            let Some((latency, left_out, _)) = so_far else { continue };
             let _alone = RealtimeGuard::acquire(&[server.pid()]);
             match beat.run(server.addr) {
                 Ok((more, share)) => {
@@ -123,15 +127,15 @@ fn row(
                     *left_out += share / f64::from(TURNS);
                 }
                 Err(e) => {
-                    results.fail(id, server.kind, &e);
+                    results.fail([id], server.kind, &e);
                     *so_far = None;
                 }
             }
         }
     }
     for (server, so_far) in running.iter().zip(all) {
-        if let Some((latency, left_out)) = so_far {
-            results.add(id, server.kind, to_measurement(latency, quantile, left_out));
+        if let Some((latency, left_out, warm_up)) = so_far {
+            results.add(id, server.kind, to_measurement(latency, quantile, left_out, warm_up));
         }
     }
 }

@@ -10,7 +10,7 @@ mod cluster;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -19,18 +19,19 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use crate::alone::RealtimeGuard;
-use crate::load::{self, Times, Window};
+use crate::load::{Outcome, Progress};
 use crate::rows::Measurement;
 use crate::stats::Histogram;
+use crate::warm::Times;
 use client::Client;
 use cluster::Cluster;
 
 pub use cluster::version;
 
 /// The rows that run on one member.
-const SINGLE: [&str; 4] = ["get", "get-pipe", "set-pipe", "writer"];
+pub const SINGLE: [&str; 4] = ["get", "get-pipe", "set-pipe", "writer"];
 /// The rows that run on three members.
-const ENSEMBLE: [&str; 5] = ["3-set", "3-sync", "3-writer", "3-kill", "3-silent"];
+pub const ENSEMBLE: [&str; 5] = ["3-set", "3-sync", "3-writer", "3-kill", "3-silent"];
 
 const READ_KEY: &str = "/bench/get";
 const READ_BYTES: usize = 1024;
@@ -84,29 +85,18 @@ fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::
     let addresses: Vec<_> = (first..first + connections).map(|n| cluster.address(n)).collect();
     let pids = cluster.pids();
     let _alone = (id == "3-writer").then(|| RealtimeGuard::acquire(&pids));
-    let (windows, latency) = closed_loop(runtime, &addresses, &pids, operation, depth, times)?;
-    let rates: Vec<f64> = windows.iter().map(|window| window.rate).collect();
-    let values = match id {
-        "3-sync" => rates.iter().map(|rate| 1e6 / rate).collect(),
-        "3-writer" => latency.quantile_us(0.5).into_iter().collect(),
-        _ => windows.iter().map(|window| window.cpu_per_million).collect(),
-    };
-    Ok(Measurement { values, rates, latency: Some(latency) })
+    let measurement = Measurement::from(closed_loop(runtime, &addresses, &pids, operation, depth, times)?);
+    Ok(match id {
+        "3-sync" => measurement.with_time_per_operation(),
+        "3-writer" => measurement.with_median_latency(),
+        _ => measurement,
+    })
 }
 
 #[derive(Clone, Copy)]
 enum Operation {
     Get,
     Set,
-}
-
-/// State that the request loops share with the thread that samples the windows.
-#[derive(Default)]
-struct Progress {
-    stop: AtomicBool,
-    measuring: AtomicBool,
-    completed: AtomicU64,
-    latency: Mutex<Histogram>,
 }
 
 /// Keeps `depth` requests in flight on one connection to each of `addresses`.
@@ -117,24 +107,24 @@ fn closed_loop(
     operation: Operation,
     depth: usize,
     times: Times,
-) -> io::Result<(Vec<Window>, Histogram)> {
+) -> io::Result<Outcome> {
     let progress = Arc::new(Progress::default());
+    let latency = Arc::new(Mutex::new(Histogram::default()));
     let mut loops = JoinSet::new();
     for (n, address) in addresses.iter().enumerate() {
         let client = runtime.block_on(Client::connect(*address))?;
         for _ in 0..depth {
-            let requests = repeat(client.clone(), operation, format!("/bench/s{n}"), progress.clone());
+            let requests =
+                repeat(client.clone(), operation, format!("/bench/s{n}"), progress.clone(), latency.clone());
             loops.spawn_on(requests, runtime.handle());
         }
     }
-    let mut windows = Vec::new();
-    let completed = || progress.completed.load(Relaxed);
-    let sampled = load::sample(pids, times, &progress.stop, &progress.measuring, &completed, &mut windows);
+    let sampled = progress.sample(pids, times);
     progress.stop.store(true, Relaxed);
     runtime.block_on(loops.join_all()).into_iter().collect::<io::Result<()>>()?;
-    sampled?;
-    let latency = progress.latency.lock().expect("no request loop panics").clone();
-    Ok((windows, latency))
+    let (series, system_calls) = sampled?;
+    let latency = latency.lock().expect("no request loop panics").clone();
+    Ok(Outcome { series, latency, system_calls })
 }
 
 async fn repeat(
@@ -142,6 +132,7 @@ async fn repeat(
     operation: Operation,
     key: String,
     progress: Arc<Progress>,
+    latency: Arc<Mutex<Histogram>>,
 ) -> io::Result<()> {
     while !progress.stop.load(Relaxed) {
         let sent = Instant::now();
@@ -152,7 +143,7 @@ async fn repeat(
         }
         progress.completed.fetch_add(1, Relaxed);
         if progress.measuring.load(Relaxed) {
-            progress.latency.lock().expect("no request loop panics").record(sent.elapsed());
+            latency.lock().expect("no request loop panics").record(sent.elapsed());
         }
     }
     Ok(())

@@ -19,11 +19,13 @@ use super::environment::SecureEnv;
 use super::login::Clients;
 use crate::alone::RealtimeGuard;
 use crate::open::{self, Outcome, Schedule};
+use crate::procfs::Meter;
 use crate::rows::Measurement;
 use crate::servers::{self, Kind, Programs};
 use crate::session::Session;
 use crate::stats::Histogram;
 use crate::support::ports;
+use crate::warm::{self, Times, WarmUp};
 use crate::wire::{self, op};
 
 /// Number of sessions that send reads. Another `IDLE` sessions only stay connected.
@@ -39,9 +41,10 @@ pub fn flood(
     programs: &Programs,
     kind: Kind,
     secure_env: &SecureEnv,
+    times: Times,
     quick: bool,
 ) -> io::Result<Measurement> {
-    match (run(programs, kind, secure_env, quick), kind) {
+    match (run(programs, kind, secure_env, times, quick), kind) {
         (Err(e), Kind::Java) => {
             println!("  Java: {e}");
             Ok(Measurement::default())
@@ -50,7 +53,13 @@ pub fn flood(
     }
 }
 
-fn run(programs: &Programs, kind: Kind, secure_env: &SecureEnv, quick: bool) -> io::Result<Measurement> {
+fn run(
+    programs: &Programs,
+    kind: Kind,
+    secure_env: &SecureEnv,
+    times: Times,
+    quick: bool,
+) -> io::Result<Measurement> {
     let port = ports::free();
     let cfg = secure_env.zoo_cfg(port) + "sessionRequireClientSASLAuth=true\n";
     let mut flags = secure_env.java_flags();
@@ -72,9 +81,7 @@ fn run(programs: &Programs, kind: Kind, secure_env: &SecureEnv, quick: bool) -> 
     let mut crowd = FloodProcess::new(server.addr, secure, &recorded)?;
 
     let length = Duration::from_secs(if quick { 5 } else { 15 });
-    if kind == Kind::Java {
-        measure(&mut sessions, Duration::from_secs(4))?; // warm up the JIT compiler
-    }
+    let warm_up = warm_up(server.pid(), &mut sessions, times)?;
     check_sessions_alive(&mut sessions)?;
     let calm = measure_realtime(server.pid(), &mut sessions, length)?.steady_p99();
     crowd.ramp_up(&mut sessions)?;
@@ -88,7 +95,22 @@ fn run(programs: &Programs, kind: Kind, secure_env: &SecureEnv, quick: bool) -> 
         "  {} get p99 {calm:.0} us at baseline, {flood:.0} us during the flood; {crowd_report}",
         kind.name()
     );
-    Ok(Measurement { latency: Some(flooded), ..Measurement::one(flood / calm) })
+    Ok(Measurement { latency: Some(flooded), warm_up: Some(warm_up), ..Measurement::one(flood / calm) })
+}
+
+/// Reads through all sessions in turn until the server is warm.
+fn warm_up(pid: u32, sessions: &mut [Session], times: Times) -> io::Result<WarmUp> {
+    let series = warm::series(times.warm_up_only(), |_| {
+        let meter = Meter::start(&[pid])?;
+        let begun = Instant::now();
+        let mut reads = 0;
+        while begun.elapsed() < times.window {
+            check_sessions_alive(sessions)?;
+            reads += sessions.len() as u64;
+        }
+        meter.finish(reads)
+    })?;
+    Ok(series.warm_up)
 }
 
 fn p99(h: &Histogram) -> f64 {

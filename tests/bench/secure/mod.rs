@@ -13,23 +13,21 @@
 mod crowd;
 mod environment;
 mod flood;
+mod java_client;
 mod login;
 pub mod setup;
 mod tls;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::thread;
-use std::time::Instant;
 
-use crate::load::{self, Times};
+use crate::load;
 use crate::rows::{Group, Measurement, ROWS};
 use crate::scenes::{self, Scale};
 use crate::servers::{self, Kind, Programs};
-use crate::stats::Histogram;
 use crate::support::ports;
 use crate::tree::Measurements;
+use crate::warm::Times;
 
 pub use crowd::crowd;
 pub use environment::SecureEnv;
@@ -51,7 +49,6 @@ pub fn run(
     let server = servers::start_with(programs, kind, &secure_env.zoo_cfg(port), &secure_env.java_flags())?;
     let secure = SocketAddr::from((server.addr.ip(), port));
     scenes::prepare(server.addr)?;
-    scenes::warm_up(&server, pace.warm)?;
     let mut results = Vec::new();
     for row in ROWS.iter().filter(|r| r.group == Group::Secure && wanted(r.id)) {
         let pid = server.pid();
@@ -81,42 +78,5 @@ pub fn run(
 
 /// Calls `once` in a loop on several threads, and measures the servers' CPU time per call.
 fn repeat(pids: &[u32], times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Measurement> {
-    let count = AtomicU64::new(0);
-    let stop = AtomicBool::new(false);
-    let measuring = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let workers: Vec<_> = (0..THREADS)
-            .map(|_| {
-                scope.spawn(|| -> io::Result<Histogram> {
-                    let mut latency = Histogram::default();
-                    while !stop.load(Relaxed) {
-                        let begun = Instant::now();
-                        once().inspect_err(|_| stop.store(true, Relaxed))?;
-                        if measuring.load(Relaxed) {
-                            latency.record(begun.elapsed());
-                        }
-                        count.fetch_add(1, Relaxed);
-                    }
-                    Ok(latency)
-                })
-            })
-            .collect();
-        let mut windows = Vec::new();
-        let total = || count.load(Relaxed);
-        let sampled = load::sample(pids, times, &stop, &measuring, &total, &mut windows);
-        stop.store(true, Relaxed);
-        let mut latency = Histogram::default();
-        for worker in workers {
-            match worker.join() {
-                Ok(seen) => latency.merge(&seen?),
-                Err(_) => return Err(io::Error::other("a client thread panicked")),
-            }
-        }
-        sampled?;
-        Ok(Measurement {
-            values: windows.iter().map(|w| w.cpu_per_million).collect(),
-            rates: windows.iter().map(|w| w.rate).collect(),
-            latency: Some(latency),
-        })
-    })
+    load::repeat(pids, THREADS, 1, times, once).map(Measurement::from)
 }

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::environment::{HOST, SecureEnv};
+use super::java_client::JavaClient;
 use super::login::Clients;
 use super::tls::{self, Client, TlsSession};
-use crate::load::Times;
 use crate::scenes::Scale;
 use crate::servers::{Kind, Programs};
 use crate::support::dirs::Dir;
@@ -39,22 +39,31 @@ pub fn run(
     let files = HostFiles::generate(programs.binary(kind), secure_env)?;
     let client = Client::new(&files.conf.join("ca.pem"), false)?;
     let clients = Clients::new(secure_env);
-    let open = |address: &SocketAddr| TlsSession::open(&client, *address)?.authenticate(&clients);
-    // The JIT compilers of three servers share the processors with the load, so they need long.
-    let warm = if kind == Kind::Java { 5 * pace.warm } else { pace.times.warm };
-    let times = Times { warm, ..pace.times };
+    let open = |address: &SocketAddr| {
+        let session = TlsSession::open(&client, *address)?;
+        if kind == Kind::Floor { Ok(session) } else { session.authenticate(&clients) }
+    };
+    let start = |audit_required| {
+        let mut addresses = Vec::new();
+        let trio = Trio::start_configured(programs, kind, files.java_flags(), |member| {
+            addresses.push(files.configure(member, audit_required)?);
+            Ok(())
+        })?;
+        io::Result::Ok((trio, addresses))
+    };
     let mut results = Vec::new();
+    if wanted("site") {
+        let (trio, addresses) = start(false)?;
+        let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), &addresses)?;
+        results.push(("site", client.measure(&trio.pids(), pace.times)?));
+    }
     for (set, get, audit_required) in
         [("setup-set", "setup-get", false), ("required-set", "required-get", true)]
     {
         if !wanted(set) && !wanted(get) {
             continue;
         }
-        let mut addresses = Vec::new();
-        let trio = Trio::start_configured(programs, kind, files.java_flags(), |member| {
-            addresses.push(files.configure(member, audit_required)?);
-            Ok(())
-        })?;
+        let (trio, addresses) = start(audit_required)?;
         let creates = [wire::create("/set", b""), wire::create("/get", &[b'g'; 1024])];
         open(&addresses[0])?.call(&creates.concat(), creates.len(), 0)?;
         let rows =
@@ -63,7 +72,7 @@ pub fn run(
             if wanted(id) {
                 let sessions =
                     addresses.iter().cycle().take(SESSIONS).map(open).collect::<io::Result<_>>()?;
-                results.push((id, tls::pipelined(sessions, &trio.pids(), times, &request, least)?));
+                results.push((id, tls::pipelined(sessions, &trio.pids(), pace.times, &request, least)?));
             }
         }
     }

@@ -15,12 +15,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 
+use super::THREADS;
 use super::environment::HOST;
 use super::login::Clients;
-use super::{THREADS, repeat};
-use crate::load::Times;
+use crate::load;
 use crate::rows::Measurement;
 use crate::session::{REPLY_TIMEOUT, SESSION_MS};
+use crate::warm::Times;
 use crate::wire::{self, Replies, op};
 
 /// Number of requests in flight per connection.
@@ -118,7 +119,7 @@ pub fn pipelined(
 ) -> io::Result<Measurement> {
     let idle = Mutex::new(sessions);
     let frames = request.repeat(BLOCK);
-    let mut seen = repeat(pids, times, || {
+    let outcome = load::repeat(pids, THREADS, BLOCK as u64, times, || {
         let session = idle.lock().ok().and_then(|mut list| list.pop_front());
         let mut session = session.ok_or_else(|| io::Error::other("there are fewer sessions than threads"))?;
         session.call(&frames, BLOCK, least)?;
@@ -127,10 +128,7 @@ pub fn pipelined(
         }
         Ok(())
     })?;
-    // `repeat` counted blocks, so convert the results to single requests.
-    seen.values.iter_mut().for_each(|value| *value /= BLOCK as f64);
-    seen.rates.iter_mut().for_each(|rate| *rate *= BLOCK as f64);
-    Ok(seen)
+    Ok(outcome.into())
 }
 
 pub struct TlsSession {

@@ -119,7 +119,7 @@ impl Trio {
             fs::hard_link(seed, data.join("version-2").join(seed.file_name().unwrap_or_default()))?;
         }
         let port = ports::free();
-        let metrics = (self.kind != Kind::Java).then(ports::free);
+        let metrics = matches!(self.kind, Kind::Oxkeeper | Kind::Previous).then(ports::free);
         let text = format!(
             "tickTime=2000\ninitLimit=30\nsyncLimit=10\ndataDir={}\nclientPort={port}\n\
              clientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n\

@@ -11,15 +11,17 @@ pub mod members;
 mod moves;
 
 use std::io;
+use std::path::Path;
 
 use crate::alone::RealtimeGuard;
 use crate::load::{self, DIGITS, Shape, Template};
 use crate::rows::Measurement;
-use crate::scenes::Scale;
+use crate::scenes::{self, Scale};
 use crate::servers::{Kind, Programs};
 use crate::session::Session;
 use crate::tree::Measurements;
 use crate::turns::{self, FixedRateLoad};
+use crate::warm::{Times, WarmUp};
 use crate::wire;
 use members::Trio;
 
@@ -27,6 +29,10 @@ use members::Trio;
 const PIPELINED: Shape = Shape { threads: 6, conns: 1, block: 100, ahead: 2 };
 /// 16 sessions with one request in flight each.
 const SYNCHRONOUS: Shape = Shape { threads: 4, conns: 4, block: 1, ahead: 1 };
+/// 16 sessions on threads of their own, with one request in flight each.
+const WRITERS: Shape = Shape { threads: 16, conns: 1, block: 1, ahead: 1 };
+/// 16 sessions with 16 requests in flight each. Every request is sent separately.
+const SHALLOW: Shape = Shape { ahead: 16, ..WRITERS };
 const SINGLE_WRITER: Shape = Shape { threads: 1, conns: 1, block: 1, ahead: 1 };
 /// Size of an encoded `Stat`, in bytes.
 const STAT: usize = 68;
@@ -40,43 +46,45 @@ pub fn run(
     wanted: &dyn Fn(&str) -> bool,
 ) -> io::Result<Measurements> {
     let mut results = Vec::new();
-    let steady = ["3-set", "3-create", "3-sync", "3-writer", "3-open"];
+    let steady = ["3-set-16", "3-writers", "3-set", "3-create", "3-sync", "3-writer", "3-open"];
     if steady.iter().any(|id| wanted(id)) {
-        let trio = Trio::start(programs, kind, None)?;
-        prepare(&trio)?;
-        closed_loop(&trio, pace, "3-set", PIPELINED)?; // warm up the JIT compiler before measuring
+        let trio = start(programs, kind, None)?;
         for id in steady.into_iter().filter(|id| wanted(id)) {
             results.push((id, row(&trio, pace, id)?));
         }
     }
-    if wanted("3-kill") {
-        results.push(("3-kill", moves::kills(&mut Trio::start(programs, kind, None)?)?));
+    // The floor has neither elections nor a tree.
+    if kind == Kind::Floor {
+        return Ok(results);
     }
-    if wanted("3-handover") {
-        results.push(("3-handover", moves::hand_overs(&mut Trio::start(programs, kind, None)?)?));
-    }
-    if wanted("3-silent") {
-        results.push(("3-silent", moves::silences(&mut Trio::start(programs, kind, None)?)?));
-    }
-    if wanted("3-closed") {
-        results.push(("3-closed", moves::disconnects(&mut Trio::start(programs, kind, None)?)?));
+    let losses: [(&str, moves::LeaderLoss); 4] = [
+        ("3-kill", moves::kills),
+        ("3-handover", moves::hand_overs),
+        ("3-silent", moves::silences),
+        ("3-closed", moves::disconnects),
+    ];
+    for (id, measure) in losses.into_iter().filter(|(id, _)| wanted(id)) {
+        results.push((id, measure(&mut start(programs, kind, None)?, pace.times)?));
     }
     if wanted("3-rejoin") {
         let seed = crate::tree::write_seed(&programs.base, pace.leaves)?;
-        results.push(("3-rejoin", moves::rejoin(&mut Trio::start(programs, kind, Some(&seed))?)?));
+        results.push(("3-rejoin", moves::rejoin(&mut start(programs, kind, Some(&seed))?, pace.times)?));
         std::fs::remove_file(seed)?;
     }
     Ok(results)
 }
 
-fn prepare(trio: &Trio) -> io::Result<()> {
+/// Starts an ensemble, and creates the znodes that the loads use.
+fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
+    let trio = Trio::start(programs, kind, seed)?;
     let mut s = Session::open(trio.addresses()?[0])?;
     s.expect(&wire::create("/bench", b""), &[NODE_EXISTS])?;
     for n in 0..16 {
         s.expect(&wire::create(&format!("/bench/s{n}"), b""), &[NODE_EXISTS])?;
         s.expect(&wire::create(&format!("/bench/c{n}"), b""), &[NODE_EXISTS])?;
     }
-    s.close()
+    s.close()?;
+    Ok(trio)
 }
 
 fn set(n: usize) -> Template {
@@ -89,41 +97,45 @@ fn create(n: usize) -> Template {
     Template::numbered(wire::create(&path, &[b'c'; 100]), 4 + path.len(), &marker)
 }
 
-fn closed_loop(trio: &Trio, pace: &Scale, id: &str, shape: Shape) -> io::Result<load::Outcome> {
-    let template = if id == "3-create" { create } else { set };
-    load::run_over(&trio.addresses()?, &trio.pids(), shape, pace.times, template)
+fn set_1_kib(n: usize) -> Template {
+    Template::fixed(wire::set(&format!("/bench/s{n}"), &[b's'; 1024]), STAT)
+}
+
+/// Runs synchronous writers on all members until they are warm.
+fn warm_up(trio: &Trio, times: Times) -> io::Result<WarmUp> {
+    Ok(load::run(&trio.addresses()?, &trio.pids(), WRITERS, times.warm_up_only(), set)?.series.warm_up)
 }
 
 fn row(trio: &Trio, pace: &Scale, id: &str) -> io::Result<Measurement> {
+    let addresses = trio.addresses()?;
+    let pids = trio.pids();
+    let times = pace.times;
+    let closed_loop = |shape, template: fn(usize) -> Template| {
+        load::run(&addresses, &pids, shape, times, template).map(Measurement::from)
+    };
     match id {
-        "3-set" | "3-create" => {
-            let outcome = closed_loop(trio, pace, id, PIPELINED)?;
-            Ok(Measurement {
-                values: outcome.windows.iter().map(|w| w.cpu_per_million).collect(),
-                rates: outcome.windows.iter().map(|w| w.rate).collect(),
-                latency: Some(outcome.latency),
-            })
+        "3-writers" => closed_loop(WRITERS, set_1_kib),
+        "3-set-16" => closed_loop(SHALLOW, set),
+        "3-set" => closed_loop(PIPELINED, set),
+        "3-create" => {
+            let clean_up = |counts: &[u64]| scenes::remove_created(addresses[0], counts);
+            Ok(load::run_in_bursts(&addresses, &pids, PIPELINED, times, create, clean_up)?.into())
         }
-        "3-sync" => {
-            let outcome = closed_loop(trio, pace, id, SYNCHRONOUS)?;
-            let rates: Vec<f64> = outcome.windows.iter().map(|w| w.rate).collect();
-            Ok(Measurement {
-                values: rates.iter().map(|r| 1e6 / r).collect(),
-                rates,
-                latency: Some(outcome.latency),
-            })
-        }
+        "3-sync" => Ok(closed_loop(SYNCHRONOUS, set)?.with_time_per_operation()),
         "3-writer" => {
+            // A single writer alone would need minutes to make the JVMs compile their code.
+            let first = warm_up(trio, times)?;
             let follower = [trio.follower()?];
-            let _alone = RealtimeGuard::acquire(&trio.pids());
-            let outcome = load::run_over(&follower, &trio.pids(), SINGLE_WRITER, pace.times, set)?;
-            let values = outcome.latency.quantile_us(0.5).into_iter().collect();
-            Ok(Measurement { values, rates: Vec::new(), latency: Some(outcome.latency) })
+            let _alone = RealtimeGuard::acquire(&pids);
+            let outcome = load::run(&follower, &pids, SINGLE_WRITER, times, set)?;
+            let warm_up = Some(first.and(outcome.series.warm_up));
+            Ok(Measurement { warm_up, ..Measurement::from(outcome).with_median_latency() })
         }
         _ => {
-            let _alone = RealtimeGuard::acquire(&trio.pids());
+            let warm_up = warm_up(trio, times)?;
+            let _alone = RealtimeGuard::acquire(&pids);
             let (latency, left_out) = FixedRateLoad::sets(pace.set_open).run(trio.follower()?)?;
-            Ok(turns::to_measurement(latency, 0.99, left_out))
+            Ok(turns::to_measurement(latency, 0.99, left_out, warm_up))
         }
     }
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::members::Trio;
 use crate::rows::Measurement;
 use crate::session::{SESSION_MS, Session};
+use crate::warm::{Times, WarmUp};
 use crate::wire::{self, Replies};
 
 /// How many times the leader is killed or shut down.
@@ -26,10 +27,28 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(200);
 /// Delay after a failed attempt, so that immediate refusals do not cause a busy loop.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Measures the time from the leader's SIGKILL to the next acknowledged write, in milliseconds.
-pub fn kills(trio: &mut Trio) -> io::Result<Measurement> {
+/// A row that measures the loss of the leader.
+pub type LeaderLoss = fn(&mut Trio, Times) -> io::Result<Measurement>;
+
+/// Calls `once` `count` times. Each call restarts a member, so the ensemble is warmed up before each.
+fn repeat(
+    trio: &mut Trio,
+    times: Times,
+    count: usize,
+    once: impl Fn(&mut Trio) -> io::Result<f64>,
+) -> io::Result<Measurement> {
     let mut values = Vec::new();
-    for _ in 0..TIMES {
+    let mut warm_ups = Vec::new();
+    for _ in 0..count {
+        warm_ups.push(super::warm_up(trio, times)?);
+        values.push(once(trio)?);
+    }
+    Ok(Measurement { values, warm_up: warm_ups.into_iter().reduce(WarmUp::and), ..Measurement::default() })
+}
+
+/// Measures the time from the leader's SIGKILL to the next acknowledged write, in milliseconds.
+pub fn kills(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+    repeat(trio, times, TIMES, |trio| {
         let leader = trio.leader()?;
         let others = follower_addresses(trio, leader)?;
         let mut writer = Writer::open(&others)?;
@@ -37,17 +56,16 @@ pub fn kills(trio: &mut Trio) -> io::Result<Measurement> {
         let killed = Instant::now();
         trio.kill(leader)?;
         writer.until_acknowledged(killed)?;
-        values.push(killed.elapsed().as_secs_f64() * 1e3);
+        let value = killed.elapsed().as_secs_f64() * 1e3;
         trio.launch(leader)?;
         trio.wait(leader)?;
-    }
-    Ok(Measurement { values, ..Measurement::default() })
+        Ok(value)
+    })
 }
 
 /// Measures the time from the leader's SIGSTOP to the next acknowledged write, in milliseconds.
-pub fn silences(trio: &mut Trio) -> io::Result<Measurement> {
-    let mut values = Vec::new();
-    for _ in 0..SILENCES {
+pub fn silences(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+    repeat(trio, times, SILENCES, |trio| {
         let leader = trio.leader()?;
         let mut writer = Writer::open(&follower_addresses(trio, leader)?)?;
         writer.set()?;
@@ -56,18 +74,17 @@ pub fn silences(trio: &mut Trio) -> io::Result<Measurement> {
         // The signal takes effect a moment later, and a write that slipped through would measure nothing.
         std::thread::sleep(Duration::from_millis(50));
         writer.until_acknowledged(silenced)?;
-        values.push(silenced.elapsed().as_secs_f64() * 1e3);
+        let value = silenced.elapsed().as_secs_f64() * 1e3;
         trio.kill(leader)?;
         trio.launch(leader)?;
         trio.wait(leader)?;
-    }
-    Ok(Measurement { values, ..Measurement::default() })
+        Ok(value)
+    })
 }
 
 /// Counts how many client connections to the followers are closed when the leader is killed.
-pub fn disconnects(trio: &mut Trio) -> io::Result<Measurement> {
-    let mut values = Vec::new();
-    for _ in 0..TIMES {
+pub fn disconnects(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+    repeat(trio, times, TIMES, |trio| {
         let leader = trio.leader()?;
         let followers = follower_addresses(trio, leader)?;
         let mut writer = Writer::open(&followers)?;
@@ -82,18 +99,17 @@ pub fn disconnects(trio: &mut Trio) -> io::Result<Measurement> {
                 _ => closed += 1,
             }
         }
-        values.push(f64::from(closed));
+        let value = f64::from(closed);
         trio.launch(leader)?;
         trio.wait(leader)?;
-    }
-    Ok(Measurement { values, ..Measurement::default() })
+        Ok(value)
+    })
 }
 
 /// Measures the longest time between two acknowledged writes around the leader's SIGTERM, in milliseconds.
 /// The client is connected to another member.
-pub fn hand_overs(trio: &mut Trio) -> io::Result<Measurement> {
-    let mut values = Vec::new();
-    for _ in 0..TIMES {
+pub fn hand_overs(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+    repeat(trio, times, TIMES, |trio| {
         let leader = trio.leader()?;
         let others = follower_addresses(trio, leader)?;
         let stop = AtomicBool::new(false);
@@ -107,18 +123,17 @@ pub fn hand_overs(trio: &mut Trio) -> io::Result<Measurement> {
             let gap = client.join().map_err(|_| io::Error::other("the client panicked"))?;
             ended.and(gap)
         })?;
-        values.push(gap.as_secs_f64() * 1e3);
+        let value = gap.as_secs_f64() * 1e3;
         trio.launch(leader)?;
         trio.wait(leader)?;
-    }
-    Ok(Measurement { values, ..Measurement::default() })
+        Ok(value)
+    })
 }
 
 /// Measures the time from starting a follower until it serves, in seconds. The follower already has the large
 /// tree, but has missed some writes.
-pub fn rejoin(trio: &mut Trio) -> io::Result<Measurement> {
-    let mut values = Vec::new();
-    for _ in 0..3 {
+pub fn rejoin(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+    repeat(trio, times, 3, |trio| {
         let leader = trio.leader()?;
         let away = (leader + 1) % 3;
         trio.terminate(away)?;
@@ -130,9 +145,8 @@ pub fn rejoin(trio: &mut Trio) -> io::Result<Measurement> {
         let begun = Instant::now();
         trio.launch(away)?;
         trio.wait(away)?;
-        values.push(begun.elapsed().as_secs_f64());
-    }
-    Ok(Measurement { values, ..Measurement::default() })
+        Ok(begun.elapsed().as_secs_f64())
+    })
 }
 
 fn follower_addresses(trio: &Trio, leader: usize) -> io::Result<Vec<SocketAddr>> {

@@ -11,6 +11,9 @@
 //! * A reply to a write is sent after the sync that covers it.
 //! * Replies leave in the order of the requests.
 
+pub mod disk;
+pub mod member;
+
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -52,7 +55,7 @@ struct Shared {
 
 /// Runs the floor until it is killed.
 pub fn run(port: u16, log: &Path) -> io::Result<()> {
-    let log = Log { file: RealDisk::default().create_log(log)?, pending: Vec::new(), end: 0, allocated: 0 };
+    let log = Log::create(log)?;
     let shared = Rc::new(Shared {
         bodies: bodies(),
         log: RefCell::new(log),
@@ -108,6 +111,10 @@ struct Log {
 }
 
 impl Log {
+    fn create(path: &Path) -> io::Result<Self> {
+        Ok(Self { file: RealDisk::default().create_log(path)?, pending: Vec::new(), end: 0, allocated: 0 })
+    }
+
     /// Writes and syncs the pending requests of all connections, if there are any.
     fn flush(&mut self) -> io::Result<()> {
         if self.pending.is_empty() {
@@ -169,12 +176,13 @@ async fn answer_requests(
         while let Some((frame, tail)) = cut(rest) {
             rest = tail;
             if connected {
-                answer(frame, shared, &mut round);
+                let code = answer(frame, &shared.bodies, &mut round);
+                if matches!(code, Some(op::SET | op::CREATE | op::DELETE | op::MULTI | op::CLOSE)) {
+                    round.log.extend_from_slice(frame);
+                }
             } else {
                 connected = true;
-                let mut body = Out::default();
-                body.int(0).int(40_000).long(1).buf(&[0; 16]).bool(false);
-                round.out.extend_from_slice(&crate::wire::frame(&body.0));
+                round.out.extend_from_slice(&open_session());
                 round.log.extend_from_slice(frame);
             }
         }
@@ -220,10 +228,17 @@ fn cut(input: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }
 
-fn answer(frame: &[u8], shared: &Shared, round: &mut Round) {
-    let Some((xid, rest)) = frame.split_first_chunk::<4>() else { return };
-    let Some((code, _)) = rest.split_first_chunk::<4>() else { return };
-    let bodies = &shared.bodies;
+/// Returns the reply to a connect request.
+fn open_session() -> Vec<u8> {
+    let mut body = Out::default();
+    body.int(0).int(40_000).long(1).buf(&[0; 16]).bool(false);
+    crate::wire::frame(&body.0)
+}
+
+/// Adds the reply to a request to `round`, and returns the request's operation code.
+fn answer(frame: &[u8], bodies: &Bodies, round: &mut Round) -> Option<i32> {
+    let (xid, rest) = frame.split_first_chunk::<4>()?;
+    let (code, _) = rest.split_first_chunk::<4>()?;
     let code = i32::from_be_bytes(*code);
     let body: &[u8] = match code {
         op::GET => &bodies.get,
@@ -245,14 +260,12 @@ fn answer(frame: &[u8], shared: &Shared, round: &mut Round) {
         }
         _ => &[],
     };
-    if matches!(code, op::SET | op::CREATE | op::DELETE | op::MULTI | op::CLOSE) {
-        round.log.extend_from_slice(frame);
-    }
     let len = (crate::wire::REPLY_HEADER + body.len()) as u32;
     round.out.extend_from_slice(&len.to_be_bytes());
     round.out.extend_from_slice(xid);
     round.out.extend_from_slice(&[0; 12]);
     round.out.extend_from_slice(body);
+    Some(code)
 }
 
 async fn write_all(stream: &OwnedWriteHalf, mut bytes: &[u8]) -> io::Result<()> {

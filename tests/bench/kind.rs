@@ -1,0 +1,32 @@
+//! The servers that the benchmark compares.
+
+use serde::{Deserialize, Serialize};
+
+/// A kind of server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// Apache ZooKeeper on a JVM.
+    Java,
+    /// The server under test.
+    Oxkeeper,
+    /// An earlier build of Oxkeeper, usually the previous release.
+    Previous,
+    /// A lower bound on the cost: the echo server, or the plain file writer in the snapshot rows.
+    Floor,
+    /// etcd, which has a protocol and a runner of its own in `etcd/`.
+    Etcd,
+}
+
+impl Kind {
+    /// The name in tables.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Java => "Java",
+            Self::Oxkeeper => "Oxkeeper",
+            Self::Previous => "previous",
+            Self::Floor => "floor",
+            Self::Etcd => "etcd",
+        }
+    }
+}

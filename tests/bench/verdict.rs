@@ -1,0 +1,153 @@
+//! Judges the measurements of a row against its goal.
+//!
+//! # Invariants
+//!
+//! * A verdict depends only on the record and on the goals in `ROWS`.
+//! * If a JVM was still cold when a run on Java was measured, none of Java's figures for that row is used.
+
+use std::fmt;
+
+use crate::kind::Kind;
+use crate::record::{Record, RowRecord, Run};
+use crate::rows::{Goal, ROWS, Row};
+use crate::stats::{LEAST_SLOWDOWN, median, spread};
+use crate::warm::Ending;
+
+/// The servers that a verdict can depend on.
+const JUDGED: [Kind; 2] = [Kind::Java, Kind::Oxkeeper];
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Verdict {
+    Met,
+    /// The result is this multiple of the goal.
+    Missed(f64),
+    Inconclusive,
+    /// A figure that the goal refers to is missing.
+    NotJudged,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Met => f.write_str("met"),
+            Self::Missed(factor) => write!(f, "missed by {factor:.2} ×"),
+            Self::Inconclusive => f.write_str("inconclusive"),
+            Self::NotJudged => f.write_str("-"),
+        }
+    }
+}
+
+/// A row with its measurements.
+pub struct Line<'a> {
+    pub row: &'static Row,
+    pub record: &'a RowRecord,
+}
+
+/// Returns the rows that `record` has, in the order of `ROWS`.
+pub fn lines(record: &Record) -> Vec<Line<'_>> {
+    ROWS.iter().filter_map(|row| Some(Line { row, record: record.row(row.id)? })).collect()
+}
+
+impl Line<'_> {
+    /// Returns the worst way in which a warm-up of `server` ended.
+    pub fn ending(&self, server: Kind) -> Option<Ending> {
+        self.record.runs_on(server).filter_map(|run| Some(run.warm_up?.ending)).max()
+    }
+
+    /// Returns the runs on `server` that may be shown.
+    pub fn runs(&self, server: Kind) -> impl Iterator<Item = &Run> {
+        let is_cold = server == Kind::Java && self.ending(server) == Some(Ending::Cold);
+        self.record.runs_on(server).filter(move |_| !is_cold)
+    }
+
+    fn values(&self, server: Kind) -> Vec<f64> {
+        self.runs(server).flat_map(|run| run.values.iter().copied()).collect()
+    }
+
+    /// Returns the median of the windows of all runs.
+    pub fn value(&self, server: Kind) -> Option<f64> {
+        median(&self.values(server))
+    }
+
+    /// Returns the median of a figure that each run has once.
+    pub fn median_of(&self, server: Kind, figure: impl Fn(&Run) -> Option<f64>) -> Option<f64> {
+        median(&self.runs(server).filter_map(figure).collect::<Vec<_>>())
+    }
+
+    /// Returns the median of each percentile over the runs. A row whose value is a percentile has one value
+    /// per run, so both are the same figure.
+    pub fn latency(&self, server: Kind) -> Option<[f64; 3]> {
+        let [p50, p99, p999] = [0, 1, 2].map(|n| self.median_of(server, |run| Some(run.latency?[n])));
+        Some([p50?, p99?, p999?])
+    }
+
+    /// Returns the value of `server` divided by Java's. A slowdown has no ratio, because each server's is
+    /// relative to a different baseline.
+    pub fn ratio_of(&self, server: Kind) -> Option<f64> {
+        if matches!(self.row.goal, Goal::Slowdown(_)) {
+            return None;
+        }
+        Some(self.value(server)? / self.value(Kind::Java)?).filter(|ratio| ratio.is_finite())
+    }
+
+    /// Returns the goal on the scale of [`Line::ratio_of`].
+    pub fn goal_ratio(&self) -> Option<f64> {
+        match self.row.goal {
+            Goal::Ratio(goal) => Some(goal),
+            Goal::Absolute(goal) => Some(goal / self.value(Kind::Java)?),
+            Goal::Slowdown(_) => None,
+        }
+    }
+
+    pub fn spread_of(&self, server: Kind) -> Option<f64> {
+        spread(&self.values(server))
+    }
+
+    /// Returns the servers whose figures the goal refers to.
+    fn judged(&self) -> impl Iterator<Item = Kind> {
+        let is_ratio = matches!(self.row.goal, Goal::Ratio(_));
+        JUDGED.into_iter().filter(move |server| is_ratio || *server == Kind::Oxkeeper)
+    }
+
+    /// Returns the largest spread among the judged servers, or `None` if one of them has a single value.
+    pub fn spread(&self) -> Option<f64> {
+        self.judged().try_fold(0.0, |largest: f64, server| Some(largest.max(self.spread_of(server)?)))
+    }
+
+    /// Returns the result as a multiple of its goal.
+    fn excess(&self) -> Option<f64> {
+        match self.row.goal {
+            Goal::Ratio(goal) => Some(self.ratio_of(Kind::Oxkeeper)? / goal),
+            // A goal of zero cannot be a divisor. Adding 1 makes 0 meet the goal and any higher value miss
+            // it.
+            Goal::Absolute(0.0) => Some(1.0 + self.value(Kind::Oxkeeper)?),
+            Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(self.value(Kind::Oxkeeper)? / goal),
+        }
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        let Some(excess) = self.excess() else { return Verdict::NotJudged };
+        // The share by which the larger of the result and the goal exceeds the smaller.
+        let margin = excess.max(1.0 / excess) - 1.0;
+        let is_noisy = self.spread().is_none_or(|spread| spread > margin);
+        let is_unsteady = self.judged().any(|server| self.ending(server) > Some(Ending::Steady));
+        let has_failed = self.judged().any(|server| self.record.failed.contains(&server));
+        let has_disturbed_baseline = matches!(self.row.goal, Goal::Slowdown(_))
+            && self.value(Kind::Oxkeeper).is_some_and(|slowdown| slowdown < LEAST_SLOWDOWN);
+        if is_noisy || is_unsteady || has_failed || has_disturbed_baseline {
+            Verdict::Inconclusive
+        } else if excess <= 1.0 {
+            Verdict::Met
+        } else {
+            Verdict::Missed(excess)
+        }
+    }
+
+    /// Returns whether Oxkeeper's throughput is below Java's by more than the spread.
+    pub fn is_slower_than_java(&self) -> bool {
+        let [Some(java), Some(oxkeeper)] = JUDGED.map(|server| self.median_of(server, |run| run.rate)) else {
+            return false;
+        };
+        oxkeeper < java * (1.0 - self.spread().unwrap_or(0.0))
+    }
+}

@@ -1,0 +1,133 @@
+//! Decides when a server is warm, so that its measurement can begin.
+//!
+//! A JVM interprets code at first, and compiles it while it runs. Three ZooKeeper servers on two cores use
+//! several times as much CPU per request during their first seconds as they do later. The load therefore runs
+//! in windows, and the warm-up ends when two successive windows agree. Two windows can also agree on a
+//! plateau before the next batch of compilations, so the compiler threads must have been idle in both.
+//!
+//! # Invariants
+//!
+//! * The windows that ended the warm-up are not part of the result. They were chosen because they agree, and
+//!   would understate the spread.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Two windows agree if the higher CPU time per operation exceeds the lower by at most this share.
+const TOLERANCE: f64 = 0.1;
+/// A JVM's compilers count as idle if they were runnable for at most this share of a window.
+const IDLE_COMPILERS: f64 = 0.1;
+/// The shortest warm-up of a JVM. A method is fully compiled only after thousands of calls, so the compilers
+/// can be idle while code that runs once per disk sync is still slow.
+const SHORTEST_FOR_JVM: Duration = Duration::from_secs(20);
+
+/// How long a load runs.
+#[derive(Clone, Copy)]
+pub struct Times {
+    /// The warm-up ends after this time, even if the windows do not agree.
+    pub warm_up_limit: Duration,
+    /// Length of a window.
+    pub window: Duration,
+    /// Number of measured windows.
+    pub windows: usize,
+}
+
+impl Times {
+    /// Returns the same warm-up without measured windows.
+    pub fn warm_up_only(self) -> Self {
+        Self { windows: 0, ..self }
+    }
+}
+
+/// The measurements of one window.
+#[derive(Clone, Copy, Debug)]
+pub struct Window {
+    pub length: Duration,
+    /// Server CPU seconds per million operations, without a JVM's compiler threads.
+    pub cpu_per_million: f64,
+    /// Operations per second.
+    pub rate: f64,
+    /// Voluntary context switches of the servers per operation.
+    pub wake_ups: f64,
+    /// The share of the window in which the compilers of the busiest JVM were running or waiting for a
+    /// processor. `None` if neither a server nor the client is a JVM.
+    pub compiling: Option<f64>,
+}
+
+/// Why a warm-up ended. The variants are ordered from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Ending {
+    /// Successive windows agreed.
+    Steady,
+    /// The limit was reached while the windows still differed.
+    Unsteady,
+    /// The limit was reached before a JVM had finished compiling.
+    Cold,
+}
+
+/// The course of a warm-up.
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub struct WarmUp {
+    pub seconds: u64,
+    pub ending: Ending,
+}
+
+impl WarmUp {
+    /// Combines two warm-ups that preceded one measurement.
+    pub fn and(self, other: Self) -> Self {
+        Self { seconds: self.seconds + other.seconds, ending: self.ending.max(other.ending) }
+    }
+}
+
+/// Whether a window belongs to the warm-up or to the result.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Phase {
+    WarmUp,
+    Measured,
+}
+
+/// The result of a load that was warmed up and then measured.
+pub struct Series {
+    pub warm_up: WarmUp,
+    /// The measured windows.
+    pub windows: Vec<Window>,
+}
+
+/// Calls `run_window` until the servers are warm, and then once for each measured window.
+pub fn series(times: Times, mut run_window: impl FnMut(Phase) -> io::Result<Window>) -> io::Result<Series> {
+    let mut early = Vec::new();
+    while ending(&early) != Ending::Steady && length(&early) < times.warm_up_limit {
+        let window = run_window(Phase::WarmUp)?;
+        let compiling = window.compiling.map(|share| format!(", compilers busy for {:.0} %", share * 100.0));
+        println!(
+            "    warming up: {:.2} CPU s / 10⁶{}",
+            window.cpu_per_million,
+            compiling.unwrap_or_default()
+        );
+        early.push(window);
+    }
+    let warm_up = WarmUp { seconds: length(&early).as_secs_f64().round() as u64, ending: ending(&early) };
+    let windows = (0..times.windows).map(|_| run_window(Phase::Measured)).collect::<io::Result<_>>()?;
+    Ok(Series { warm_up, windows })
+}
+
+fn length(windows: &[Window]) -> Duration {
+    windows.iter().map(|window| window.length).sum()
+}
+
+/// Classifies a warm-up that ends after `windows`.
+fn ending(windows: &[Window]) -> Ending {
+    let is_cold = |window: &Window| {
+        window.compiling.is_some_and(|share| share > IDLE_COMPILERS || length(windows) < SHORTEST_FOR_JVM)
+    };
+    if windows.iter().rev().take(2).any(is_cold) {
+        return Ending::Cold;
+    }
+    let [.., first, second] = windows else { return Ending::Unsteady };
+    let lower = first.cpu_per_million.min(second.cpu_per_million);
+    let higher = first.cpu_per_million.max(second.cpu_per_million);
+    if higher <= lower * (1.0 + TOLERANCE) { Ending::Steady } else { Ending::Unsteady }
+}
