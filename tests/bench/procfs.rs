@@ -120,7 +120,8 @@ impl Meter {
     /// Like [`Meter::start`], but also watches the compilers of a client. Its CPU time is not counted.
     pub fn start_with_client(servers: &[u32], client: Option<u32>) -> io::Result<Self> {
         let mut samples = Vec::new();
-        // Read the client first. It has many threads, and the window must begin right after the servers' samples.
+        // Read the client first. It has many threads, and the window must begin right after the servers'
+        // samples.
         for pid in client.iter().chain(servers) {
             let sample = Cpu::of(*pid)?;
             sample.prefer_compilers();
