@@ -25,9 +25,13 @@ fn x(ratio: f64) -> f64 {
     LEFT + share * WIDTH
 }
 
-/// Draws the rows of `record` that have a ratio.
+/// Draws the rows of `record` that have a ratio. A bar would lend false precision to a figure whose runs differ by
+/// more than the figure itself.
 pub fn svg(record: &Record) -> String {
-    let rows: Vec<_> = lines(record).into_iter().filter(|l| l.ratio_of(Kind::Oxkeeper).is_some()).collect();
+    let mut rows = lines(record);
+    rows.retain(|line| {
+        line.ratio_of(Kind::Oxkeeper).is_some() && line.spread().is_none_or(|spread| spread < 1.0)
+    });
     let bottom = TOP + STEP * rows.len() as f64;
     let width = LEFT + WIDTH + 80.0;
     let height = bottom + 50.0;
