@@ -13,6 +13,7 @@ use rustix::process::Signal;
 
 use crate::support::dirs::Dir;
 use crate::support::process::{self, Process};
+use crate::support::wait::retry;
 use crate::support::{Server, Spec, ox};
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -240,10 +241,14 @@ fn a_rollback_brings_back_a_parent_that_has_disappeared() {
     let site = Site::start(&["/p", "/p/large"]);
     site.create((0..300).map(long_path));
     let mut prune = site.pause_after(&long_path(299));
-    for number in 0..299 {
-        // The command has already deleted some of them.
-        let _ = site.zk.wait(site.zk.client().delete(&long_path(number), -1));
-    }
+    // Single deletes can take so long that the paused command loses its connection. The multi fails if the
+    // command's last request arrives after the listing.
+    let zk = site.zk.client();
+    let empty_the_parent = || {
+        let rest = site.paths().into_iter().filter(|path| path.starts_with("/p/large/"));
+        site.zk.wait(zk.multi(&Vec::from_iter(rest.map(|path| MultiOperation::Delete(path, -1)))))
+    };
+    retry(LIMIT, empty_the_parent).unwrap();
     // The server does this to an empty container.
     site.run("shell delete /p/large", 0);
     prune.signal(Signal::CONT);
