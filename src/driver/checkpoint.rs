@@ -6,7 +6,7 @@
 //! * A task does not write after it has been cancelled, so it cannot describe a history that has been replaced.
 
 use crate::disk::Disk;
-use crate::storage::lineage_files::begin_checkpoint;
+use crate::storage::side_files::SideFiles;
 use crate::storage::{Dirs, Storage};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -50,7 +50,8 @@ impl<D: Disk> CheckpointTask<D> {
     /// acknowledgement depends on this one.
     pub(super) fn run(self) {
         let is_cancelled = self.is_cancelled.lock();
-        if !*is_cancelled && let Ok(Some(written)) = begin_checkpoint(&self.disk, &self.dirs) {
+        if !*is_cancelled && let Ok(Some(written)) = SideFiles::new(&self.disk, &self.dirs).begin_checkpoint()
+        {
             drop(is_cancelled);
             let _ = written.sync(&self.disk);
         }

@@ -10,8 +10,8 @@ use crate::lineage::{Authorship, Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
-use crate::storage::lineage_files::{is_lineage_outdated, read_lineage, sync_lineage, write_lineage};
 use crate::storage::names::SnapshotFile;
+use crate::storage::side_files::{SideFiles, sync_lineage, write_lineage};
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
     Storage, StorageError, StorageRules, recover,
@@ -365,19 +365,20 @@ fn load_database<D: Disk>(
     mut load: DiskLoader<'_>,
 ) -> Result<DatabaseWithWindow<D>> {
     load.exact = ExactFrom::load(disk, dirs);
-    let stored = read_lineage(disk, &dirs.snap());
-    let is_outdated = stored != Lineage::default() && is_lineage_outdated(disk, dirs, &stored);
+    let side_files = SideFiles::new(disk, dirs);
+    let stored = side_files.lineage();
+    let is_outdated = stored != Lineage::default() && side_files.is_lineage_outdated(&stored);
     load.is_lineage_outdated = is_outdated;
     load.stored_lineage = stored.clone();
     let found = recover(disk, dirs, rules, &mut load)?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
-    let mut lineage = if read_lineage(disk, &dirs.snap()) == stored {
+    let mut lineage = if side_files.lineage() == stored {
         std::mem::take(&mut load.lineage)
     } else {
         LineageTracker::at_snapshot(Lineage::ending_at(found.last), found.last)
     };
     lineage.set_previous_last(found.storage.previous_last());
-    let authorship = found.storage.read_authorship(found.last);
+    let authorship = side_files.authorship(found.last);
     lineage.set_authorship(authorship);
     if is_outdated {
         write_lineage(disk, &dirs.snap(), lineage.lineage())?;

@@ -331,6 +331,7 @@ impl<D: Disk> MemberWorker<D> {
         if self.lineage.before_append(&first) {
             self.flush_lineage();
         }
+        group.reserve(1 + self.waiting.len());
         group.push(first);
         while matches!(self.waiting.front(), Some(DiskOp::Append(_))) {
             let Some(DiskOp::Append(next)) = self.waiting.pop_front() else { break };
@@ -478,7 +479,7 @@ impl<D: Disk> MemberWorker<D> {
                 format!("the log was truncated to {}, but reloading it ended at {}", last.get(), found.last);
             return Err(StorageError::bug(text));
         }
-        let is_wrong = load.ends_in_mismatch(storage.read_authorship(found.last));
+        let is_wrong = load.ends_in_mismatch(storage.side_files().authorship(found.last));
         let source = if is_wrong { TreeSource::MismatchingFiles } else { TreeSource::Files };
         let (recovered, window) = load.finish();
         self.last = last;

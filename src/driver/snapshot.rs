@@ -10,7 +10,7 @@
 use super::history_lock::HistoryLock;
 use crate::disk::{Disk, Durable};
 use crate::replica::{Shared, SnapshotTask};
-use crate::storage::lineage_files::sync_lineage;
+use crate::storage::side_files::sync_lineage;
 use crate::storage::snapshot::SnapshotKind;
 use crate::storage::{Result, SnapshotFile, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::txn::DIGEST_VERSION;

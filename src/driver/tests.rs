@@ -5,7 +5,7 @@ use crate::disk::mem::{InjectedIoError, MemDisk};
 use crate::disk::{Disk, Durable};
 use crate::lineage::Lineage;
 use crate::replica::{DiskDone, DiskOp, StorageState};
-use crate::storage::lineage_files::{begin_checkpoint, read_lineage};
+use crate::storage::side_files::{SideFiles, read_lineage};
 use crate::storage::{Dirs, SpaceThresholds, StorageRules};
 use crate::tree::TreeConfig;
 use crate::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
@@ -182,7 +182,7 @@ fn the_last_checkpoint_survives_a_power_failure_during_the_next_one() {
         lineage.mark_chosen(1);
         rig.submit([DiskOp::SaveLineage(Box::new(lineage)), DiskOp::Committed(Zxid::new(1, 8))]);
         rig.worker.refresh();
-        assert!(begin_checkpoint(&rig.disk, &dirs()).unwrap().is_some());
+        assert!(SideFiles::new(&rig.disk, &dirs()).begin_checkpoint().unwrap().is_some());
         for seed in 0..200 {
             let mut rng = SplitMix64::new(seed);
             let image = rig.disk.crash(&mut |n| rng.below(n as u64) as usize);

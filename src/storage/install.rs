@@ -13,8 +13,9 @@
 use super::error::Result;
 use super::mark::MarkFiles;
 use super::names::Dirs;
+use super::side_files::SideFiles;
 use super::snapshot::{SnapshotWriter, ZxidDigest};
-use super::{committed, log_witness, replaced, set_aside};
+use super::{log_witness, replaced, set_aside};
 use crate::disk::{Disk, Durable};
 use crate::types::Zxid;
 
@@ -38,7 +39,7 @@ pub(super) fn install<D: Disk>(
     let zxid = writer.zxid();
     replaced::keep_namesake(disk, dirs, zxid)?;
     // The recorded commit point describes the old history, so it must not survive the switch.
-    committed::remove_if_after(disk, dirs, Zxid::ZERO)?;
+    SideFiles::new(disk, dirs).forget_commits_after(Zxid::ZERO)?;
     // Record the pending installation in the marks. Recovery discards the old history only if it finds both
     // `installing` and a snapshot with that zxid, so a crash before the rename below leaves the old history
     // in effect. The marks are written twice to update both copies, because recovery falls back to the older

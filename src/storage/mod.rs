@@ -20,15 +20,12 @@
 //!   writes. The exception is a write that failed because the disk was full, which may be retried.
 
 pub(crate) mod backup_status;
-mod checkpoint;
-mod committed;
 pub(crate) mod cut;
 pub(crate) mod discarded;
 pub(crate) mod epoch;
 pub(crate) mod error;
 pub(crate) mod install;
 pub(crate) mod interim;
-pub(crate) mod lineage_files;
 pub mod log;
 pub(crate) mod log_witness;
 pub mod mark;
@@ -38,6 +35,7 @@ pub(crate) mod purge;
 pub mod recover;
 pub(crate) mod replaced;
 pub(crate) mod set_aside;
+pub(crate) mod side_files;
 pub mod snapshot;
 pub mod space;
 mod store;

@@ -18,11 +18,12 @@ use super::log::write::{Appended, LogEntry, LogWriter};
 use super::mark::{MarkSet, SegmentMark};
 use super::names::{self, Dirs};
 use super::recover::{DatabaseLoader, Examined, StorageRules, examine_and_index};
+use super::side_files::{self, SideFiles};
 use super::snapshot::SnapshotWriter;
 use super::space::{DiskHealth, SpaceMonitor};
-use super::{committed, cut, install, lineage_files, preserve, purge, replaced, set_aside, truncate};
+use super::{cut, install, preserve, purge, replaced, set_aside, truncate};
 use crate::disk::{Disk, Durable, Synced};
-use crate::lineage::{Authorship, Conflict, Lineage};
+use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
@@ -205,7 +206,7 @@ impl<D: Disk> Storage<D> {
     /// Returns the zxid up to which the log is recorded as committed, or zero if there is no record or it
     /// lies beyond the end of the log.
     pub fn committed(&self) -> Zxid {
-        committed::read(&self.disk, &self.dirs).filter(|zxid| *zxid <= self.last()).unwrap_or(Zxid::ZERO)
+        self.side_files().committed().filter(|zxid| *zxid <= self.last()).unwrap_or(Zxid::ZERO)
     }
 
     /// Updates the durable marks and records `committed`. Neither is synced, except when the `committed` file
@@ -224,38 +225,33 @@ impl<D: Disk> Storage<D> {
         let Some(zxid) = committed else { return Ok(()) };
         // A quorum can commit a transaction before the local log has it, so cap the value at the end of the
         // local log.
-        committed::write(&self.disk, &self.dirs, zxid.min(self.last()))
-            .map_err(|e| StorageError::io("cannot write", &self.dirs.oxkeeper().join(names::COMMITTED), &e))
+        self.side_files().record_committed(zxid.min(self.last()))
+    }
+
+    pub(crate) fn side_files(&self) -> SideFiles<'_, D> {
+        SideFiles::new(&self.disk, &self.dirs)
     }
 
     /// Stores the lineage of the log. It is synced only if `is_durable` is set.
     pub(crate) fn write_lineage(&self, lineage: &Lineage, is_durable: bool) -> Result<()> {
         match self.damaged {
             Some(_) => Ok(()),
-            None if is_durable => lineage_files::replace_lineage(&self.disk, &self.dirs.snap(), lineage),
-            None => lineage_files::write_lineage(&self.disk, &self.dirs.snap(), lineage),
+            None if is_durable => side_files::replace_lineage(&self.disk, &self.dirs.snap(), lineage),
+            None => side_files::write_lineage(&self.disk, &self.dirs.snap(), lineage),
         }
-    }
-
-    pub(crate) fn read_authorship(&self, last: Zxid) -> Authorship {
-        lineage_files::read_authorship(&self.disk, &self.dirs, last)
-    }
-
-    pub(crate) fn read_lineage(&self) -> Lineage {
-        lineage_files::read_lineage(&self.disk, &self.dirs.snap())
     }
 
     /// Durably records a conflict with another member's history, or that there is none.
     pub(crate) fn write_conflict(&self, conflict: Option<&Conflict>) -> Result<()> {
         match self.damaged {
             Some(_) => Ok(()),
-            None => lineage_files::write_conflict(&self.disk, &self.dirs.snap(), conflict),
+            None => side_files::write_conflict(&self.disk, &self.dirs.snap(), conflict),
         }
     }
 
     /// Returns the conflict that was last recorded.
     pub fn conflict(&self) -> Option<Conflict> {
-        lineage_files::read_conflict(&self.disk, &self.dirs.snap())
+        side_files::read_conflict(&self.disk, &self.dirs.snap())
     }
 
     /// Returns the fatal error, if one has occurred.

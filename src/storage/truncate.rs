@@ -14,6 +14,7 @@ use super::log::format::HEADER;
 use super::log::iter::LogReader;
 use super::mark::{MarkFiles, SegmentMark};
 use super::names::{self, SegmentFile};
+use super::side_files::SideFiles;
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::limits::SNAPSHOT_CANDIDATES;
@@ -51,7 +52,7 @@ pub(super) fn truncate<D: Disk>(
     // Lower the recorded commit point and the marks before removing any data. A crash after this step leaves
     // more data than the marks cover, which is harmless. In the opposite order, a crash would leave less data
     // than the marks cover, which recovery reports as damage.
-    super::committed::remove_if_after(disk, dirs, last)?;
+    SideFiles::new(disk, dirs).forget_commits_after(last)?;
     lower_marks(marks, cut.as_ref(), last)?;
     // Snapshots after `to` contain the effects of the transactions being removed, so they have to go too.
     // They are removed first, so that a crash never leaves one without the logs that lead up to it.

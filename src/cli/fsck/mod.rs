@@ -23,9 +23,9 @@ use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::error::WithoutRemedy;
-use crate::storage::lineage_files::read_authorship;
 use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::recover::{StorageRules, check_restore_finished, examine, lock_dirs};
+use crate::storage::side_files::SideFiles;
 use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::types::Zxid;
 use clap::Args;
@@ -272,7 +272,7 @@ fn check_startup<D: Disk>(
             for n in &x.notices {
                 writeln!(out, "note: {n}")?;
             }
-            for d in load.differences(read_authorship(disk, dirs, x.last)) {
+            for d in load.differences(SideFiles::new(disk, dirs).authorship(x.last)) {
                 writeln!(out, "note: {d}")?;
             }
             let from = x.snapshot.map_or("an empty database".into(), |s| format!("snapshot {}", s.zxid));

@@ -4,9 +4,9 @@
 use crate::cli::error::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
-use crate::storage::lineage_files::{read_lineage, replace_lineage, write_conflict};
 use crate::storage::names::{self, Dirs};
 use crate::storage::recover::history_metadata_files;
+use crate::storage::side_files::{read_lineage, replace_lineage, write_conflict};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs;

@@ -26,7 +26,6 @@ pub(crate) use older::{
 };
 pub use open::{RecoveredStorage, recover};
 
-use super::committed;
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::log::index::LogIndex;
 use super::log::read::SegmentReader;
@@ -38,6 +37,7 @@ use super::space::SpaceThresholds;
 use crate::config::settings::{self, Compression};
 use crate::disk::Disk;
 use crate::limits::SNAPSHOT_CANDIDATES;
+use crate::storage::side_files::SideFiles;
 use crate::txn::Record;
 use crate::types::{Zxid, mutant};
 
@@ -180,7 +180,7 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
 ) -> Result<Examined> {
     let mut notices = Vec::new();
     // Like the marks, this is read before the logs, to which a running server may be appending.
-    let committed = committed::read(disk, dirs);
+    let committed = SideFiles::new(disk, dirs).committed();
     let installed = interrupted_install(disk, dirs, marks.as_ref())?;
     let mut found = load_snapshot(disk, dirs, installed, loader, &mut notices)?;
     // A server creates a missing directory before it gets here, but the offline commands do not.

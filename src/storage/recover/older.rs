@@ -7,11 +7,11 @@
 use super::replay::LogWriter;
 use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine, examine_against};
 use crate::disk::Disk;
-use crate::storage::committed;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log::index::LogIndex;
 use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::{self, Dirs, SnapshotFile};
+use crate::storage::side_files::SideFiles;
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -44,7 +44,7 @@ pub(crate) fn measure_history<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Extent> 
 pub(crate) fn recorded_last<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
     let marked = MarkFiles::load(disk, dirs)
         .map(|marks| marks.segments.iter().map(|s| s.last).fold(marks.floor, Zxid::max));
-    marked.max(committed::read(disk, dirs))
+    marked.max(SideFiles::new(disk, dirs).committed())
 }
 
 /// Makes the next recovery find that the server has had a history up to `previous_last`.
@@ -56,7 +56,7 @@ pub(crate) fn record_longer_history<D: Disk>(disk: &D, dirs: &Dirs, previous_las
 
 /// Makes the next recovery accept a history that ends at `last`.
 pub(crate) fn forget_longer_history<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {
-    committed::remove_if_after(disk, dirs, last)?;
+    SideFiles::new(disk, dirs).forget_commits_after(last)?;
     let Some(set) = MarkFiles::load(disk, dirs) else { return Ok(()) };
     MarkFiles::new(disk.clone(), dirs.clone(), MarkSet { floor: last, doubtful: false, ..set }).sync()
 }

@@ -7,9 +7,10 @@ use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::index::LogIndex;
 use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::Dirs;
+use crate::storage::side_files::SideFiles;
 use crate::storage::snapshot::{SnapshotInfo, SnapshotWriter};
 use crate::storage::store::{Database, Storage};
-use crate::storage::{committed, cut, log_witness, replaced, set_aside};
+use crate::storage::{cut, log_witness, replaced, set_aside};
 use crate::types::{Zxid, mutant};
 
 /// The result of a successful recovery.
@@ -101,7 +102,7 @@ fn finish_recovery<D: Disk>(
     if was_installing || (are_outdated && !mutant::on("marks-outlive-files")) {
         store_marks(disk, dirs, &mut set)?;
     }
-    committed::remove_if_after(disk, dirs, last)?;
+    SideFiles::new(disk, dirs).forget_commits_after(last)?;
     let mut database = Database::Present;
     match x.fresh {
         Some(fresh) if is_emptied => database = start_fresh(disk, dirs, rules, &fresh)?,

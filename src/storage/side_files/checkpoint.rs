@@ -7,9 +7,9 @@
 //! The checkpoints are in the second and third page of the lineage file, so they are moved and deleted together
 //! with the history that they describe. The two pages are written alternately, which leaves one of them intact.
 
-use super::names::{Dirs, LINEAGE};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
+use crate::storage::names::{Dirs, LINEAGE};
 use crate::types::Zxid;
 use std::io;
 use std::num::NonZeroU64;
