@@ -220,8 +220,9 @@ mod tests {
 
     #[test]
     fn the_socket_of_a_packaged_server_is_found_without_a_flag() {
-        let mut lines = include_str!("../../packaging/etc/zoo.cfg").lines();
-        let packaged = lines.find_map(|line| line.strip_prefix("rescue.socket=")).expect("a socket");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/etc/zoo.cfg");
+        let text = std::fs::read_to_string(path).expect(path);
+        let packaged = text.lines().find_map(|line| line.strip_prefix("rescue.socket=")).expect("a socket");
         assert_eq!(default_socket(|path| path == packaged), packaged);
         assert_eq!([default_socket(|_| true), default_socket(|_| false)], ["/run/oxkeeper/rescue.sock"; 2]);
     }

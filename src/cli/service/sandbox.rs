@@ -106,6 +106,10 @@ impl Sandbox {
 mod tests {
     use super::*;
 
+    fn packaged(name: &str) -> &'static str {
+        std::fs::read_to_string(format!("{}/systemd/{name}", env!("CARGO_MANIFEST_DIR"))).expect(name).leak()
+    }
+
     #[test]
     fn the_packaged_unit_and_its_drop_ins_are_understood() {
         let read_only = Mount::ReadOnly("ProtectSystem");
@@ -116,11 +120,11 @@ mod tests {
             ("[Service]\nReadWritePaths=/var", "/var/txn", Mount::Writable),
             ("[Service]\nReadWritePaths=-/var/not-created", "/var/not-created", read_only),
             ("[Service]\nReadWritePaths=/tmp", "/tmp/zookeeper", Mount::Hidden("PrivateTmp")),
-            (include_str!("../../../systemd/zookeeper.conf"), "/tmp/zookeeper", Mount::Writable),
-            (include_str!("../../../systemd/old-systemd.conf"), "/srv/txn", Mount::ReadOnly("ReadOnlyPaths")),
+            (packaged("zookeeper.conf"), "/tmp/zookeeper", Mount::Writable),
+            (packaged("old-systemd.conf"), "/srv/txn", Mount::ReadOnly("ReadOnlyPaths")),
         ] {
             let mut unit = Unit::default();
-            unit.apply(include_str!("../../../systemd/oxkeeper.service"));
+            unit.apply(packaged("oxkeeper.service"));
             unit.apply(drop_in);
             assert_eq!(Sandbox::of(&unit).mount_of(Path::new(path)), expected, "{path}");
         }

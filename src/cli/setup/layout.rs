@@ -77,10 +77,9 @@ mod tests {
 
     #[test]
     fn the_layouts_are_those_of_the_packaged_units() {
-        for (layout, unit) in [
-            (STANDARD, include_str!("../../../systemd/oxkeeper.service")),
-            (MRS, include_str!("../../../systemd/mrs.conf")),
-        ] {
+        for (layout, name) in [(STANDARD, "oxkeeper.service"), (MRS, "mrs.conf")] {
+            let path = format!("{}/systemd/{name}", env!("CARGO_MANIFEST_DIR"));
+            let unit = std::fs::read_to_string(path).expect(name);
             let InstallLayout { account, serve_options, conf, .. } = layout;
             assert!(unit.contains(&format!("\nUser={account}\n")));
             assert!(

@@ -40,10 +40,15 @@ fn files_are_accepted_and_rejected_as_in_zookeeper() {
     assert!(cases >= 150);
 }
 
+/// Reads a file of the source tree at run time, so that editing it recompiles nothing.
+fn shipped(path: &str) -> &'static str {
+    std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).expect(path).leak()
+}
+
 /// Expands to the installed path and the contents of a sample file.
 macro_rules! sample {
     ($name:literal) => {
-        (concat!("/etc/zookeeper/conf/", $name), include_str!(concat!("../../../conf/", $name)))
+        (concat!("/etc/zookeeper/conf/", $name), shipped(concat!("conf/", $name)))
     };
 }
 
@@ -76,14 +81,14 @@ fn the_samples_load_without_a_complaint() {
 #[test]
 fn what_packages_install_loads_without_a_complaint() {
     let files = [
-        ("/etc/oxkeeper/zoo.cfg", include_str!("../../../packaging/etc/zoo.cfg")),
-        ("/etc/oxkeeper/java.env", include_str!("../../../packaging/etc/java.env")),
+        ("/etc/oxkeeper/zoo.cfg", shipped("packaging/etc/zoo.cfg")),
+        ("/etc/oxkeeper/java.env", shipped("packaging/etc/java.env")),
     ];
     let loaded = load(&LoadRequest::file("/etc/oxkeeper/zoo.cfg"), &memory(&files));
     assert_eq!(loaded.findings.0, []);
     let settings = loaded.settings.unwrap();
     assert_eq!(settings.storage.data_dir, PathBuf::from("/var/lib/oxkeeper"));
-    let jaas = include_str!("../../../packaging/etc/jaas.conf");
+    let jaas = shipped("packaging/etc/jaas.conf");
     assert_eq!(parse_jaas(jaas, &|_| None).unwrap().sections, []);
     let example: String = jaas.lines().filter_map(|l| l.strip_prefix("//")).skip(3).collect();
     assert!(parse_jaas(&example, &|_| None).unwrap().section("Server").is_some());

@@ -68,7 +68,8 @@ fn check_applies_the_user_the_sandbox_and_the_file_of_the_unit() {
     let zoo =
         format!("dataDir={dir}/data\ndataLogDir={dir}/log\nclientPort=0\nclientPortAddress=127.0.0.1\n");
     fs::write(home.join("zoo.cfg"), zoo).unwrap();
-    fs::write(home.join("oxkeeper.service"), include_str!("../../../systemd/oxkeeper.service")).unwrap();
+    let packaged = concat!(env!("CARGO_MANIFEST_DIR"), "/systemd/oxkeeper.service");
+    fs::copy(packaged, home.join("oxkeeper.service")).unwrap();
     let drop_in = |name: &str, lines: &str| {
         fs::write(home.join(format!("oxkeeper.service.d/{name}.conf")), format!("[Service]\n{lines}\n"))
             .unwrap();
