@@ -3,6 +3,9 @@
 //!
 //! This module makes no trust decisions. Chains and signatures are verified by the `trust` module.
 //!
+//! The parser is built on the DER reader that key stores and revocation lists need anyway. A library such as
+//! `x509-parser` would replace only [`Certificate::read`] and add a second DER parser to the server.
+//!
 //! # Invariants
 //!
 //! * A certificate has exactly one identity: its complete subject, never a single attribute of it.
