@@ -6,9 +6,10 @@
 //! applies. A step that takes far too long is logged, with a separate rate limit for each kind.
 //!
 //! Measuring a short step costs only a few comparisons. Reading a thread's CPU time needs a system call, so
-//! the start of a step reuses a reading that is up to a millisecond old. At the end of a step, the CPU time
-//! is read only if the step took longer than a millisecond. The reported CPU time can therefore be up to a
-//! millisecond too high, but it is never too low.
+//! the start of a step reuses a reading until the thread has probably used another millisecond of CPU time.
+//! At the end of a step, the CPU time is read only if the step took longer than a millisecond. The reported
+//! CPU time can therefore be about a millisecond too high, and up to four when the load has just risen. It is
+//! never too low, and never higher than the elapsed time.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,8 +31,11 @@ pub(crate) const NAME: &str = "oxkeeper_longest_step_seconds";
 /// The name of the metric for the CPU time, which has the label `step`.
 pub(crate) const CPU_NAME: &str = "oxkeeper_longest_step_cpu_seconds";
 
-/// How long a reading of the thread's CPU time is reused.
+/// The CPU time after which a thread reads its CPU clock again.
 const CPU_READ_EVERY: Duration = Duration::from_millis(1);
+
+/// The longest time for which a reading is reused, however idle the thread was before it.
+const CPU_REUSED_FOR: Duration = Duration::from_millis(4);
 
 macro_rules! steps {
     ($($step:ident $name:literal $is:literal;)*) => {
@@ -75,7 +79,7 @@ steps! {
 pub(crate) struct StepStart {
     /// The start time on the monotonic clock.
     pub at: Instant,
-    /// The thread's CPU time, read at most `CPU_READ_EVERY` before the start.
+    /// The thread's CPU time, read at most `CPU_REUSED_FOR` before the start.
     cpu_time: Instant,
 }
 
@@ -84,18 +88,38 @@ impl StepStart {
     #[inline]
     pub(crate) fn new(at: Instant) -> StepStart {
         thread_local! {
-            static READ: Cell<StepStart> = const { Cell::new(StepStart { at: Instant(0), cpu_time: Instant(0) }) };
+            static LAST: Cell<CpuReading> = const { Cell::new(CpuReading::NONE) };
         }
-        if at.since(READ.get().at) > CPU_READ_EVERY {
-            READ.set(StepStart { at, cpu_time: clock::thread_cpu_time() });
+        if at > LAST.get().valid_until {
+            LAST.set(LAST.get().followed_by(at, clock::thread_cpu_time()));
         }
-        StepStart { at, ..READ.get() }
+        StepStart { at, cpu_time: LAST.get().cpu_time }
     }
 
     /// Returns the CPU time of a step that ends now and lasted for `took`. For a short step, `took` itself
     /// serves as an upper bound, which saves a system call.
     fn cpu(self, took: Duration) -> Duration {
         if took > CPU_READ_EVERY { clock::thread_cpu_time().since(self.cpu_time).min(took) } else { took }
+    }
+}
+
+/// A reading of a thread's CPU clock.
+#[derive(Debug, Clone, Copy)]
+struct CpuReading {
+    at: Instant,
+    cpu_time: Instant,
+    valid_until: Instant,
+}
+
+impl CpuReading {
+    const NONE: CpuReading = CpuReading { at: Instant(0), cpu_time: Instant(0), valid_until: Instant(0) };
+
+    /// Returns the next reading. The less CPU time the thread has used since this one, the longer it is valid.
+    fn followed_by(self, at: Instant, cpu_time: Instant) -> CpuReading {
+        let used = cpu_time.since(self.cpu_time).as_nanos().max(1);
+        let elapsed_per_used = u32::try_from(at.since(self.at).as_nanos() / used).unwrap_or(u32::MAX);
+        let validity = (CPU_READ_EVERY * elapsed_per_used).clamp(CPU_READ_EVERY, CPU_REUSED_FOR);
+        CpuReading { at, cpu_time, valid_until: at + validity }
     }
 }
 
@@ -206,6 +230,14 @@ mod tests {
         steps.record(Step::DiskOther, start, clock::mono().since(start.at));
         let cpu = steps.longest_cpu(Step::DiskOther);
         assert!(cpu >= work && cpu + pause / 2 < steps.longest(Step::DiskOther), "{steps:?}");
+    }
+
+    #[test]
+    fn a_busy_thread_reads_its_cpu_clock_more_often_than_an_idle_one() {
+        let ms = Instant::from_millis;
+        let first = CpuReading { at: ms(100), cpu_time: ms(10), ..CpuReading::NONE };
+        let valid_until = |cpu_time| first.followed_by(ms(112), ms(cpu_time)).valid_until;
+        assert_eq!([23, 22, 16, 11, 10].map(valid_until), [113, 113, 114, 116, 116].map(ms));
     }
 
     #[test]

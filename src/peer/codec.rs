@@ -81,8 +81,10 @@ impl Packet {
     /// Fails if no further input could make the buffer a valid packet.
     pub fn decode(from: &mut BytesMut, limit: usize) -> Result<Option<Packet>, BadPacket> {
         let Some(found) = frame(from, limit)? else { return Ok(None) };
-        let whole = from.split_to(found.total).freeze();
-        let data = found.data.map(|n| whole.slice(HEAD..HEAD + n));
+        // Only the payload takes a reference to the buffer, which costs two atomic operations.
+        from.advance(HEAD);
+        let data = found.data.map(|n| from.split_to(n).freeze());
+        from.advance(found.total - HEAD - found.data.unwrap_or(0));
         Ok(Some(Packet { kind: found.kind, zxid: found.zxid, data, auth: found.auth }))
     }
 }

@@ -101,12 +101,14 @@ impl LearnerInfo {
 impl ForwardedRequest {
     /// Encodes the session, the xid, the opcode and the body.
     pub fn encode(&self) -> Bytes {
-        bytes(|w| {
-            w.i64(self.session.0);
-            w.i32(self.cxid);
-            w.i32(self.op);
-            w.raw(&self.record);
-        })
+        // With the exact capacity, neither the writes nor the conversion allocate again.
+        let mut out = Vec::with_capacity(size_of::<i64>() + 2 * size_of::<i32>() + self.record.len());
+        let mut w = Writer::new(&mut out);
+        w.i64(self.session.0);
+        w.i32(self.cxid);
+        w.i32(self.op);
+        w.raw(&self.record);
+        out.into()
     }
 
     /// Decodes a forwarded request. The body shares the packet's memory, and is not validated until the

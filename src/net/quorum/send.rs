@@ -38,7 +38,7 @@ const LINK_WRITE_BYTES: usize = 256 << 10;
 
 /// Maximum number of queued bytes that the producing thread writes directly to a link's socket. Larger
 /// amounts are left to the link's task.
-const LINK_INLINE_SEND_BYTES: usize = 8 << 10;
+const LINK_INLINE_SEND_BYTES: usize = 32 << 10;
 
 /// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
 /// caller must notify the link's task.

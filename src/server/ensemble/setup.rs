@@ -42,7 +42,7 @@ use crate::types::capacity::buffer_within;
 /// Maximum number of packets from another member that a link's receiving thread processes itself if the core
 /// is idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
 /// core thread, so that reading continues while they are processed.
-const SUBMITTED_PACKETS: usize = 8;
+const SUBMITTED_PACKETS: usize = 64;
 
 /// Returns this server's id, as read from the `myid` file.
 ///

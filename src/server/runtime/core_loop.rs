@@ -61,7 +61,7 @@ const WRITTEN_BY_CORE: usize = 1000;
 /// Maximum number of connections to which the core thread writes replies itself after a batch. This saves a
 /// thread switch for each of a few synchronous clients. If more connections have replies, the network threads
 /// write them.
-const SENT_BY_CORE: usize = 4;
+const SENT_BY_CORE: usize = 16;
 
 /// The state machine, and the handles through which the core loop reaches other threads.
 pub(crate) struct Core<M, D: Disk> {

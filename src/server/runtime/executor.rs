@@ -25,6 +25,10 @@ use super::vital::AbortOnPanic;
 use crate::os::clock;
 use crate::types::Instant;
 
+/// Maximum length of the inbox at which a submitter still runs the loop itself. A longer one would keep it from its
+/// own work for too long.
+const SUBMITTER_MESSAGES: usize = 8;
+
 /// Delivers messages to the core loop.
 pub(crate) trait Submit: Send + Sync {
     /// Queues `message`, and may run the core loop on the calling thread.
@@ -110,12 +114,15 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
 impl<L: EventLoop> Submit for CallerRunsExecutor<L> {
     /// Queues a message and runs the loop if it is idle. Use this only for messages that are cheap to handle.
     fn submit(&self, message: CoreMessage) {
-        if self.inbox.push_silent(message) != 1 {
-            // Other messages are already queued, or the inbox is closed. Leave the work to the core thread.
+        let queued = self.inbox.push_silent(message);
+        // If another thread holds the lock, it checks the inbox again after releasing it. Waking the core
+        // thread now would only make it wait for that lock.
+        let Some(mut running) = self.running.try_lock() else { return };
+        if !(1..=SUBMITTER_MESSAGES).contains(&queued) {
+            // Messages are piling up, or the inbox is closed. Leave the work to the core thread.
+            drop(running);
             return self.inbox.notify();
         }
-        // If another thread holds the lock, it checks the inbox again after releasing it.
-        let Some(mut running) = self.running.try_lock() else { return };
         let done = running.as_mut().is_some_and(|LoopState { event_loop, wake_at: wakes }| {
             // A panic in the loop must abort the process, whichever thread it happens on.
             let _vital = AbortOnPanic;

@@ -166,9 +166,7 @@ impl Leader {
             // A proposal needs a quorum of each configuration that applied when it was made. While a
             // reconfiguration is pending there are two, because the next leader may be elected by either.
             let quorums = head.quorums.clone();
-            let Some(upto) = self.quorum_acked(&quorums).filter(|upto| *upto >= head.proposal.zxid) else {
-                break;
-            };
+            let Some(upto) = self.quorum_acked(&quorums, head.proposal.zxid) else { break };
             // `upto` is valid only for proposals that need the same configurations as `head`. Only the oldest
             // proposal is ever committed, so there are no gaps, even if a later one reaches its quorum first.
             while leads_on
@@ -207,20 +205,21 @@ impl Leader {
         self.hand_over_advance();
     }
 
-    /// The highest zxid that is durable on a quorum.
+    /// The highest zxid that is durable on a quorum, unless it is lower than `oldest`.
     ///
     /// A member logs proposals in order, so its ACK of one proposal covers all earlier ones. Members are
     /// added from the most advanced downwards. When a member completes a quorum, everything that it has
     /// acknowledged is durable on the whole quorum.
-    fn quorum_acked(&self, quorums: &Quorums) -> Option<Zxid> {
+    fn quorum_acked(&self, quorums: &Quorums, oldest: Zxid) -> Option<Zxid> {
         // A follower counts only after it has acknowledged NEWLEADER. Until then its `currentEpoch` is an old
         // one, so in an election it could lose against a member that lacks the transaction.
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
-        let mut marks: Vec<(Zxid, ServerId)> = learners.map(|(_, p)| (p.acked, p.server)).collect();
         // The leader counts like any other member, up to the point where its own log is synced. A quorum need
         // not include it.
         let own = if mutant::on("own-ack-early") { self.proposed } else { *self.durable_end().get() };
-        marks.push((own, self.config.me));
+        let marks = learners.map(|(_, p)| (p.acked, p.server)).chain([(own, self.config.me)]);
+        // This runs after every proposal, when usually no member has reached `oldest` and nothing is allocated.
+        let marks: Vec<(Zxid, ServerId)> = marks.filter(|(zxid, _)| *zxid >= oldest).collect();
         if mutant::on("commit-without-quorum") {
             return marks.iter().map(|(zxid, _)| *zxid).max();
         }

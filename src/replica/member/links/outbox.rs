@@ -18,6 +18,9 @@ use crate::types::{LinkId, ServerId, Zxid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
+/// Maximum capacity of a link's buffer that is kept for the next batch, in bytes.
+const KEPT_BUFFER_BYTES: usize = 64 << 10;
+
 /// The outputs that the I/O layer has not polled yet.
 #[derive(Debug, Default)]
 pub(crate) struct MemberOutbox {
@@ -136,7 +139,7 @@ impl MemberOutbox {
 
     fn flush(&mut self, link: LinkId) {
         if let Some(bytes) = self.packets.get_mut(&link).filter(|b| !b.is_empty()) {
-            let item = LinkItem::Bytes(std::mem::take(bytes).into());
+            let item = LinkItem::Bytes(take_packets(bytes));
             self.send(link, item);
         }
     }
@@ -151,12 +154,24 @@ impl MemberOutbox {
                 if bytes.is_empty() || self.blocked.contains_key(link) {
                     continue;
                 }
-                let item = LinkItem::Bytes(std::mem::take(bytes).into());
+                let item = LinkItem::Bytes(take_packets(bytes));
                 self.ready.push_back(MemberOutput::Send { link: *link, item });
             }
         }
         self.ready.pop_front()
     }
+}
+
+/// Empties a link's buffer, and returns its contents.
+///
+/// A small buffer is copied and kept, because growing a new one for each batch costs more than the copy.
+fn take_packets(buffer: &mut Vec<u8>) -> Bytes {
+    if buffer.capacity() > KEPT_BUFFER_BYTES {
+        return std::mem::take(buffer).into();
+    }
+    let packets = Bytes::copy_from_slice(buffer);
+    buffer.clear();
+    packets
 }
 
 #[cfg(test)]
