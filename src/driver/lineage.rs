@@ -64,7 +64,8 @@ impl LineageWriter {
         if let Some(zxid) = self.unwritten_change {
             // A lineage that cannot be read, for example for lack of descriptors, must not be replaced by a blank one.
             let stored = || {
-                Some(storage.read_lineage()).filter(|stored| stored.last() > Zxid::ZERO || zxid.epoch() == 0)
+                Some(storage.side_files().lineage())
+                    .filter(|stored| stored.last() > Zxid::ZERO || zxid.epoch() == 0)
             };
             self.unwritten_lineage = self.unwritten_lineage.take().or_else(stored);
             if let Some(lineage) = &mut self.unwritten_lineage {

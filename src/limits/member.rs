@@ -30,6 +30,11 @@ pub(crate) const REDIAL_LEADER_MS: u64 = 1500;
 pub(crate) const PENDING_ANSWERS: usize = 256;
 /// Maximum interval between two regular rounds of a leader's pings, in milliseconds.
 pub(crate) const PING_INTERVAL_MS: u64 = 100;
+/// Minimum duration of a lease, in milliseconds. A lease is a member's time-limited permission to send to its
+/// clients. For this long after its last confirmed contact with the leader, a member keeps answering clients,
+/// however short their session timeouts are. In a healthy ensemble, that contact is at most four ping
+/// intervals old.
+pub(crate) const SHORTEST_LEASE_MS: u64 = 500;
 /// How long a disk operation may take before the disk counts as stalled, in milliseconds. If `peerSilenceMs`
 /// is greater, that value is used instead.
 pub(crate) const DISK_STALL_TIMEOUT_MS: u64 = 1000;

@@ -88,6 +88,11 @@ impl PacketKind {
         let at = usize::try_from(number).ok()?.checked_sub(1)?;
         PacketKind::ALL.get(at).copied()
     }
+
+    /// Returns whether a member may handle a run of such packets before it acts on any of them.
+    pub fn is_batchable(self) -> bool {
+        matches!(self, PacketKind::Proposal | PacketKind::Ack | PacketKind::Commit)
+    }
 }
 
 /// A packet between a leader and a learner.

@@ -24,18 +24,13 @@
 
 use super::conn::Conn;
 use super::observe::{Event, Observe};
+use crate::limits::SHORTEST_LEASE_MS;
 use crate::types::{ConnId, Instant, Rule, mutant};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-
-/// Minimum duration of a lease, in milliseconds. A lease is a member's time-limited permission to send to its
-/// clients. For this long after its last confirmed contact with the leader, a member keeps answering clients,
-/// however short their session timeouts are. In a healthy ensemble, that contact is at most four ping
-/// intervals old.
-const SHORTEST_LEASE_MS: u64 = 500;
 
 /// What a member knows about its contact with the ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -68,6 +68,6 @@ pub(crate) use election::ElectionClaim;
 pub use election::{Election, ElectionConfig, ElectionOutput};
 pub(crate) use membership::Membership;
 pub use quorum::{Quorum, Quorums};
-pub(crate) use silence::{SilenceTimer, peer_limit};
+pub(crate) use silence::{MISSED_PINGS, SilenceTimer, peer_limit};
 pub use types::{DurableState, LogView, Proposal, Vote};
 pub use window::CommitWindow;

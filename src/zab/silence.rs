@@ -14,7 +14,7 @@ pub(super) const STRIKES: u32 = 4;
 
 /// A peer must miss at least this many pings before it is considered silent, regardless of either member's
 /// settings.
-const MISSED_PINGS: u32 = 4;
+pub(crate) const MISSED_PINGS: u32 = 4;
 
 /// The silence limit for a peer with which pings are exchanged every `ping_interval`.
 pub(crate) fn peer_limit(configured: Duration, ping_interval: Duration) -> Duration {

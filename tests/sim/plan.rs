@@ -203,9 +203,9 @@ pub struct Shape {
     /// Whether each watch notification and each part of a multi is a separate step. In production, only
     /// transactions with thousands of them are split into steps.
     pub small_steps: bool,
-    /// Whether a follower applies commits that arrive together as one batch. A real server does this when
-    /// they arrive in a single socket read.
-    pub commit_batches: bool,
+    /// Whether a member handles proposals, ACKs and commits that arrive together as one batch. A real server
+    /// does this when they arrive in a single socket read.
+    pub packet_batches: bool,
     pub liveness: Liveness,
     pub ticks: Ticks,
     /// Whether members keep their client connections open during an election, as they do by default.
@@ -268,7 +268,8 @@ impl Shape {
             long_multi: false,
             load: None,
             small_steps: seed % 9 == 5,
-            commit_batches: seed % 10 == 8,
+            // Most mutants are detected by one particular seed below 100, whose trace must stay the same.
+            packet_batches: seed % 10 == 8 || seed % 200 >= 100,
             liveness: Liveness::draw(seed),
             ticks: Ticks::SHORT,
             holds_clients: seed % 13 != 12,

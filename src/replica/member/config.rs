@@ -1,5 +1,6 @@
 //! The settings of a member, and the recovered state that it starts from.
 
+use super::timing::{Timing, disk_stall_timeout};
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::config::settings::QuorumSettings;
@@ -13,7 +14,7 @@ use crate::types::capacity::buffer_within;
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
 use crate::zab::quorum::Quorum;
-use crate::zab::{DurableState, ElectionConfig, Membership, Proposal, peer_limit};
+use crate::zab::{DurableState, ElectionConfig, Membership, Proposal};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -162,10 +163,6 @@ impl MemberConfig {
     ) -> MemberConfig {
         let quorum = &settings.quorum;
         let millis = |ms: u32| Duration::from_millis(u64::from(ms));
-        let silence = quorum.peer_silence.map(millis);
-        // Add `flushDelay`, because it delays writes even on a healthy disk.
-        let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
-            + Duration::from_millis(settings.storage.flush_delay);
         let buffer = |full| buffer_within(memory_limit, full, settings.limits.jute_maxbuffer);
         let share = usize::try_from(memory_limit / APPLY_BACKLOG_SHARE).unwrap_or(usize::MAX);
         let apply_backlog = share.clamp(*APPLY_BACKLOG_BYTES.start(), *APPLY_BACKLOG_BYTES.end());
@@ -178,8 +175,8 @@ impl MemberConfig {
                 gap: buffer(LEARNER_GAP_BYTES as usize) as u64,
                 ..LagLimits::default()
             },
-            peer_silence: silence,
-            disk_stall_timeout: disk_patience,
+            peer_silence: quorum.peer_silence.map(millis),
+            disk_stall_timeout: disk_stall_timeout(settings),
             last_seen: quorum.last_seen.clone(),
             second_site: quorum.second_site.clone(),
             init_limit: quorum.init_limit,
@@ -223,15 +220,8 @@ impl MemberConfig {
         settings.storage.self_repair && quorum.contains_quorum(&others)
     }
 
-    /// The time between two rounds of pings. ZooKeeper's leader pings twice per tick, and the interval must never
-    /// be longer than that.
-    pub(super) fn effective_ping_interval(&self) -> Duration {
-        self.ping_interval.min(self.tick / 2)
-    }
-
-    /// The silence limit that applies unless a leader has reported its own ping interval.
-    pub(super) fn silence_limit(&self) -> Option<Duration> {
-        self.peer_silence.map(|silence| peer_limit(silence, self.effective_ping_interval()))
+    pub(super) fn timing(&self) -> Timing {
+        Timing::new(self.tick, self.init_limit, self.ping_interval, self.peer_silence)
     }
 
     pub(super) fn membership(&self) -> Membership {

@@ -12,6 +12,7 @@ use super::reasons::RoleChangeReason;
 use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
 use super::stranded::StrandedLearners;
+use super::timing::Timing;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Authorship, Conflict, Fingerprint, HistorySummary, LineageTracker};
@@ -30,6 +31,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct MemberContext {
     pub config: MemberConfig,
+    pub timing: Timing,
     pub node: Node,
     /// `acceptedEpoch`, `currentEpoch` and the last logged zxid, as last confirmed durable by the disk.
     pub promises: DurableState,

@@ -58,6 +58,7 @@ mod role_end;
 mod second_site;
 mod status;
 mod stranded;
+mod timing;
 mod transfer;
 
 #[cfg(test)]

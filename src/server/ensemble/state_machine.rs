@@ -12,18 +12,23 @@ use crate::types::ServerRole;
 use std::sync::Arc;
 use std::vec::IntoIter;
 
+use bytes::Bytes;
 use tracing::{error, info, warn};
 
 use super::io::MemberIo;
 use crate::disk::Disk;
 use crate::driver::HistoryLock;
-use crate::peer::{Packet, PacketKind};
+use crate::peer::Packet;
 use crate::replica::member::{Member, MemberInput, MemberOutput};
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
 use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::backlog::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
+
+/// Maximum size of the proposals that a follower handles as one run, in bytes. Decoding them takes well under a
+/// millisecond, so the core loop keeps to its time slice.
+const BATCHED_PROPOSAL_BYTES: usize = 32 << 10;
 
 /// The state machine of an ensemble member, together with the I/O that it drives.
 pub(crate) struct EnsembleMember<D: Disk> {
@@ -97,16 +102,19 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
 
     fn handle_packets(&mut self, link: LinkId, packets: &mut IntoIter<Packet>, budget: &TimeSlice, now: Now) {
         let waiting = packets.len();
+        let mut batched_bytes = 0;
         while let Some(packet) = packets.next() {
             self.io.metrics.record_packet(packet.kind);
-            let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
-            if is_commit(&packet) && packets.as_slice().first().is_some_and(is_commit) {
-                // Consecutive commits are applied together when the last one arrives. Skipping the check of
-                // `budget` is safe: there are no more commits than one read from the link delivers, and the
-                // node applies them in bounded steps.
-                self.member.handle_batched_commit(link, packet, now);
+            batched_bytes += packet.data.as_ref().map_or(0, Bytes::len);
+            let is_run_continued = packet.kind.is_batchable()
+                && packets.as_slice().first().is_some_and(|next| next.kind.is_batchable());
+            if is_run_continued && batched_bytes <= BATCHED_PROPOSAL_BYTES {
+                // Skipping the check of `budget` is safe: there are no more ACKs and COMMITs than one read
+                // from the link delivers, and the node applies transactions in bounded steps.
+                self.member.handle_batched(link, packet, now);
                 continue;
             }
+            batched_bytes = 0;
             self.member.handle(MemberInput::Packet { link, packet }, now);
             if packets.len() > 0 && budget.is_spent() {
                 break;

@@ -335,7 +335,7 @@ impl World {
     /// Decodes the complete packets and the snapshot data in a link's inbox, and passes them to the member.
     fn read(&mut self, who: MemberIndex, link: u64) {
         let life = self.machines[who].life;
-        let batches = self.plan.shape.commit_batches;
+        let batches = self.plan.shape.packet_batches;
         loop {
             let Some(l) = self.link(who, link) else { return };
             if l.receiver.is_some() {
@@ -351,9 +351,9 @@ impl World {
             };
             let pipe = l.pipe;
             let peer = l.peer;
-            let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
+            let is_batchable = |packet: &Packet| packet.kind.is_batchable();
             let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
-            let one_of_many = batches && is_commit(&packet) && next().as_ref().is_some_and(is_commit);
+            let one_of_many = batches && is_batchable(&packet) && next().as_ref().is_some_and(is_batchable);
             // The accepting member learns about a connection only when the first packet arrives.
             if !std::mem::replace(&mut l.known, true) {
                 let from = format!("{}", id(l.peer));
@@ -378,7 +378,7 @@ impl World {
             }
             let now = self.now(who);
             match &mut self.machines[who].process {
-                Some(p) if one_of_many => p.member.handle_batched_commit(LinkId(link), packet, now),
+                Some(p) if one_of_many => p.member.handle_batched(LinkId(link), packet, now),
                 _ => self.send_input(who, MemberInput::Packet { link: LinkId(link), packet }),
             }
             if !self.alive(who, life) {

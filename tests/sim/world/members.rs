@@ -421,6 +421,9 @@ impl World {
     /// Processes all pending outputs of a member, sends its replies to clients, and sets its timer. If the
     /// member's last step takes virtual time, all of this is postponed until that time has elapsed.
     pub(super) fn drain(&mut self, who: MemberIndex) {
+        if let Some(p) = &self.machines[who].process {
+            p.member.check();
+        }
         if self.charge_work(who) {
             return;
         }

@@ -354,7 +354,7 @@ impl Electing {
         };
         // The history state and the survey determine the initial vote, so both are updated before the round
         // starts.
-        cx.history.election_begins(&cx.promises, now.mono + cx.config.tick * cx.config.init_limit);
+        cx.history.election_begins(&cx.promises, now.mono + cx.timing.init_timeout);
         update_survey(cx, now);
         cx.review_voters(now.mono);
         self.begin_round(cx, now);

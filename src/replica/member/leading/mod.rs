@@ -383,7 +383,7 @@ impl Leading {
         while let Some((learner, asked)) = self.leader.pop_response() {
             // `asked` is when the answered ping was sent. A learner lists its active sessions only twice per
             // tick, not in every ping reply, so its reports are complete only up to half a tick before that.
-            let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
+            let complete_until = asked.and_then(|asked| asked.checked_sub(cx.timing.half_tick));
             cx.node.record_report(learner, LearnerReport { complete_until, answered: now.mono });
             if cx.stranded.rejoined(learner, now.mono) {
                 cx.node.set_stranded_until(cx.stranded.serving_until());
@@ -657,7 +657,7 @@ fn leader_config(cx: &MemberContext) -> LeaderConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
-        ping_interval: config.effective_ping_interval(),
+        ping_interval: cx.timing.ping_interval,
         silence: config.peer_silence,
         force_snapshot: config.force_snapshot,
         from_log: config.snapshot_size_factor >= 0.0,

@@ -30,10 +30,10 @@ impl Learning {
     pub(crate) fn silence_limit(&self, cx: &MemberContext) -> Option<Duration> {
         match self.stage {
             LearningStage::Synchronizing => {
-                cx.config.silence_limit().filter(|_| cx.voters.is_native(self.master()))
+                cx.timing.silence_limit.filter(|_| cx.voters.is_native(self.master()))
             }
             LearningStage::CatchingUp | LearningStage::Serving => {
-                self.learner.silence_limit().or_else(|| cx.config.silence_limit())
+                self.learner.silence_limit().or(cx.timing.silence_limit)
             }
         }
     }
@@ -49,7 +49,7 @@ impl Learning {
             cx.pre_vote.last_support(self.master(), self.leader()).map_or(on_link, |at| at.max(on_link))
         } else if self.stage != LearningStage::Synchronizing && !self.learner.has_native_leader() {
             // ZooKeeper's next ping is due half a tick after the last one.
-            now.mono.min(on_link + cx.config.tick / 2)
+            now.mono.min(on_link + cx.timing.half_tick)
         } else {
             on_link
         }
@@ -120,12 +120,8 @@ impl Learning {
         if self.learner.has_native_leader() {
             return self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at);
         }
-        let config = &cx.config;
-        let usual_age = match config.silence_limit().filter(|_| self.follows_zookeeper(cx)) {
-            // The other voters need the limit to notice a missing ping, and some more time to report that.
-            Some(limit) => config.tick.max(config.tick / 2 + limit * 3 / 2),
-            None => config.tick,
-        };
+        let usual_age =
+            if self.follows_zookeeper(cx) { cx.timing.zookeeper_contact_age } else { cx.config.tick };
         Contact::heard_at(self.last_packet.max(self.evidence.no_quorum_at), usual_age)
     }
 

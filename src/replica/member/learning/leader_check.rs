@@ -137,7 +137,7 @@ fn position(cx: &MemberContext) -> HistoryPosition {
 
 /// Returns how long a leader may appear to lack transactions before this is reported.
 fn grace_period(cx: &MemberContext) -> Duration {
-    cx.config.tick * cx.config.init_limit
+    cx.timing.init_timeout
 }
 
 fn refuse(refusal: LeaderRefusal, theirs: HistorySummary, cx: &mut MemberContext) -> RoleEnd {

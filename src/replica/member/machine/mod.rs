@@ -3,8 +3,10 @@
 //! This file contains the entry points. The submodules handle the events that concern more than one phase:
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
 //! that has stopped responding, `suspicion` to peers that have, `cut_off` to a lease that is not renewed,
-//! `votes` handles notifications, and `sites` handles a second site.
+//! `votes` handles notifications, and `sites` handles a second site. `check` verifies that they leave a consistent
+//! state.
 
+mod check;
 mod cut_off;
 mod disk;
 mod sites;
@@ -110,6 +112,7 @@ impl Member {
         // The record of commits that are gone has been removed, but they show that the beginning was committed too.
         let committed =
             committed.max(lineage.previous_last().map_or(Zxid::ZERO, |_| lineage.lineage().foundation()));
+        let timing = config.timing();
         let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
@@ -117,7 +120,7 @@ impl Member {
             second_site: SecondSite::new(&config, &promises, now.mono),
             history: HistoryState::from_recovery(integrity, doubt, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
-            voters: VoterHistories::new(config.tick * config.init_limit),
+            voters: VoterHistories::new(timing.init_timeout),
             stranded: StrandedLearners::new(&config, false),
             lineage,
             transfer: TransferRequest::default(),
@@ -125,6 +128,7 @@ impl Member {
             outbox: MemberOutbox::default(),
             promises,
             membership,
+            timing,
             config,
         };
         // A node may send to its clients only while it has a *lease*. A new node's lease is unlimited, which
@@ -194,16 +198,31 @@ impl Member {
         self.process_outputs(now);
     }
 
-    /// Handles a COMMIT packet that is directly followed by another one. A follower that is serving clients
-    /// applies the whole batch together, when the last COMMIT arrives through [`Member::handle`].
-    pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
+    /// Handles a packet that is directly followed by another one, if both are
+    /// [batchable](crate::peer::PacketKind::is_batchable). The last packet of such a run must go to [`Member::handle`].
+    ///
+    /// A leader that is serving clients then evaluates the commit rule once for the whole run of ACKs, and a
+    /// follower applies the whole run of COMMITs together.
+    pub fn handle_batched(&mut self, link: LinkId, packet: Packet, now: Now) {
         self.check_confirmation(now);
+        let is_serving = match &self.phase {
+            MemberPhase::Electing(_) => false,
+            MemberPhase::Leading(leading) => leading.serving_epoch().is_some(),
+            MemberPhase::Learning(learning) => learning.serves_through(link),
+        };
         let input = MemberInput::Packet { link, packet };
-        match &self.phase {
-            // Unlike `handle`, this leaves the outputs unprocessed, so the commits accumulate.
-            MemberPhase::Learning(learning) if learning.serves_through(link) => self.handle_link(input, now),
-            _ => self.handle(input, now),
+        if is_serving {
+            // Unlike `handle`, this leaves the outputs unprocessed, so that they accumulate.
+            self.handle_link(input, now);
+        } else {
+            self.handle(input, now);
         }
+    }
+
+    /// Handles a COMMIT packet that is directly followed by another one.
+    #[deprecated(since = "0.3.0", note = "use `handle_batched`, which also takes proposals and ACKs")]
+    pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
+        self.handle_batched(link, packet, now);
     }
 
     /// Runs the timers that are due, and continues any unfinished work.

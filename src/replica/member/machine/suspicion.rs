@@ -13,7 +13,7 @@ impl Member {
     fn silence_limit(&self) -> Option<Duration> {
         match &self.phase {
             MemberPhase::Electing(electing) if electing.has_withdrawn() => None,
-            MemberPhase::Electing(_) | MemberPhase::Leading(_) => self.cx.config.silence_limit(),
+            MemberPhase::Electing(_) | MemberPhase::Leading(_) => self.cx.timing.silence_limit,
             MemberPhase::Learning(learning) => learning.silence_limit(&self.cx),
         }
     }

@@ -28,7 +28,7 @@ enum Ignored {
 pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext) {
     if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
         Rule::StandaloneTailDoubted.mark();
-        cx.voters.record_standalone_run(cx.config.tick * cx.config.init_limit);
+        cx.voters.record_standalone_run(cx.timing.init_timeout);
     }
     let Some(conflict) = recorded else { return };
     // A refusal no longer applies if another program has changed the history since. A rival will be noticed

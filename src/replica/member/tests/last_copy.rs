@@ -4,7 +4,7 @@ use super::*;
 use crate::disk::Disk as _;
 use crate::disk::mem::MemDisk;
 use crate::lineage::Lineage;
-use crate::storage::lineage_files::replace_lineage;
+use crate::storage::side_files::replace_lineage;
 
 const WAIT_MS: u64 = 10_000;
 
@@ -316,7 +316,7 @@ fn an_operator_can_end_the_wait_for_an_absent_voter() {
     cluster.start(2);
     assert_eq!(cluster.elect(), 1);
     assert!(cluster.exists(2, "/kept"));
-    let stored = crate::storage::lineage_files::read_lineage(&cluster.disks[&2], "/data/version-2".as_ref());
+    let stored = crate::storage::side_files::read_lineage(&cluster.disks[&2], "/data/version-2".as_ref());
     assert!(!stored.is_wait_waived(), "the permission is used up");
 }
 
