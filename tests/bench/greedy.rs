@@ -103,7 +103,7 @@ fn slowdown(server: &RunningServer, secure_env: &SecureEnv, (rate, size): (usize
     if !greedy.wait()?.success() {
         return Err(io::Error::other("the greedy client failed"));
     }
-    let beside = beside?.steady_p99();
+    let beside = beside?.histogram().quantile_us(0.99).unwrap_or(f64::NAN);
     print!("  p99 {calm:.0} µs at baseline, {beside:.0} µs with the {printed}");
     Ok(beside / calm)
 }

@@ -113,8 +113,9 @@ impl Progress {
             return Err(io::Error::other("a client has stopped"));
         }
         self.measuring.store(phase == Phase::Measured, Relaxed);
-        let meter = Meter::start(pids)?;
+        // Sampling many threads takes a while. Both counts precede a sample, so that this time cancels out.
         let before = self.completed.load(Relaxed);
+        let meter = Meter::start(pids)?;
         thread::sleep(length);
         meter.finish(self.completed.load(Relaxed) - before)
     }

@@ -85,7 +85,20 @@ fn record(conditions: &str, id: &str, runs: impl IntoIterator<Item = Run>) -> Re
 
 fn judge(id: &str, java: &[f64], oxkeeper: &[f64]) -> Verdict {
     let runs = [run(Kind::Java, java, Ending::Steady), run(Kind::Oxkeeper, oxkeeper, Ending::Steady)];
-    verdict::lines(&record("today", id, runs))[0].verdict()
+    verdict::lines(&record("today", id, [runs.clone(), runs].concat()))[0].verdict()
+}
+
+#[test]
+fn a_single_run_gives_no_verdict() {
+    let oxkeeper = run(Kind::Oxkeeper, &[1.0, 1.0], Ending::Steady);
+    let runs = [run(Kind::Java, &[100.0, 100.0], Ending::Steady), oxkeeper.clone(), oxkeeper];
+    assert_eq!(verdict::lines(&record("today", "site", runs))[0].verdict(), Verdict::Inconclusive);
+}
+
+#[test]
+fn one_exception_misses_a_goal_of_zero() {
+    let disconnects = [&[0.0; 13][..], &[100.0]].concat();
+    assert_eq!(judge("3-closed", &[], &disconnects), Verdict::Missed(101.0));
 }
 
 #[test]
@@ -98,7 +111,6 @@ fn a_row_whose_spread_exceeds_its_margin_is_inconclusive() {
     assert_eq!(judge("site", &noisy, &[20.0, 20.0]), Verdict::Inconclusive);
     assert_eq!(judge("site", &noisy, &[31.25, 31.25]), Verdict::Inconclusive);
     assert_eq!(judge("site", &calm, &[15.0, 20.0, 25.0]), Verdict::Inconclusive);
-    assert_eq!(judge("site", &calm, &[1.0]), Verdict::Inconclusive);
     assert_eq!(judge("site", &[], &[20.0, 20.0]), Verdict::NotJudged);
 }
 
@@ -120,7 +132,7 @@ fn a_warm_up_that_reached_its_limit_gives_no_verdict_and_a_cold_jvm_no_figure() 
     let with = |ending| {
         let runs =
             [run(Kind::Java, &[512.0, 512.0], ending), run(Kind::Oxkeeper, &[12.0, 12.0], Ending::Steady)];
-        record("today", "site", runs)
+        record("today", "site", [runs.clone(), runs].concat())
     };
     let unsteady = with(Ending::Unsteady);
     assert_eq!(verdict::lines(&unsteady)[0].verdict(), Verdict::Inconclusive);

@@ -82,7 +82,9 @@ impl Cpu {
         let lost = earlier.threads.keys().any(|tid| !self.threads.contains_key(tid));
         let exact = self.growth(earlier, |thread| thread.running_ns);
         let coarse = self.ticks.saturating_sub(earlier.ticks) * TICK_NS;
-        let ns = if lost { exact.max(coarse) } else { exact };
+        // A thread that began and ended between the samples shows only in the ticks of the process, where user and
+        // system time are each rounded down.
+        let ns = if lost || coarse > exact + 2 * TICK_NS { exact.max(coarse) } else { exact };
         let compiling = self.growth(earlier, |thread| if thread.is_compiler { thread.running_ns } else { 0 });
         (ns - compiling) as f64 / 1e9
     }

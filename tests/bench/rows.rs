@@ -88,6 +88,7 @@ const fn setup(id: &'static str, title: &'static str, goal: f64) -> Row {
 /// All rows in the order in which they are printed.
 pub const ROWS: &[Row] = &[
     setup("site", "three secured servers: 120 Java clients, 90% reads", 0.25),
+    setup("site-paced", "three secured servers: the same at 2,000/s", 1.0),
     trio_cpu("3-writers", "three servers: 16 synchronous writers, set 1 KiB", 0.33),
     trio_cpu("3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", 0.15),
     cpu("get", "get 1 KiB, depth 1", 1.0 / 3.0),

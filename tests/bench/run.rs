@@ -2,11 +2,12 @@
 //!
 //! The servers run one at a time in alternation (A B A B). For the latency rows, they all run at once and
 //! take turns receiving load. Every server gets a fresh directory on the same file system, the same
-//! configuration with real syncing, and the same load generator. `method.md` describes the figures.
+//! settings with real syncing, and the same load generator. `method.md` describes the figures.
 //!
 //! # Invariants
 //!
-//! * A row that could not be measured is reported as failed, never omitted.
+//! * A row that could not be measured is reported as failed, never omitted. The only exception is Java in
+//!   the flood row, which has no goal that refers to Java.
 //! * Only a full run publishes its results, unless `--write` or `--append` is given.
 
 mod alone;
@@ -47,7 +48,7 @@ mod verdict;
 mod warm;
 mod wire;
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -332,7 +333,7 @@ fn run(options: &Options) -> io::Result<()> {
         match group {
             _ if options.rows_of(group).next().is_none() => {}
             Group::Latency => latency_group(options, &programs, &mut results),
-            _ => run_group(options, &programs, group, &mut results)?,
+            _ => run_group(options, &programs, group, &mut results),
         }
     }
     etcd_rows(options, &programs, &mut results);
@@ -408,64 +409,81 @@ fn publish(newer: Record, merge: Merge) -> io::Result<()> {
     Ok(())
 }
 
-fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut Results) -> io::Result<()> {
-    let pace = options.pace();
-    let seed = match group {
-        Group::Tree | Group::Backup => Some(tree::write_seed(&programs.base, pace.leaves)?),
-        _ => None,
-    };
-    let secure_env = match group {
-        Group::Secure | Group::Flood | Group::Greedy | Group::Setup => Some(secure::SecureEnv::new()?),
-        _ => None,
+fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut Results) {
+    let fixtures = match Fixtures::prepare(group, programs, options.pace().leaves) {
+        Ok(fixtures) => fixtures,
+        Err(e) => return results.fail(options.rows_of(group), Kind::Oxkeeper, &e),
     };
     for kind in options.order(group) {
         println!("{} ({group:?})", kind.name());
-        io::stdout().flush()?;
-        let outcome = match (group, &seed) {
-            (Group::Main, _) => main_group(options, programs, kind, &pace, results),
-            (Group::Idle, _) => idle_group(options, programs, kind, &pace, results),
-            (Group::Tree, Some(seed)) => tree::run(programs, kind, seed, &pace, &|id| options.wants(id))
-                .map(|found| add_wanted(options, kind, found, results)),
-            (Group::Backup, Some(seed)) => {
-                tree::run_backup(programs, kind, seed, &pace, &|id| options.wants(id))
-                    .map(|found| add_wanted(options, kind, found, results))
-            }
-            (Group::Secure, _) => match &secure_env {
-                Some(secure_env) => secure::run(programs, kind, secure_env, &pace, &|id| options.wants(id))
-                    .map(|found| add_wanted(options, kind, found, results)),
-                None => Ok(()),
-            },
-            (Group::Flood, _) => match &secure_env {
-                Some(secure_env) => secure::flood(programs, kind, secure_env, pace.times, options.quick)
-                    .map(|seen| add_wanted(options, kind, vec![("flood", seen)], results)),
-                None => Ok(()),
-            },
-            (Group::Greedy, _) => match &secure_env {
-                Some(secure_env) => greedy::run(programs, secure_env, options.quick, &|id| options.wants(id))
-                    .map(|found| add_wanted(options, kind, found, results)),
-                None => Ok(()),
-            },
-            (Group::Setup, _) => match &secure_env {
-                Some(secure_env) => {
-                    secure::setup::run(programs, kind, secure_env, &pace, &|id| options.wants(id))
-                        .map(|found| add_wanted(options, kind, found, results))
-                }
-                None => Ok(()),
-            },
-            (Group::Trio, _) => trio::run(programs, kind, &pace, &|id| options.wants(id))
-                .map(|found| add_wanted(options, kind, found, results)),
-            _ => {
-                tree::run_grown(programs, kind, &pace).map(|found| add_wanted(options, kind, found, results))
-            }
+        let mut found = Vec::new();
+        let outcome = match group {
+            Group::Main => main_group(options, programs, kind, &options.pace(), results),
+            Group::Idle => idle_group(options, programs, kind, &options.pace(), results),
+            _ => fixtures.measure(options, programs, group, kind, &mut found),
         };
         if let Err(e) = outcome {
-            results.fail(options.rows_of(group), kind, &e);
+            let missing =
+                options.rows_of(group).filter(|id| found.iter().all(|(measured, _)| measured != id));
+            results.fail(missing, kind, &e);
         }
+        add_wanted(options, kind, found, results);
     }
-    if let Some(seed) = seed {
-        std::fs::remove_file(seed)?;
+}
+
+/// What all runs of a group share.
+enum Fixtures {
+    None,
+    /// The snapshot of the large tree.
+    Seed(tempfile::TempPath),
+    Realm(Box<secure::SecureEnv>),
+}
+
+impl Fixtures {
+    fn prepare(group: Group, programs: &Programs, leaves: u64) -> io::Result<Fixtures> {
+        Ok(match group {
+            Group::Tree | Group::Backup => {
+                Fixtures::Seed(tempfile::TempPath::try_from_path(tree::write_seed(&programs.base, leaves)?)?)
+            }
+            Group::Secure | Group::Flood | Group::Greedy | Group::Setup => {
+                Fixtures::Realm(Box::new(secure::SecureEnv::new()?))
+            }
+            Group::Main | Group::Latency | Group::Idle | Group::Grown | Group::Trio => Fixtures::None,
+        })
     }
-    Ok(())
+
+    /// Runs `group` once. After a failure, `found` has the rows that were measured before it.
+    fn measure(
+        &self,
+        options: &Options,
+        programs: &Programs,
+        group: Group,
+        kind: Kind,
+        found: &mut tree::Measurements,
+    ) -> io::Result<()> {
+        let pace = &options.pace();
+        let wanted = &|id: &str| options.wants(id);
+        match (group, self) {
+            (Group::Tree, Fixtures::Seed(seed)) => tree::run(programs, kind, seed, pace, wanted, found)?,
+            (Group::Backup, Fixtures::Seed(seed)) => {
+                *found = tree::run_backup(programs, kind, seed, pace, wanted)?
+            }
+            (Group::Secure, Fixtures::Realm(env)) => secure::run(programs, kind, env, pace, wanted, found)?,
+            (Group::Flood, Fixtures::Realm(env)) => {
+                found.push(("flood", secure::flood(programs, kind, env, pace.times, options.quick)?));
+            }
+            (Group::Greedy, Fixtures::Realm(env)) => {
+                *found = greedy::run(programs, env, options.quick, wanted)?
+            }
+            (Group::Setup, Fixtures::Realm(env)) => {
+                secure::setup::run(programs, kind, env, pace, wanted, found)?
+            }
+            (Group::Trio, _) => trio::run(programs, kind, pace, wanted, found)?,
+            (Group::Grown, _) => *found = tree::run_grown(programs, kind, pace)?,
+            _ => unreachable!("{group:?} does not run with these fixtures"),
+        }
+        Ok(())
+    }
 }
 
 /// Runs the rows that etcd has, if it is wanted and installed.

@@ -5,8 +5,8 @@
 //!
 //! * Both servers start from byte-identical copies of one snapshot, which are synced to disk and still in the
 //!   page cache.
-//! * A write counts as "during a snapshot" if it was sent while a snapshot file was growing. This is observed
-//!   from outside, in the same way for both servers.
+//! * A write counts as "during a snapshot" if it was sent between the first and the last growth of a
+//!   snapshot file. This is observed from outside, in the same way for both servers.
 //! * The snapshot rows use normal scheduling. Under a real-time policy, Java's snapshot thread would hold a
 //!   processor for whole time slices, while Oxkeeper's would be exempt because it lowers its own priority.
 
@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,7 +40,7 @@ use crate::wire;
 const VALUE: [u8; 100] = [b'v'; 100];
 /// Triggers a snapshot every 4 to 8 s at 500 writes per second.
 const SNAP_COUNT: &str = "snapCount=4000\n";
-/// Periods of file growth that are at most this far apart belong to the same snapshot.
+/// Writes that are sent this close to a snapshot count neither as during it nor as between two.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Writes the snapshot that both servers start from, and returns its path.
@@ -61,12 +62,15 @@ pub fn run(
     seed: &Path,
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
+    results: &mut Measurements,
+) -> io::Result<()> {
     let wants_snapshots = ["snap", "snap-between", "snap-calm"].into_iter().any(wanted);
     if kind == Kind::Floor {
-        return if wants_snapshots { plain_file_writer(programs, seed, pace) } else { Ok(Vec::new()) };
+        if wants_snapshots {
+            results.extend(plain_file_writer(programs, seed, pace)?);
+        }
+        return Ok(());
     }
-    let mut results = Vec::new();
     let empty = empty_memory(&servers::start(programs, kind, "")?)?;
     let dir = servers::prepare(programs, kind)?;
     let copy = dir.join("data/version-2").join(seed.file_name().unwrap_or_default());
@@ -76,15 +80,20 @@ pub fn run(
     check_loaded(&server, pace.leaves)?;
     results.push(("start", Measurement::one(server.startup_time.as_secs_f64())));
     thread::sleep(Duration::from_secs(3));
-    results.extend(["rss", "heap"].into_iter().zip(Memory::of(&server)?.per_leaf(&empty, pace.leaves)));
+    let resident = rss(server.pid())?;
     if wants_snapshots {
         let warm_up = warm_up(&server, pace)?;
         let mut monitor = SnapshotMonitor::new(server.data.clone());
-        let outcome = open::run(server.addr, snapshot_schedule(pace), &leaf_sets(), |_| monitor.poll())?;
+        let outcome = open::run(server.addr, snapshot_schedule(pace), &leaf_sets(), |_| {
+            monitor.poll();
+        })?;
         let intervals = monitor.intervals(outcome.begun);
         results.extend(snapshot_rows(outcome, &intervals, Some(warm_up))?);
     }
-    Ok(results)
+    // The full collection comes last, because it can shrink the heap and slow down the JVM.
+    let memory = Memory::with_resident(&server, resident)?;
+    results.extend(["rss", "heap"].into_iter().zip(memory.per_leaf(&empty, pace.leaves)));
+    Ok(())
 }
 
 /// Runs the control for the snapshot rows.
@@ -159,7 +168,10 @@ struct Memory {
 impl Memory {
     fn of(server: &RunningServer) -> io::Result<Self> {
         // The collection can shrink the heap, so read the resident memory first.
-        let resident = rss(server.pid())?;
+        Self::with_resident(server, rss(server.pid())?)
+    }
+
+    fn with_resident(server: &RunningServer, resident: u64) -> io::Result<Self> {
         let live = if server.kind == Kind::Java { live_heap(server.pid())? } else { resident };
         Ok(Self { resident, live })
     }
@@ -308,36 +320,37 @@ fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<V
 /// Records when the snapshot files in a data directory grow.
 struct SnapshotMonitor {
     dir: PathBuf,
-    sizes: HashMap<PathBuf, u64>,
-    changes: Vec<Instant>,
-    first: bool,
+    /// The size of each file. The key is its inode, because a snapshot is renamed when it is complete.
+    sizes: HashMap<u64, u64>,
+    /// The first and the last growth of each file.
+    growth: HashMap<u64, (Instant, Instant)>,
 }
 
 impl SnapshotMonitor {
     fn new(dir: PathBuf) -> Self {
-        Self { dir, sizes: HashMap::new(), changes: Vec::new(), first: true }
+        let mut sizes = HashMap::new();
+        collect_snapshot_files(&dir, &mut sizes);
+        Self { dir, sizes, growth: HashMap::new() }
     }
 
-    fn poll(&mut self) {
-        let mut found = Vec::new();
-        collect_snapshot_files(&self.dir, &mut found);
-        let mut changed = false;
-        for (path, size) in found {
-            changed |= self.sizes.insert(path, size) != Some(size);
+    /// Returns whether a file has grown since the last call.
+    fn poll(&mut self) -> bool {
+        let before = std::mem::take(&mut self.sizes);
+        collect_snapshot_files(&self.dir, &mut self.sizes);
+        let now = Instant::now();
+        let mut has_grown = false;
+        for (inode, _) in self.sizes.iter().filter(|(inode, size)| before.get(inode) != Some(size)) {
+            self.growth.entry(*inode).or_insert((now, now)).1 = now;
+            has_grown = true;
         }
-        if changed && !self.first {
-            self.changes.push(Instant::now());
-        }
-        self.first = false;
+        has_grown
     }
 
     /// Waits until no snapshot file has grown for a second.
     fn wait_until_idle(mut self) {
-        self.poll();
         loop {
             thread::sleep(Duration::from_secs(1));
-            self.poll();
-            if self.changes.pop().is_none() {
+            if !self.poll() {
                 return;
             }
         }
@@ -345,20 +358,13 @@ impl SnapshotMonitor {
 
     /// Returns the intervals in which a snapshot file grew, relative to `begun`.
     fn intervals(&self, begun: Instant) -> Vec<(Duration, Duration)> {
-        let mut spans: Vec<(Duration, Duration)> = Vec::new();
-        for at in &self.changes {
-            let at = at.saturating_duration_since(begun);
-            match spans.last_mut() {
-                Some((_, to)) if at <= *to + PAUSE => *to = at,
-                _ => spans.push((at, at)),
-            }
-        }
-        spans
+        let since = |at: &Instant| at.saturating_duration_since(begun);
+        self.growth.values().map(|(first, last)| (since(first), since(last))).collect()
     }
 }
 
-/// Collects all files under `dir` whose name contains "snap", with their sizes.
-fn collect_snapshot_files(dir: &Path, found: &mut Vec<(PathBuf, u64)>) {
+/// Collects the inodes and sizes of all files under `dir` whose name contains "snap".
+fn collect_snapshot_files(dir: &Path, found: &mut HashMap<u64, u64>) {
     // Files can disappear during the listing. Ignoring them is correct, since they are no longer growing.
     let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries.flatten() {
@@ -366,7 +372,7 @@ fn collect_snapshot_files(dir: &Path, found: &mut Vec<(PathBuf, u64)>) {
         if meta.is_dir() {
             collect_snapshot_files(&entry.path(), found);
         } else if entry.file_name().to_string_lossy().contains("snap") {
-            found.push((entry.path(), meta.len()));
+            found.insert(meta.ino(), meta.len());
         }
     }
 }

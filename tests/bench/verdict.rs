@@ -118,9 +118,8 @@ impl Line<'_> {
     fn excess(&self) -> Option<f64> {
         match self.row.goal {
             Goal::Ratio(goal) => Some(self.ratio_of(Kind::Oxkeeper)? / goal),
-            // A goal of zero cannot be a divisor. Adding 1 makes 0 meet the goal and any higher value miss
-            // it.
-            Goal::Absolute(0.0) => Some(1.0 + self.value(Kind::Oxkeeper)?),
+            // A goal of zero cannot be a divisor, and a single exception misses it.
+            Goal::Absolute(0.0) => Some(1.0 + self.values(Kind::Oxkeeper).into_iter().reduce(f64::max)?),
             Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(self.value(Kind::Oxkeeper)? / goal),
         }
     }
@@ -129,12 +128,15 @@ impl Line<'_> {
         let Some(excess) = self.excess() else { return Verdict::NotJudged };
         // The share by which the larger of the result and the goal exceeds the smaller.
         let margin = excess.max(1.0 / excess) - 1.0;
-        let is_noisy = self.spread().is_none_or(|spread| spread > margin);
+        let is_exact = matches!(self.row.goal, Goal::Absolute(0.0));
+        let is_noisy = !is_exact && self.spread().is_none_or(|spread| spread > margin);
+        // The windows of one process agree far better than two processes do, above all for a JVM.
+        let is_unrepeated = self.judged().any(|server| self.runs(server).count() < 2);
         let is_unsteady = self.judged().any(|server| self.ending(server) > Some(Ending::Steady));
         let has_failed = self.judged().any(|server| self.record.failed.contains(&server));
         let has_disturbed_baseline = matches!(self.row.goal, Goal::Slowdown(_))
             && self.value(Kind::Oxkeeper).is_some_and(|slowdown| slowdown < LEAST_SLOWDOWN);
-        if is_noisy || is_unsteady || has_failed || has_disturbed_baseline {
+        if is_noisy || is_unrepeated || is_unsteady || has_failed || has_disturbed_baseline {
             Verdict::Inconclusive
         } else if excess <= 1.0 {
             Verdict::Met

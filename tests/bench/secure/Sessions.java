@@ -4,6 +4,8 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLongArray;
@@ -23,6 +25,7 @@ import org.apache.zookeeper.data.Stat;
  * Each line of input is a command, which is answered with one line:
  *   count      the number of completed requests
  *   reset      forget the latencies so far
+ *   pace N     from now on, send N requests per second in total instead of as many as possible
  *   latencies  pairs of a latency in microseconds and its frequency
  *
  * A failed request or a lost connection ends the program with status 1.
@@ -35,14 +38,17 @@ public class Sessions {
     static final int BUCKET_MICROS = 10;
     static final AtomicLongArray BUCKETS = new AtomicLongArray(1_000_000);
     static final LongAdder COMPLETED = new LongAdder();
+    static final ScheduledExecutorService TIMER = Executors.newSingleThreadScheduledExecutor();
+    static final List<Session> SESSIONS = new ArrayList<>();
+    /** The time between two requests of all sessions together, or 0 if they do not wait. */
+    static volatile long gapNanos;
 
     public static void main(String[] args) throws Exception {
         String[] members = args[0].split(",");
-        List<Session> sessions = new ArrayList<>();
         for (int n = 0; n < Integer.parseInt(args[1]); n++) {
-            sessions.add(new Session(members[n % members.length], "/bench-" + n));
+            SESSIONS.add(new Session(members[n % members.length], n));
         }
-        sessions.forEach(Session::send);
+        SESSIONS.forEach(Session::send);
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String command = input.readLine(); command != null; command = input.readLine()) {
             System.out.println(execute(command));
@@ -51,7 +57,11 @@ public class Sessions {
     }
 
     static String execute(String command) {
-        switch (command) {
+        String[] words = command.split(" ");
+        switch (words[0]) {
+            case "pace":
+                gapNanos = TimeUnit.SECONDS.toNanos(1) / Long.parseLong(words[1]);
+                return "";
             case "count":
                 return Long.toString(COMPLETED.sum());
             case "reset":
@@ -81,14 +91,16 @@ public class Sessions {
     /** A session that sends its next request from the callback of the previous one. */
     static final class Session implements AsyncCallback.DataCallback, AsyncCallback.StatCallback {
         final ZooKeeper client;
+        final int number;
         final String path;
         volatile long sent;
 
-        Session(String member, String path) throws Exception {
+        Session(String member, int number) throws Exception {
             boolean usesSasl = Boolean.parseBoolean(System.getProperty("zookeeper.sasl.client", "true"));
             KeeperState wanted = usesSasl ? KeeperState.SaslAuthenticated : KeeperState.SyncConnected;
             CountDownLatch ready = new CountDownLatch(1);
-            this.path = path;
+            this.number = number;
+            path = "/bench-" + number;
             client = new ZooKeeper(member, SESSION_MS, event -> {
                 if (event.getState() == wanted) {
                     ready.countDown();
@@ -127,7 +139,13 @@ public class Sessions {
             long bucket = (System.nanoTime() - sent) / 1000 / BUCKET_MICROS;
             BUCKETS.incrementAndGet((int) Math.min(bucket, BUCKETS.length() - 1));
             COMPLETED.increment();
-            send();
+            if (gapNanos == 0) {
+                send();
+            } else {
+                // The sessions take turns. One whose reply is late misses its turn, and does not catch up.
+                long wait = Math.floorMod(number * gapNanos - System.nanoTime(), SESSIONS.size() * gapNanos);
+                TIMER.schedule(this::send, wait, TimeUnit.NANOSECONDS);
+            }
         }
     }
 }

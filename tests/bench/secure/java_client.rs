@@ -77,6 +77,11 @@ impl JavaClient {
         Ok(Self { child, pipes: RefCell::new((stdin, BufReader::new(stdout))), log })
     }
 
+    /// Limits the load to `per_second` requests of all sessions together.
+    pub fn pace(&self, per_second: u32) -> io::Result<()> {
+        self.ask(&format!("pace {per_second}")).map(drop)
+    }
+
     /// Measures the CPU time of `servers` per request.
     pub fn measure(&self, servers: &[u32], times: Times) -> io::Result<Measurement> {
         // The first answer comes when all sessions are open.
@@ -86,8 +91,8 @@ impl JavaClient {
             if std::mem::replace(&mut last_phase, phase) != phase {
                 self.ask("reset")?;
             }
-            let meter = Meter::start_with_client(servers, Some(self.child.id()))?;
             let before = self.completed()?;
+            let meter = Meter::start_with_client(servers, Some(self.child.id()))?;
             std::thread::sleep(times.window);
             meter.finish(self.completed()? - before)
         })?;

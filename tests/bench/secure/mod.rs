@@ -44,12 +44,12 @@ pub fn run(
     secure_env: &SecureEnv,
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
+    results: &mut Measurements,
+) -> io::Result<()> {
     let port = ports::free();
     let server = servers::start_with(programs, kind, &secure_env.zoo_cfg(port), &secure_env.java_flags())?;
     let secure = SocketAddr::from((server.addr.ip(), port));
     scenes::prepare(server.addr)?;
-    let mut results = Vec::new();
     for row in ROWS.iter().filter(|r| r.group == Group::Secure && wanted(r.id)) {
         let pid = server.pid();
         let seen = match row.id {
@@ -73,7 +73,7 @@ pub fn run(
         };
         results.push((row.id, seen?));
     }
-    Ok(results)
+    Ok(())
 }
 
 /// Calls `once` in a loop on several threads, and measures the servers' CPU time per call.

@@ -23,6 +23,8 @@ use crate::wire::{self, op};
 
 /// Two sessions for each member.
 const SESSIONS: usize = 6;
+/// A load that every server sustains on two cores, in requests per second.
+const PACED_PER_SECOND: u32 = 2000;
 /// Size of an encoded `Stat`, in bytes.
 const STAT: usize = 68;
 /// The beginnings of the lines that are taken from the `zoo.cfg` of [`Trio`] instead of the generated one.
@@ -35,7 +37,8 @@ pub fn run(
     secure_env: &SecureEnv,
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
+    results: &mut Measurements,
+) -> io::Result<()> {
     let files = HostFiles::generate(programs.binary(kind), secure_env)?;
     let client = Client::new(&files.conf.join("ca.pem"), false)?;
     let clients = Clients::new(secure_env);
@@ -46,16 +49,20 @@ pub fn run(
     let start = |audit_required| {
         let mut addresses = Vec::new();
         let trio = Trio::start_configured(programs, kind, files.java_flags(), |member| {
-            addresses.push(files.configure(member, audit_required)?);
+            addresses.push(files.configure(member, kind, audit_required)?);
             Ok(())
         })?;
         io::Result::Ok((trio, addresses))
     };
-    let mut results = Vec::new();
-    if wanted("site") {
+    if wanted("site") || wanted("site-paced") {
         let (trio, addresses) = start(false)?;
         let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), &addresses)?;
+        // The paced load alone would need many minutes to warm up the JVMs.
         results.push(("site", client.measure(&trio.pids(), pace.times)?));
+        if wanted("site-paced") {
+            client.pace(PACED_PER_SECOND)?;
+            results.push(("site-paced", client.measure(&trio.pids(), pace.times)?));
+        }
     }
     for (set, get, audit_required) in
         [("setup-set", "setup-get", false), ("required-set", "required-get", true)]
@@ -76,7 +83,7 @@ pub fn run(
             }
         }
     }
-    Ok(results)
+    Ok(())
 }
 
 /// The files that `install.sh` would put into `/etc/oxkeeper`.
@@ -122,7 +129,7 @@ impl<'a> HostFiles<'a> {
     }
 
     /// Rewrites the `zoo.cfg` in the directory of a member, and returns the address of its TLS port.
-    fn configure(&self, member: &Path, audit_required: bool) -> io::Result<SocketAddr> {
+    fn configure(&self, member: &Path, kind: Kind, audit_required: bool) -> io::Result<SocketAddr> {
         let file = member.join("zoo.cfg");
         let port = ports::free();
         let own = [
@@ -141,6 +148,10 @@ impl<'a> HostFiles<'a> {
         let mut lines: Vec<String> = own.iter().map(|(key, value)| format!("{key}{value}")).collect();
         lines.extend(generated.lines().filter(|line| !is_local(line) && !is_own(line)).map(str::to_owned));
         lines.extend(local.lines().filter(|line| is_local(line)).map(str::to_owned));
+        if kind == Kind::Java {
+            // ZooKeeper's Prometheus provider is costly under load, and many sites do not use it.
+            lines.retain(|line| !line.starts_with("metricsProvider."));
+        }
         fs::write(file, lines.join("\n"))?;
         Ok(SocketAddr::from(([127, 0, 0, 1], port)))
     }

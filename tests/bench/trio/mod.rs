@@ -44,8 +44,8 @@ pub fn run(
     kind: Kind,
     pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
-    let mut results = Vec::new();
+    results: &mut Measurements,
+) -> io::Result<()> {
     let steady = ["3-set-16", "3-writers", "3-set", "3-create", "3-sync", "3-writer", "3-open"];
     if steady.iter().any(|id| wanted(id)) {
         let trio = start(programs, kind, None)?;
@@ -55,7 +55,7 @@ pub fn run(
     }
     // The floor has neither elections nor a tree.
     if kind == Kind::Floor {
-        return Ok(results);
+        return Ok(());
     }
     let losses: [(&str, moves::LeaderLoss); 4] = [
         ("3-kill", moves::kills),
@@ -71,7 +71,7 @@ pub fn run(
         results.push(("3-rejoin", moves::rejoin(&mut start(programs, kind, Some(&seed))?, pace.times)?));
         std::fs::remove_file(seed)?;
     }
-    Ok(results)
+    Ok(())
 }
 
 /// Starts an ensemble, and creates the znodes that the loads use.
