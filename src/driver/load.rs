@@ -210,6 +210,7 @@ impl DatabaseLoader for DiskLoader<'_> {
     }
 
     fn covered(&mut self, zxid: Zxid, transaction: &[u8]) {
+        self.rebuild.covered(zxid, transaction);
         let kind = kind::of_encoded(transaction).unwrap_or_default();
         self.covered.append(zxid, Fingerprint::of_encoded(transaction), kind);
         if zxid == self.lineage.lineage().last() {

@@ -12,13 +12,16 @@
 //! snapshot contains part of that transaction and does not match the trailer's digest. Every digest covers
 //! the whole tree, so a mismatch at the trailer is not reported if the tree matches a later transaction's
 //! digest.
+//!
+//! The trailer shows only that a snapshot agrees with itself. If no transaction follows the snapshot, the one in the
+//! log that has the snapshot's zxid is the only evidence that the tree belongs to this history.
 
 use super::digest_state::Divergence;
 use super::input::RecoveredDatabase;
 use crate::lineage::{Authorship, IGNORED_DIGEST};
 use crate::tree::{Changes, LoadError, Spawn, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
-use crate::txn::{DIGEST_VERSION, Record, Txn};
+use crate::txn::{self, DIGEST_VERSION, Record, Txn};
 use crate::types::{Zxid, mutant};
 use std::collections::HashMap;
 
@@ -68,9 +71,11 @@ pub(crate) struct Rebuild {
     /// The zxid and digest from the snapshot's trailer. Cleared once the state has reached that zxid.
     trailer: Option<(Zxid, i64)>,
     differences: Vec<DigestDifference>,
-    /// Whether the only mismatch so far is the one at the trailer. That mismatch is discarded if a later
+    /// The zxid in the name of the snapshot, once it has been loaded.
+    snapshot: Option<Zxid>,
+    /// Whether the only mismatch so far is that of the snapshot itself. That mismatch is discarded if a later
     /// digest matches.
-    only_trailer_differs: bool,
+    only_snapshot_differs: bool,
     /// The first mismatch since the digests last matched.
     divergence: Option<Divergence>,
     last_match: Option<Zxid>,
@@ -88,8 +93,9 @@ impl Rebuild {
             tree: None,
             sessions: HashMap::new(),
             trailer: None,
+            snapshot: None,
             differences: Vec::new(),
-            only_trailer_differs: false,
+            only_snapshot_differs: false,
             divergence: None,
             last_match: None,
             last_compared: Zxid::ZERO,
@@ -145,6 +151,7 @@ impl Rebuild {
             .filter(|(at, version, _)| *at != Zxid::ZERO && *version == DIGEST_VERSION)
             .map(|(at, _, recorded)| (at.max(zxid), recorded));
         self.compare_trailer(zxid, tree.digest());
+        self.snapshot = Some(zxid);
         self.tree = Some(tree);
         Ok(())
     }
@@ -162,6 +169,23 @@ impl Rebuild {
         let digest = self.config.digest.then(|| tree.digest());
         self.tree = Some(tree);
         (head, nodes, digest)
+    }
+
+    /// Takes note of an encoded transaction that the snapshot already includes. If it is the last such
+    /// transaction, and the snapshot is not ahead of it, the tree is compared with its digest.
+    pub(crate) fn covered(&mut self, zxid: Zxid, transaction: &[u8]) {
+        let is_comparable = self.snapshot == Some(zxid) && self.config.digest && self.trailer.is_none();
+        if is_comparable
+            && !mutant::on("last-snapshot-uncompared")
+            && let Some(computed) = self.tree.as_ref().map(Tree::digest)
+            && let Ok(record) = txn::decode(transaction)
+            && let Some(recorded) = record.digest.filter(|d| d.version == DIGEST_VERSION)
+        {
+            // This comparison replaces the one with the trailer, and can be a false alarm for the same reason.
+            self.differences.clear();
+            self.compare(&record, recorded.digest, computed);
+            self.only_snapshot_differs = self.divergence.is_some();
+        }
     }
 
     /// Applies the next transaction.
@@ -202,12 +226,12 @@ impl Rebuild {
     fn compare(&mut self, record: &Record, recorded: i64, computed: i64) {
         let zxid = record.header.zxid;
         self.last_compared = zxid;
-        let only_trailer_differed = std::mem::take(&mut self.only_trailer_differs);
+        let only_snapshot_differed = std::mem::take(&mut self.only_snapshot_differs);
         if recorded == computed {
             self.divergence = None;
             self.last_match = Some(zxid);
-            // The whole tree matches, so a mismatch at the trailer was a false alarm.
-            if only_trailer_differed {
+            // The whole tree matches, so the mismatch of the snapshot was a false alarm.
+            if only_snapshot_differed {
                 self.differences.clear();
             }
             return;
@@ -230,7 +254,7 @@ impl Rebuild {
             self.trailer = None;
             if self.config.digest && zxid == at && recorded != computed {
                 self.record_difference(zxid, recorded, computed);
-                self.only_trailer_differs = true;
+                self.only_snapshot_differs = true;
             }
         }
     }
@@ -321,6 +345,28 @@ mod tests {
         assert_eq!(rebuild.divergence(authorship).map(|evidence| evidence.zxid), Some(Zxid(1)));
         let (own, ignored) = DigestDifference::describe(rebuild.differences(), authorship);
         assert!(own.len() == 1 && ignored.is_some(), "{own:?}");
+    }
+
+    #[test]
+    fn a_snapshot_is_compared_with_the_transaction_that_has_its_zxid() {
+        let right = Tree::new(TreeConfig::default()).digest();
+        let own = Authorship::OxkeeperSince(Zxid(1));
+        let after = |trailer, digests: [i64; 2]| {
+            let mut rebuild = Rebuild::new(TreeConfig::default());
+            rebuild.fresh();
+            (rebuild.snapshot, rebuild.trailer) = (Some(Zxid(2)), trailer);
+            for (zxid, digest) in (1..).zip(digests) {
+                rebuild.covered(Zxid(zxid), &session(zxid, Some(digest)).to_bytes());
+            }
+            rebuild
+        };
+        assert!(after(None, [7, right]).differences().is_empty());
+        assert!(after(Some((Zxid(3), right)), [7, 7]).differences().is_empty(), "the snapshot is fuzzy");
+        let mut wrong = after(None, [right, 7]);
+        assert_eq!(wrong.divergence(own).map(|evidence| evidence.zxid), Some(Zxid(2)));
+        assert!(wrong.is_in_doubt(Authorship::Unknown));
+        wrong.apply(&session(3, Some(right)));
+        assert!(wrong.divergence(own).is_none() && wrong.differences().is_empty());
     }
 
     #[test]

@@ -124,6 +124,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("window-hole", "the window of committed transactions has a gap (ZOOKEEPER-4925)"),
     ("hole-logged", "a proposal that does not follow the last one is logged"),
     ("wrong-tree-trusted", "a member trusts a tree that still mismatches after it was rebuilt from disk"),
+    ("last-snapshot-uncompared", "a snapshot that no transaction follows is not compared with the log"),
     ("spans-ignored", "spans of different writers count as equal"),
     ("last-hash-ignored", "another member's last transaction is not compared with the local one"),
     ("ensemble-id-ignored", "the histories of two ensembles are not told apart by their ids"),

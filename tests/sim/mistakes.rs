@@ -78,7 +78,7 @@ pub fn with(plan: &mut Plan, mistake: Mistake) {
     plan.shape.dials = mistake != Mistake::ClonedId;
     plan.shape.epoch_end = None;
     plan.shape.read_only = false;
-    // These two are noticed only in the transactions that a member replays at startup.
+    // These two are noticed only in the transactions that a member reads at startup.
     if matches!(mistake, Mistake::UnmarkedStandalone | Mistake::WrongSnapshot) {
         plan.shape.snap_count = 100_000;
         plan.shape.window = 500;

@@ -11,6 +11,7 @@ use crate::storage::{DatabaseLoader, EmptySnapshot, SnapshotFile, SnapshotInfo, 
 use crate::tree::TreeConfig;
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
+use crate::types::Zxid;
 
 /// A database that is being rebuilt, with an optional progress display.
 pub(super) struct FsckLoader<'a> {
@@ -80,6 +81,10 @@ impl DatabaseLoader for FsckLoader<'_> {
     fn fresh(&mut self) -> EmptySnapshot {
         let (head, nodes, _) = self.rebuild.fresh();
         EmptySnapshot { head, nodes, digest: None }
+    }
+
+    fn covered(&mut self, zxid: Zxid, transaction: &[u8]) {
+        self.rebuild.covered(zxid, transaction);
     }
 
     fn txn(&mut self, record: Record) -> Result<(), RebuildError> {

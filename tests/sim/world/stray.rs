@@ -60,7 +60,13 @@ impl World {
                 other.begin_with(load::nearly_used_up_counter(), 0);
                 let disk = &self.machines[who].disk;
                 let newest = names::snapshots(disk, &self.dirs.snap()).expect("a disk in memory")[0].zxid;
-                write_snapshot(disk, &self.dirs, &mut other.history.tree, newest);
+                // Without a log, nothing can show that a snapshot is wrong.
+                if names::logs(disk, &self.dirs.log()).expect("a disk in memory").is_empty() {
+                    return;
+                }
+                let log_end = Zxid(self.book.members[who].durable);
+                let zxid = if self.plan.seed % 2 == 1 { newest.max(log_end) } else { newest };
+                write_snapshot(disk, &self.dirs, &mut other.history.tree, zxid);
             }
             // In these two cases the member has a prefix of the history, so all checkers still apply to it.
             Mistake::OldCopy => return self.use_disk_copy(who),
