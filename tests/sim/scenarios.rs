@@ -426,7 +426,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(|plan| mistakes::with(plan, Mistake::ForeignDirectory)),
     row("a member stands with a tree that mismatches its log", "wrong-tree-trusted", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::WrongSnapshot)),
-    row("a wrong snapshot at the end of the log is trusted", "last-snapshot-uncompared", &["I14"], 1)
+    row("a wrong snapshot at the end of the log is trusted", "last-snapshot-uncompared", &["I14"], 3)
         .shaped(|plan| mistakes::with(plan, Mistake::WrongSnapshot)),
     row("a snapshot deletes the files that it replaces", "replaced-files-deleted", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::WrongSnapshot)),

@@ -55,19 +55,10 @@ impl World {
                 let marker = self.dirs.data_log().join(names::RESTORING);
                 self.machines[who].disk.create_dir_all(&marker).expect("a disk in memory");
             }
-            Mistake::WrongSnapshot => {
-                let mut other = World::new(self.plan.clone());
-                other.begin_with(load::nearly_used_up_counter(), 0);
-                let disk = &self.machines[who].disk;
-                let newest = names::snapshots(disk, &self.dirs.snap()).expect("a disk in memory")[0].zxid;
-                // Without a log, nothing can show that a snapshot is wrong.
-                if names::logs(disk, &self.dirs.log()).expect("a disk in memory").is_empty() {
-                    return;
-                }
-                let log_end = Zxid(self.book.members[who].durable);
-                let zxid = if self.plan.seed % 2 == 1 { newest.max(log_end) } else { newest };
-                write_snapshot(disk, &self.dirs, &mut other.history.tree, zxid);
-            }
+            Mistake::WrongSnapshot => match self.disk_with_wrong_snapshot(who) {
+                Some(disk) => self.machines[who].disk = disk,
+                None => return,
+            },
             // In these two cases the member has a prefix of the history, so all checkers still apply to it.
             Mistake::OldCopy => return self.use_disk_copy(who),
             Mistake::ClonedId => {
@@ -81,6 +72,29 @@ impl World {
         self.machines[who].disk = MemDisk::with(self.machines[who].disk.state());
         self.stray =
             Some(Stray { who, mistake, since: self.heap.now(), has_refused: false, heard: BTreeSet::new() });
+    }
+
+    /// Returns a copy of the member's disk with a foreign tree in its newest snapshot, which for odd seeds is at the
+    /// end of the log. Returns `None` if the files cannot prove that the tree is wrong.
+    fn disk_with_wrong_snapshot(&self, who: MemberIndex) -> Option<MemDisk> {
+        let disk = MemDisk::with(self.machines[who].disk.state());
+        names::logs(&disk, &self.dirs.log()).expect("a disk in memory").first()?;
+        let mut other = World::new(self.plan.clone());
+        other.begin_with(load::nearly_used_up_counter(), 0);
+        let newest = names::snapshots(&disk, &self.dirs.snap()).expect("a disk in memory")[0].zxid;
+        let log_end = Zxid(self.book.members[who].durable);
+        let zxid = if self.plan.seed % 2 == 1 { newest.max(log_end) } else { newest };
+        // The transaction of a failed request has no digest.
+        let mut evidence =
+            self.book.members[who].log.iter().filter(|txn| (zxid.0..=log_end.0).contains(&txn.zxid));
+        evidence.find(|txn| oxkeeper::txn::decode(&txn.bytes).is_ok_and(|record| record.digest.is_some()))?;
+        write_snapshot(&disk, &self.dirs, &mut other.history.tree, zxid);
+        // If a power failure has torn the lineage, the digests may be ZooKeeper's for all that the member knows.
+        // It may then be elected, and a server hands the leadership over before the first write.
+        let loaded = start(&MemDisk::with(disk.state()), &self.dirs, &self.rules, self.replica.tree);
+        let is_in_doubt =
+            loaded.is_ok_and(|found| !found.differences.is_empty() && found.divergence.is_none());
+        (!is_in_doubt).then_some(disk)
     }
 
     /// Gives up the member's files, as `oxkeeper resolve --keep other` does, unless it has recovered by itself.
