@@ -41,7 +41,8 @@ const ETCD: &str = "
 
 These rows also ran on etcd with its default settings, through its gRPC interface. A get is a serializable range request for one
 key, and a set is a put. etcd does more for each write, because it keeps earlier revisions in a database on disk. It notices a
-lost leader through its election timeout, which is one second by default. The conditions are those of each row above.
+lost leader through its election timeout, which is one second by default.
+Each row was measured under the conditions that are listed with its results above.
 
 ";
 

@@ -118,7 +118,7 @@ impl Line<'_> {
     fn excess(&self) -> Option<f64> {
         match self.row.goal {
             Goal::Ratio(goal) => Some(self.ratio_of(Kind::Oxkeeper)? / goal),
-            // A goal of zero cannot be a divisor, and a single exception misses it.
+            // A goal of zero cannot be a divisor, so 1 is added. A single higher value misses that goal.
             Goal::Absolute(0.0) => Some(1.0 + self.values(Kind::Oxkeeper).into_iter().reduce(f64::max)?),
             Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(self.value(Kind::Oxkeeper)? / goal),
         }
