@@ -58,9 +58,15 @@ fn a_full_ensemble_resynchronizes_restarts_and_gives_its_memory_back() {
         member.lines = vec!["forceSnapshotSync=true".to_owned()];
     });
     let mut client = connect(&mut group);
-    let paths = client.fill(VALUE).unwrap();
-    wait_until(&group, "all warn", || {
-        group.members.iter().all(|m| m.metric("oxkeeper_memory_low") == Some(1))
+    let mut paths = Vec::new();
+    // Each member's capacity follows its measured size, and grows again when buffers are freed. Writes stop at the
+    // capacity of a quorum, so the member with the most room may never warn.
+    let mut bytes = VALUE;
+    wait_until(&group, "a quorum warns", || {
+        // The size is part of the names, so each round needs its own.
+        bytes += 1;
+        paths.extend(client.fill(bytes).unwrap());
+        group.members.iter().filter(|m| m.metric("oxkeeper_memory_low") == Some(1)).count() >= 2
     });
     // The log that a restart replays is then larger than the memory.
     for path in paths.iter().cycle().take(450) {
@@ -71,9 +77,13 @@ fn a_full_ensemble_resynchronizes_restarts_and_gives_its_memory_back() {
     group.members.iter_mut().for_each(Member::kill);
     launch_all(&mut group);
     let mut client = connect(&mut group);
-    // The measured size of the process, and with it the capacity, differs a little from one start to the next.
-    let more = client.fill(VALUE + 1).unwrap();
-    assert!(more.len() < paths.len() / 2, "{} fit after {}", more.len(), paths.len());
+    wait_until(&group, "all count the loaded tree", || {
+        let loaded = |bytes| bytes as usize >= paths.len() * VALUE;
+        group.members.iter().all(|member| member.metric("oxkeeper_memory_data_bytes").is_some_and(loaded))
+    });
+    // How much more fits depends on the buffers that the restart has emptied, but the budget still applies.
+    let more = client.fill(VALUE).unwrap();
+    assert!((paths.len() + more.len()) * VALUE < 140 << 20, "{} fit after {}", more.len(), paths.len());
     for path in paths.iter().chain(&more) {
         assert_eq!(client.delete(path).unwrap(), 0);
     }
