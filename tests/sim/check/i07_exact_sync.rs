@@ -18,7 +18,11 @@ impl Check for ExactSync {
         if !change.serving || !matches!(change.role, ServerRole::Follower | ServerRole::Observer) {
             return Ok(());
         }
-        let Some(leader) = change.leader.map(crate::book::who) else { return Ok(()) };
+        let Some(named) = change.leader.map(crate::book::who) else { return Ok(()) };
+        // A relay does not tell its observers who leads, and may have joined a later leader than they elected.
+        let established =
+            view.book.leaders.get(&change.epoch).filter(|_| change.role == ServerRole::Observer);
+        let leader = established.copied().unwrap_or(named);
         let own = &view.book.members[*who].log;
         let its = &view.book.members[leader].log;
         let Some(mine) = own.last() else { return Ok(()) };
