@@ -11,6 +11,9 @@ use crate::plan::{Disruption, Expect, Plan};
 use crate::silence::{AT, add, healthy, isolate};
 use oxkeeper::driver::SplitMix64;
 
+/// Four voters can split into two pairs. The winner of one pair gives up after `peerSilenceMs`, and the election is repeated.
+const SPLIT_ELECTION: Time = SECOND;
+
 /// Sets up a healthy ensemble whose clients have the session timeouts of real applications. Returns the leader.
 fn realistic(plan: &mut Plan) -> MemberIndex {
     let leader = healthy(plan);
@@ -175,7 +178,7 @@ fn silent_leader_after_growth(plan: &mut Plan) {
         add(plan, at, 0, FaultKind::Reconfigure { joins: Some(who), leaves: None, observer: false });
     }
     add(plan, AT + 4 * SECOND, 8 * SECOND, isolate(leader, 5));
-    plan.expectations = vec![(AT + 6 * SECOND, Expect::Leaders(2))];
+    plan.expectations = vec![(AT + 6 * SECOND + SPLIT_ELECTION, Expect::Leaders(2))];
 }
 
 /// A firewall has forgotten all election connections when the leader crashes.
@@ -183,7 +186,7 @@ pub fn forgotten_connections(plan: &mut Plan) {
     realistic(plan);
     add(plan, AT - SECOND, 0, FaultKind::ForgetConnections);
     add(plan, AT, 10 * SECOND, FaultKind::CrashLeader);
-    plan.expectations = vec![(AT + 3 * SECOND, Expect::Leaders(2))];
+    plan.expectations = vec![(AT + 3 * SECOND + SPLIT_ELECTION, Expect::Leaders(2))];
 }
 
 /// A slow name server or KDC makes each handshake on the quorum port take three seconds when the leader crashes.
