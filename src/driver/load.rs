@@ -52,6 +52,8 @@ pub struct LoadedDatabase<D: Disk> {
     pub divergence: Option<Divergence>,
     /// Set instead if ZooKeeper may have computed that digest.
     pub(crate) is_in_doubt: bool,
+    /// Whether the tree matches the last digest in the log.
+    pub(crate) is_confirmed: bool,
     pub lineage: LineageTracker,
 }
 
@@ -331,6 +333,7 @@ fn start_damaged_member<D: Disk>(
         differences: Vec::new(),
         divergence: None,
         is_in_doubt: false,
+        is_confirmed: false,
         lineage: LineageTracker::default(),
     };
     let durable_state = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
@@ -387,6 +390,7 @@ fn load_database<D: Disk>(
     }
     let divergence = load.rebuild.divergence(authorship).cloned();
     let is_in_doubt = load.rebuild.is_in_doubt(authorship);
+    let is_confirmed = load.rebuild.is_confirmed();
     let differences = load.rebuild.differences().to_vec();
     let (recovered, window) = load.finish();
     let start = LoadedDatabase {
@@ -401,6 +405,7 @@ fn load_database<D: Disk>(
         differences,
         divergence,
         is_in_doubt,
+        is_confirmed,
         lineage,
     };
     Ok(DatabaseWithWindow { start, window })

@@ -169,6 +169,16 @@ impl Lineage {
         self.authorship
     }
 
+    /// Returns whether the last leader may have given way because its tree was in doubt. The transfer is then the only
+    /// transaction of its epoch, and the last change to a znode is ZooKeeper's.
+    pub(crate) fn may_end_in_doubt(&self) -> bool {
+        let is_own = |zxid| self.authorship.is_oxkeepers(zxid);
+        self.last().counter() == 1
+            && is_own(self.last())
+            && self.last_change > Zxid::ZERO
+            && !is_own(self.last_change)
+    }
+
     pub(crate) fn set_authorship(&mut self, authorship: Authorship) {
         self.authorship = authorship;
     }

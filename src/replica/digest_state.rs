@@ -92,6 +92,8 @@ pub(super) struct DigestState {
     foreign_mismatch_epoch: Option<u32>,
     /// Whether the last digest that was compared is ZooKeeper's and did not match.
     is_in_doubt: bool,
+    /// Whether the last digest that was compared matched.
+    is_confirmed: bool,
     /// Whether an earlier tree of this process has diverged.
     diverged_before: bool,
     /// Whether the tree is a leader's snapshot that was fetched after a divergence.
@@ -110,6 +112,7 @@ impl Default for DigestState {
             authorship: Authorship::OxkeeperSince(Zxid::ZERO),
             foreign_mismatch_epoch: None,
             is_in_doubt: false,
+            is_confirmed: false,
             diverged_before: false,
             resynced: false,
             evidence: None,
@@ -140,8 +143,9 @@ impl DigestState {
             return false;
         }
         let found = store.tree.digest();
-        self.is_in_doubt = found != recorded.digest && !self.authorship.is_oxkeepers(zxid);
-        if found == recorded.digest {
+        self.is_confirmed = found == recorded.digest;
+        self.is_in_doubt = !self.is_confirmed && !self.authorship.is_oxkeepers(zxid);
+        if self.is_confirmed {
             self.last_match = Some(zxid);
             return true;
         }
@@ -163,6 +167,14 @@ impl DigestState {
     /// Sets whether the tree is in doubt, and returns whether it was.
     pub(crate) fn replace_doubt(&mut self, is_in_doubt: bool) -> bool {
         std::mem::replace(&mut self.is_in_doubt, is_in_doubt)
+    }
+
+    pub(crate) fn confirm(&mut self) {
+        self.is_confirmed = true;
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed
     }
 
     pub(crate) fn divergence(&self) -> Option<&Divergence> {

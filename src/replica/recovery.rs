@@ -294,6 +294,11 @@ impl Rebuild {
         self.divergence.is_some() && !authorship.is_oxkeepers(self.last_compared)
     }
 
+    /// Returns whether the last digest that was compared matched.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.last_match.is_some() && self.divergence.is_none()
+    }
+
     /// Returns the rebuilt state.
     pub(crate) fn finish(self) -> RecoveredDatabase {
         let tree = self.tree.unwrap_or_else(|| Tree::new(self.config));

@@ -211,7 +211,7 @@ pub struct Record {
     /// The body of the transaction.
     pub txn: Txn,
     /// The digest. It is absent if `digest.enabled=false`, and in logs from before ZooKeeper 3.6. Oxkeeper
-    /// also omits it from error transactions, and from a close whose list of paths was too large.
+    /// also omits it from most error transactions, and from a close whose list of paths was too large.
     pub digest: Option<TxnDigest>,
 }
 

@@ -83,6 +83,10 @@ const CASES: &[(&str, Layout, &[Action])] = &[
     ("java-beside-lagging", DataDirOnly, &[
         Start(ALL), Write, Pause, Stop(ALL), StartJava(&[1, 2]), Write, Stop(ALL), Start(&[1, 3]), Read,
     ]),
+    ("doubted-leader-restarts", DataDirOnly, &[
+        Start(&[2, 1, 3]), Write, Pause, Stop(&[2, 1, 3]), StartJava(&[2, 1, 3]), Write, Kill(ALL),
+        Remove(ALL, Oldest(Log)), Start(&[2, 3]), Stop(&[3]), Start(&[3]), Start(ALL), Write,
+    ]),
     ("restored-java-majority", DataDirOnly, &[
         StartJava(&[1, 2]), Start(ALL), Write, Backup(ALL, Version2, Copies), Write, Pause, Stop(ALL),
         Replace(&[1, 2], Version2, OwnBackup), StartJava(&[1, 2]),

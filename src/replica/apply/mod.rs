@@ -120,6 +120,10 @@ impl Applier {
         &mut self.digests
     }
 
+    pub(crate) fn digests(&self) -> &DigestState {
+        &self.digests
+    }
+
     /// Returns whether an operation is in progress that must finish before anything else is applied or
     /// answered.
     #[inline]

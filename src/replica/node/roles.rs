@@ -257,6 +257,15 @@ impl Node {
         self.applier.digests_mut().replace_doubt(is_in_doubt)
     }
 
+    pub(crate) fn confirm_tree(&mut self) {
+        self.applier.digests_mut().confirm();
+    }
+
+    /// Returns whether the tree matched the last digest that it was compared with.
+    pub(crate) fn is_tree_confirmed(&self) -> bool {
+        self.applier.digests().is_confirmed()
+    }
+
     /// Replaces the database of a standalone server with a restored one that is already on disk. Every
     /// connection is closed, and the restored sessions get a full timeout, as they do at startup.
     pub(crate) fn restore_database(&mut self, recovered: RecoveredDatabase, now: Now) {

@@ -34,7 +34,7 @@ use super::session::{local, moves};
 use crate::auth::AclChecks;
 use crate::error::Code;
 use crate::proto::OpCode;
-use crate::txn::{Record, Txn, TxnHeader, kind};
+use crate::txn::{Record, Txn, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
@@ -223,11 +223,14 @@ impl Admitter {
 
     /// Proposes a transaction that changes nothing. It belongs to no session, so no learner can mistake it
     /// for the result of a forwarded request.
-    pub(crate) fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
-        let Some(zxid) = self.next_zxid(cx) else { return };
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
-        let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
-        propose(cx, applier, record, TxnSource::Own, None);
+    pub(crate) fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier, with_digest: bool) {
+        let record = self.admit(cx, Requester::without_identity(SessionId::NONE, 0), |admission| {
+            admission.admit_own(kind::ERROR, Txn::Error { err: Code::Ok.number() })
+        });
+        if let Some(mut record) = record {
+            record.digest = record.digest.filter(|_| with_digest);
+            propose(cx, applier, record, TxnSource::Own, None);
+        }
     }
 
     /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].

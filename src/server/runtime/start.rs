@@ -424,6 +424,8 @@ impl Starting {
         let mut machine = ensemble::setup::member(&mut self, begin, &handles)?;
         if start.is_in_doubt {
             machine.member.doubt_tree();
+        } else if start.is_confirmed {
+            machine.member.confirm_tree();
         }
         let status = Arc::clone(&machine.io.status);
         let me = status.me;

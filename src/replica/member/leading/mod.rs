@@ -526,6 +526,10 @@ impl Leading {
                 if cx.transfer.is_stopping() {
                     return Err(RoleEnd::Stopping);
                 }
+                // A request that was held back may be partly admitted, and then has the next zxid.
+                if !cx.node.is_admitting() {
+                    self.start_generation(cx, now);
+                }
                 self.release_delayed_inputs(cx, now);
             }
             LeaderOutput::StepDown(StepDownReason::NoQuorum(loss)) => return Err(RoleEnd::NoQuorum(loss)),
@@ -563,15 +567,8 @@ impl Leading {
         cx.node.set_stranded_until(cx.stranded.serving_until());
         // Snapshots that were waiting for the end of the history can be sent now.
         self.sync_source().send_due_snapshots(cx, now);
-        // After a site promotion, clients may have seen zxids from the old site that never reached this one.
-        // A server rejects a client that has seen a higher zxid than its own. A generation therefore starts
-        // with an empty transaction, whose zxid is higher than any from the old site.
-        let last = *cx.promises.last_zxid.get();
-        if cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch()) {
-            cx.node.propose_empty(now);
-        } else {
-            self.give_way_if_in_doubt(cx, now);
-        }
+        self.settle_doubt(cx, now);
+        self.start_generation(cx, now);
         // The node ignored earlier reports of the synchronized followers, because it was not leading yet, so
         // `report_synced_followers` must report again now.
         self.reported_followers_version = None;
@@ -605,12 +602,30 @@ impl Leading {
     ///
     /// This ends the doubt. If all members have it, the fault was in ZooKeeper's digests, and the leadership comes
     /// back to a member that keeps it.
-    fn give_way_if_in_doubt(&mut self, cx: &mut MemberContext, now: Now) {
-        if cx.node.replace_doubt(false)
-            && self.hand_over(None, now).is_ok()
+    ///
+    /// A successor whose own tree has matched proposes its digest at once. If it waited for a client's write, its
+    /// predecessor could win another election first, with the same tree but without the doubt.
+    fn settle_doubt(&mut self, cx: &mut MemberContext, now: Now) {
+        if !cx.node.replace_doubt(false) {
+            if cx.node.is_tree_confirmed() && cx.lineage.lineage().may_end_in_doubt() {
+                cx.node.propose_digest(now);
+            }
+        } else if self.hand_over(None, now).is_ok()
             && let LeadingStage::CatchingUp { requests } = &mut self.stage
         {
             self.leader.hold_back(std::mem::take(requests));
+        }
+    }
+
+    /// After a site promotion, clients may have seen zxids from the old site that never reached this one. A server
+    /// rejects a client that has seen a higher zxid than its own. A generation therefore starts with an empty
+    /// transaction, whose zxid is higher than any from the old site. That of a transfer serves the purpose too.
+    fn start_generation(&self, cx: &mut MemberContext, now: Now) {
+        let last = *cx.promises.last_zxid.get();
+        let is_new =
+            cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch());
+        if is_new && !self.leader.is_handing_over() {
+            cx.node.propose_empty(now);
         }
     }
 

@@ -175,6 +175,11 @@ impl Member {
         self.cx.node.replace_doubt(true);
     }
 
+    /// Declares that the recovered tree matches the last digest in the log.
+    pub(crate) fn confirm_tree(&mut self) {
+        self.cx.node.confirm_tree();
+    }
+
     /// Handles one input.
     pub fn handle(&mut self, input: MemberInput, now: Now) {
         self.check_confirmation(now);

@@ -239,6 +239,38 @@ fn a_member_whose_tree_is_in_doubt_leads_only_if_the_others_are_in_doubt_too() {
 }
 
 #[test]
+fn only_a_confirmed_successor_repairs_a_tree_in_doubt_without_a_client() {
+    use crate::disk::Disk;
+    for is_confirmed in [true, false] {
+        let mut cluster = Cluster::new(3, |_| {});
+        cluster.elect();
+        let mut client = cluster.connect(1);
+        assert_eq!(cluster.create(&mut client, "/a"), Some(0));
+        (1..=3).for_each(|id| cluster.kill(id));
+        // Without a lineage, ZooKeeper may have written the history.
+        for disk in cluster.disks.values() {
+            disk.remove("/data/version-2/oxkeeper.lineage".as_ref()).unwrap();
+        }
+        (1..=3).for_each(|id| cluster.start(id));
+        corrupt_tree(&cluster, 3);
+        for (id, server) in &mut cluster.servers {
+            if *id == 3 {
+                server.member.doubt_tree();
+            } else if is_confirmed {
+                server.member.confirm_tree();
+            }
+        }
+        cluster.elect();
+        cluster.advance(1000);
+        assert_ne!(cluster.elect(), 3);
+        assert_eq!(cluster.servers[&3].roles.iter().any(has_diverged), is_confirmed);
+        if is_confirmed {
+            cluster.assert_converged();
+        }
+    }
+}
+
+#[test]
 fn a_single_voter_becomes_the_leader() {
     let mut cluster = Cluster::new(1, |_| {});
     assert_eq!(cluster.elect(), 1);
@@ -392,6 +424,10 @@ fn lagging_members_catch_up_from_the_log_or_a_snapshot() {
     assert!(cluster.exists(1, "/n0") && cluster.exists(1, "/n29"));
 }
 
+fn has_diverged(change: &RoleChange) -> bool {
+    matches!(change.why, RoleChangeReason::Ended(RoleEnd::Diverged(_)))
+}
+
 /// Modifies the tree of one member directly, without a transaction in the log.
 fn corrupt_tree(cluster: &Cluster, server: i64) {
     let shared = cluster.servers[&server].member.shared();
@@ -411,11 +447,7 @@ fn a_member_with_a_diverged_tree_replaces_it() {
     assert_eq!(cluster.create(&mut client, "/b"), Some(0));
     cluster.elect();
     cluster.assert_converged();
-    let why = cluster.servers[&1]
-        .roles
-        .iter()
-        .any(|r| matches!(r.why, RoleChangeReason::Ended(RoleEnd::Diverged(_))));
-    assert!(why, "{:?}", cluster.servers[&1].roles);
+    assert!(cluster.servers[&1].roles.iter().any(has_diverged), "{:?}", cluster.servers[&1].roles);
 
     assert_eq!(cluster.create(&mut client, "/agreed"), Some(0));
     for server in 1..=3 {

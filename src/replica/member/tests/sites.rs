@@ -337,3 +337,19 @@ fn a_promoted_site_does_not_ask_until_it_has_met_the_lost_one() {
     start(&mut cluster, &[5, 6]);
     refused(&mut cluster, 4, PLAIN, "may have been promoted");
 }
+
+#[test]
+fn a_promoted_leader_whose_tree_is_in_doubt_gives_way() {
+    let mut cluster = two_sites();
+    write(&mut cluster, 1, "/a");
+    corrupt_tree(&cluster, 6);
+    cluster.servers.get_mut(&6).unwrap().member.doubt_tree();
+    promoted(&mut cluster, 4, PLANNED);
+    assert!(cluster.servers[&6].roles.iter().any(|change| change.role == ServerRole::Leader));
+    assert_ne!(cluster.elect(), 6);
+    write(&mut cluster, 4, "/after");
+    cluster.advance(3000);
+    cluster.assert_converged();
+    let diverged = cluster.servers.iter().filter(|(_, server)| server.roles.iter().any(has_diverged));
+    assert_eq!(diverged.map(|(id, _)| *id).collect::<Vec<_>>(), [6]);
+}
