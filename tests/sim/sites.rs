@@ -234,7 +234,8 @@ pub fn failed_promotion(plan: &mut Plan) {
     let mut faults: Vec<Fault> =
         (0..3).map(|who| fault(10_000, 27_000, FaultKind::Crash { who, op: None })).collect();
     for who in [4, 5] {
-        faults.push(fault(32_000, 2000, FaultKind::Pause { who }));
+        // On a clock that is 5% fast, the promotion is due at 31.7 s.
+        faults.push(fault(31_600, 2400, FaultKind::Pause { who }));
         faults.push(fault(33_900, 3000, FaultKind::Crash { who, op: None }));
     }
     faults.push(fault(15_500, 0, FaultKind::FailPromotion { who: 3 }));
