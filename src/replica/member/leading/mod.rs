@@ -619,7 +619,9 @@ impl Leading {
 
     /// After a site promotion, clients may have seen zxids from the old site that never reached this one. A server
     /// rejects a client that has seen a higher zxid than its own. A generation therefore starts with an empty
-    /// transaction, whose zxid is higher than any from the old site. That of a transfer serves the purpose too.
+    /// transaction, whose zxid is higher than any from the old site.
+    ///
+    /// A transfer writes such a transaction itself, so none is proposed while one is in progress.
     fn start_generation(&self, cx: &mut MemberContext, now: Now) {
         let last = *cx.promises.last_zxid.get();
         let is_new =
