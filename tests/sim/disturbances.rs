@@ -5,7 +5,7 @@
 
 use crate::faults::{FaultKind, partition};
 use crate::heap::{MS, SECOND, Time};
-use crate::last_copy::run_each;
+use crate::last_copy::{run_each, run_seeds};
 use crate::net::{MemberIndex, Port};
 use crate::plan::{Disruption, Expect, Plan};
 use crate::silence::{AT, add, healthy, isolate};
@@ -239,6 +239,12 @@ fn a_blip_causes_no_election_and_no_disconnect() {
 #[test]
 fn a_deposed_leader_truncates_its_log_and_keeps_its_clients() {
     run_each(&[leader_blip]);
+}
+
+/// With this seed, the time for which a voter makes way runs out just before the election ends.
+#[test]
+fn a_voter_does_not_stand_again_while_a_quorum_agrees() {
+    run_seeds([139], &[forgotten_connections]);
 }
 
 #[test]

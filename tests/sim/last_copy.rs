@@ -95,8 +95,13 @@ pub fn old_damage(plan: &mut Plan) {
 pub fn run_each(shapes: &[fn(&mut Plan)]) {
     let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
     let seeds = env_number("OXKEEPER_SIM_SCRIPTED").unwrap_or(10) as u64;
+    run_seeds(from..from + seeds, shapes);
+}
+
+/// Runs the given seeds with each of the scenarios.
+pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, shapes: &[fn(&mut Plan)]) {
     let mut failures = Vec::new();
-    for seed in from..from + seeds {
+    for seed in seeds {
         for (number, shape) in shapes.iter().enumerate() {
             let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };
             shape(&mut plan);
@@ -125,6 +130,12 @@ fn the_last_copy_survives_the_loss_of_all_other_disks() {
 #[test]
 fn a_new_ensemble_gives_way_to_the_last_copy() {
     run_each(&[abandoned_last_copy]);
+}
+
+/// With this seed, the leader steps down before its follower has heard the member with the data.
+#[test]
+fn a_leader_that_made_room_is_not_elected_again() {
+    run_seeds([64], &[abandoned_last_copy]);
 }
 
 #[test]

@@ -313,6 +313,11 @@ impl Election {
         matches!(&self.state, ElectionState::Looking(round) if round.finalize_at.is_some())
     }
 
+    /// Whether the election has a result, or will have one unless a better vote arrives.
+    pub(crate) fn has_agreement(&self) -> bool {
+        self.is_concluding() || matches!(self.state, ElectionState::Settled { .. })
+    }
+
     /// The number of the current round (ZooKeeper's `logicalclock`).
     #[cfg(test)]
     pub(crate) fn round(&self) -> i64 {

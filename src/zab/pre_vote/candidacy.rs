@@ -37,11 +37,21 @@ impl PreVote {
     ) -> ElectionClaim {
         // The other members stop reporting an election as soon as they have finished it. Standing again at that
         // moment would overturn its result.
-        match self.make_way(own, unprobed, view) {
-            Some(claim) => self.concession = Some((claim, view.now + self.limit)),
-            None => _ = self.concession.take_if(|(_, until)| view.now >= *until),
+        if let Some(claim) = self.make_way(own, unprobed, view) {
+            self.concede(claim, view.now);
         }
         self.concession.map_or(ElectionClaim::Own, |(claim, _)| claim)
+    }
+
+    /// Makes the member use `claim` instead of standing. A vote must be for a history that is at least as recent as
+    /// the member's own.
+    pub(crate) fn concede(&mut self, claim: ElectionClaim, now: Instant) {
+        self.concession = Some((claim, now + self.limit));
+    }
+
+    /// Lets the member stand again if it has made way for the whole limit since it last had a reason to.
+    pub(crate) fn expire_concession(&mut self, now: Instant) {
+        self.concession.take_if(|(_, until)| now >= *until);
     }
 
     /// Whether the other voters form a quorum without those that do not offer to lead. These may withhold their votes

@@ -357,6 +357,14 @@ impl Electing {
         cx.history.election_begins(&cx.promises, now.mono + cx.timing.init_timeout);
         update_survey(cx, now);
         cx.review_voters(now.mono);
+        // The voter for which this member has stepped down is still in an earlier round, so its own vote does not
+        // count yet. Followers that have not heard it would elect this member again before it does.
+        if let RoleEnd::VoterAhead(voter) = self.cause
+            && cx.membership.active().weight(voter) > 0
+            && let Some(vote) = cx.voters.vote_for_longer_history(voter, position(&cx.promises))
+        {
+            cx.pre_vote.concede(ElectionClaim::For(vote), now.mono);
+        }
         self.begin_round(cx, now);
     }
 
@@ -497,6 +505,10 @@ fn reconcile_node(last: &Durable<Zxid>, cx: &mut MemberContext, now: Now) -> boo
 fn chosen_claim(cx: &mut MemberContext, now: Now) -> ElectionClaim {
     if !is_ordinary_voter(cx) {
         return allowed_claim(cx);
+    }
+    // Standing again starts a new round, which would split a quorum that already agrees.
+    if !cx.election.has_agreement() {
+        cx.pre_vote.expire_concession(now.mono);
     }
     let view = cx.viewpoint(Stance::Electing { candidacy: None }, now.mono);
     cx.pre_vote.claim(position(&cx.promises), cx.voters.connected_non_native(), &view)

@@ -8,7 +8,7 @@
 //! * Its files come from ZooKeeper, and begin too late to show that they continue those of the other voters.
 
 use crate::lineage::{Comparison, Conflict, ConflictKind, HistorySummary, LineageTracker, Relation};
-use crate::peer::{Notification, PeerState};
+use crate::peer::{HistoryPosition, Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
@@ -315,6 +315,18 @@ impl VoterHistories {
 
     pub(crate) fn is_rival(&self, voter: ServerId) -> bool {
         self.relation(voter) == Relation::Conflicts
+    }
+
+    /// Returns the vote of `voter` for itself, if it stands for election with a history that extends `own`.
+    pub(crate) fn vote_for_longer_history(&self, voter: ServerId, own: HistoryPosition) -> Option<Vote> {
+        let report = self.reports.get(&voter).filter(|report| {
+            report.is_connected
+                && report.state == PeerState::Looking
+                && report.relation == Relation::Compatible
+        })?;
+        let vote = report.vote_for(voter)?;
+        (vote.peer_epoch >= own.epoch.into() && vote.zxid > own.last)
+            .then_some(Vote { election_epoch: 0, ..vote })
     }
 
     pub(crate) fn has_report(&self, voter: ServerId) -> bool {
