@@ -8,7 +8,7 @@ use crate::disk::{Disk, Durable};
 use crate::limits::WINDOW_BYTES;
 use crate::lineage::{Authorship, Fingerprint, Lineage, LineageTracker};
 use crate::replica::member::Integrity;
-use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase};
+use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase, TreeCheck};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
 use crate::storage::side_files::{SideFiles, sync_lineage, write_lineage};
@@ -50,10 +50,7 @@ pub struct LoadedDatabase<D: Disk> {
     pub differences: Vec<DigestDifference>,
     /// Set if the tree still differs from the last digest in the log, and Oxkeeper has computed that digest.
     pub divergence: Option<Divergence>,
-    /// Set instead if ZooKeeper may have computed that digest.
-    pub(crate) is_in_doubt: bool,
-    /// Whether the tree matches the last digest in the log.
-    pub(crate) is_confirmed: bool,
+    pub(crate) tree_check: TreeCheck,
     pub lineage: LineageTracker,
 }
 
@@ -332,8 +329,7 @@ fn start_damaged_member<D: Disk>(
         notices: Vec::new(),
         differences: Vec::new(),
         divergence: None,
-        is_in_doubt: false,
-        is_confirmed: false,
+        tree_check: TreeCheck::Undecided,
         lineage: LineageTracker::default(),
     };
     let durable_state = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
@@ -389,8 +385,7 @@ fn load_database<D: Disk>(
         sync_lineage(disk, &dirs.snap())?;
     }
     let divergence = load.rebuild.divergence(authorship).cloned();
-    let is_in_doubt = load.rebuild.is_in_doubt(authorship);
-    let is_confirmed = load.rebuild.is_confirmed();
+    let tree_check = load.rebuild.check(authorship);
     let differences = load.rebuild.differences().to_vec();
     let (recovered, window) = load.finish();
     let start = LoadedDatabase {
@@ -404,8 +399,7 @@ fn load_database<D: Disk>(
         notices: found.notices,
         differences,
         divergence,
-        is_in_doubt,
-        is_confirmed,
+        tree_check,
         lineage,
     };
     Ok(DatabaseWithWindow { start, window })

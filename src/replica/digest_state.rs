@@ -76,6 +76,17 @@ impl fmt::Display for Divergence {
     }
 }
 
+/// What the last digest that was compared says about the tree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum TreeCheck {
+    /// No digest has been compared, the doubt has been dealt with, or the mismatch is a [`Divergence`].
+    Undecided,
+    /// The digest matched.
+    Confirmed,
+    /// The digest did not match, and ZooKeeper may have computed it.
+    InDoubt,
+}
+
 /// Tracks whether this member's tree is known to match the ensemble's.
 #[derive(Debug)]
 pub(super) struct DigestState {
@@ -90,10 +101,7 @@ pub(super) struct DigestState {
     /// The epoch of the last mismatch with one of ZooKeeper's digests. Such mismatches can go on for as long as
     /// its leader does, so only the first in each epoch is logged.
     foreign_mismatch_epoch: Option<u32>,
-    /// Whether the last digest that was compared is ZooKeeper's and did not match.
-    is_in_doubt: bool,
-    /// Whether the last digest that was compared matched.
-    is_confirmed: bool,
+    check: TreeCheck,
     /// Whether an earlier tree of this process has diverged.
     diverged_before: bool,
     /// Whether the tree is a leader's snapshot that was fetched after a divergence.
@@ -111,8 +119,7 @@ impl Default for DigestState {
             last_match: None,
             authorship: Authorship::OxkeeperSince(Zxid::ZERO),
             foreign_mismatch_epoch: None,
-            is_in_doubt: false,
-            is_confirmed: false,
+            check: TreeCheck::Undecided,
             diverged_before: false,
             resynced: false,
             evidence: None,
@@ -143,18 +150,19 @@ impl DigestState {
             return false;
         }
         let found = store.tree.digest();
-        self.is_confirmed = found == recorded.digest;
-        self.is_in_doubt = !self.is_confirmed && !self.authorship.is_oxkeepers(zxid);
-        if self.is_confirmed {
+        if found == recorded.digest {
+            self.check = TreeCheck::Confirmed;
             self.last_match = Some(zxid);
             return true;
         }
-        if self.is_in_doubt {
+        if !self.authorship.is_oxkeepers(zxid) {
+            self.check = TreeCheck::InDoubt;
             if self.foreign_mismatch_epoch.replace(zxid.epoch()) != Some(zxid.epoch()) {
                 shared.note(&Event::DigestMispredicted { zxid });
             }
             return true;
         }
+        self.check = TreeCheck::Undecided;
         shared.note(&Event::DigestMismatch { zxid, expected: recorded.digest, found });
         let only_reports = role.is_standalone() || mutant::on("difference-served");
         only_reports || !self.record_divergence(record, recorded.digest, found)
@@ -164,17 +172,12 @@ impl DigestState {
         self.authorship = authorship;
     }
 
-    /// Sets whether the tree is in doubt, and returns whether it was.
-    pub(crate) fn replace_doubt(&mut self, is_in_doubt: bool) -> bool {
-        std::mem::replace(&mut self.is_in_doubt, is_in_doubt)
+    pub(crate) fn check(&self) -> TreeCheck {
+        self.check
     }
 
-    pub(crate) fn confirm(&mut self) {
-        self.is_confirmed = true;
-    }
-
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.is_confirmed
+    pub(crate) fn set_check(&mut self, check: TreeCheck) {
+        self.check = check;
     }
 
     pub(crate) fn divergence(&self) -> Option<&Divergence> {
@@ -188,15 +191,16 @@ impl DigestState {
     /// Resets the state after the tree was replaced by one that may be fuzzy.
     pub(crate) fn mark_replaced(&mut self) {
         let diverged_before = self.diverged_before || self.evidence.is_some();
-        let DigestState { authorship, is_in_doubt, .. } = *self;
-        *self =
-            DigestState { fuzzy: true, diverged_before, authorship, is_in_doubt, ..DigestState::default() };
+        let authorship = self.authorship;
+        // A tree that is rebuilt from the same files deserves the same doubt.
+        let check = if self.check == TreeCheck::InDoubt { TreeCheck::InDoubt } else { TreeCheck::Undecided };
+        *self = DigestState { fuzzy: true, diverged_before, authorship, check, ..DigestState::default() };
     }
 
     /// Records that the new tree came from the leader, and not from the local files.
     pub(crate) fn mark_received(&mut self) {
         self.resynced = self.diverged_before;
-        self.is_in_doubt = false;
+        self.check = TreeCheck::Undecided;
     }
 
     /// Records that the tree is no longer fuzzy once `committed` has been applied. That transaction may still

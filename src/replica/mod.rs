@@ -84,7 +84,7 @@ pub(crate) use conn::login::{
 pub(crate) use conn::survey::survey_idle_clients;
 pub(crate) use conn::{AfterSend, ConnPhase};
 pub use conn::{Conn, Wake};
-pub(crate) use digest_state::Divergence;
+pub(crate) use digest_state::{Divergence, TreeCheck};
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
 pub use io::{DiskDone, DiskOp, TreeSource};
 pub(crate) use lease::{Connectivity, Contact};

@@ -16,7 +16,7 @@
 //! The trailer shows only that a snapshot agrees with itself. If no transaction follows the snapshot, the one in the
 //! log that has the snapshot's zxid is the only evidence that the tree belongs to this history.
 
-use super::digest_state::Divergence;
+use super::digest_state::{Divergence, TreeCheck};
 use super::input::RecoveredDatabase;
 use crate::lineage::{Authorship, IGNORED_DIGEST};
 use crate::tree::{Changes, LoadError, Spawn, Tree, TreeBuilder, TreeConfig};
@@ -289,14 +289,12 @@ impl Rebuild {
         self.divergence.as_ref().filter(|_| authorship.is_oxkeepers(self.last_compared))
     }
 
-    /// Returns whether the tree differs from the last digest that was compared, and ZooKeeper may have computed it.
-    pub(crate) fn is_in_doubt(&self, authorship: Authorship) -> bool {
-        self.divergence.is_some() && !authorship.is_oxkeepers(self.last_compared)
-    }
-
-    /// Returns whether the last digest that was compared matched.
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.last_match.is_some() && self.divergence.is_none()
+    pub(crate) fn check(&self, authorship: Authorship) -> TreeCheck {
+        match self.divergence {
+            Some(_) if !authorship.is_oxkeepers(self.last_compared) => TreeCheck::InDoubt,
+            None if self.last_match.is_some() => TreeCheck::Confirmed,
+            _ => TreeCheck::Undecided,
+        }
     }
 
     /// Returns the rebuilt state.
@@ -342,9 +340,8 @@ mod tests {
         for record in [session(1, Some(7)), session(2, Some(7)), session(3, None)] {
             rebuild.apply(&record);
         }
-        assert!(
-            rebuild.divergence(Authorship::Unknown).is_none() && rebuild.is_in_doubt(Authorship::Unknown)
-        );
+        assert!(rebuild.divergence(Authorship::Unknown).is_none());
+        assert_eq!(rebuild.check(Authorship::Unknown), TreeCheck::InDoubt);
         assert!(rebuild.divergence(Authorship::OxkeeperSince(Zxid(3))).is_none());
         let authorship = Authorship::OxkeeperSince(Zxid(2));
         assert_eq!(rebuild.divergence(authorship).map(|evidence| evidence.zxid), Some(Zxid(1)));
@@ -369,7 +366,7 @@ mod tests {
         assert!(after(Some((Zxid(3), right)), [7, 7]).differences().is_empty(), "the snapshot is fuzzy");
         let mut wrong = after(None, [right, 7]);
         assert_eq!(wrong.divergence(own).map(|evidence| evidence.zxid), Some(Zxid(2)));
-        assert!(wrong.is_in_doubt(Authorship::Unknown));
+        assert_eq!(wrong.check(Authorship::Unknown), TreeCheck::InDoubt);
         wrong.apply(&session(3, Some(right)));
         assert!(wrong.divergence(own).is_none() && wrong.differences().is_empty());
     }

@@ -171,13 +171,13 @@ impl Node {
     /// Proposes a transaction that uses up a zxid and has no other effect.
     pub(in crate::replica) fn propose_empty(&mut self, now: Now) {
         let Parts { mut cx, admitter, applier, .. } = self.parts(now);
-        admitter.propose_empty(&mut cx, applier, false);
+        admitter.propose_empty(&mut cx, applier);
     }
 
     /// Proposes an empty transaction with the tree's digest, so that every member compares its own tree with it.
     pub(in crate::replica) fn propose_digest(&mut self, now: Now) {
         let Parts { mut cx, admitter, applier, .. } = self.parts(now);
-        admitter.propose_empty(&mut cx, applier, true);
+        admitter.propose_digest(&mut cx, applier);
     }
 }
 

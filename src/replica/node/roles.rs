@@ -11,7 +11,7 @@
 use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
 use crate::lineage::Authorship;
-use crate::replica::digest_state::DigestState;
+use crate::replica::digest_state::{DigestState, TreeCheck};
 use crate::replica::input::RecoveredDatabase;
 use crate::replica::lease::Connectivity;
 use crate::replica::role::{LeaderState, LearnerState, RoleState};
@@ -252,18 +252,12 @@ impl Node {
         self.applier.digests_mut().set_authorship(authorship);
     }
 
-    /// Sets whether the tree differs from ZooKeeper's last digest, and returns the previous value.
-    pub(crate) fn replace_doubt(&mut self, is_in_doubt: bool) -> bool {
-        self.applier.digests_mut().replace_doubt(is_in_doubt)
+    pub(crate) fn tree_check(&self) -> TreeCheck {
+        self.applier.digests().check()
     }
 
-    pub(crate) fn confirm_tree(&mut self) {
-        self.applier.digests_mut().confirm();
-    }
-
-    /// Returns whether the tree matched the last digest that it was compared with.
-    pub(crate) fn is_tree_confirmed(&self) -> bool {
-        self.applier.digests().is_confirmed()
+    pub(crate) fn set_tree_check(&mut self, check: TreeCheck) {
+        self.applier.digests_mut().set_check(check);
     }
 
     /// Replaces the database of a standalone server with a restored one that is already on disk. Every

@@ -221,16 +221,25 @@ impl Admitter {
         Some(zxid)
     }
 
-    /// Proposes a transaction that changes nothing. It belongs to no session, so no learner can mistake it
-    /// for the result of a forwarded request.
-    pub(crate) fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier, with_digest: bool) {
-        let record = self.admit(cx, Requester::without_identity(SessionId::NONE, 0), |admission| {
-            admission.admit_own(kind::ERROR, Txn::Error { err: Code::Ok.number() })
-        });
-        if let Some(mut record) = record {
-            record.digest = record.digest.filter(|_| with_digest);
+    /// Proposes a transaction that changes nothing, and that no member compares with its tree.
+    pub(crate) fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
+        if let Some(record) = self.admit_empty(cx) {
+            propose(cx, applier, Record { digest: None, ..record }, TxnSource::Own, None);
+        }
+    }
+
+    /// Proposes a transaction that changes nothing, with the digest of the tree.
+    pub(crate) fn propose_digest(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
+        if let Some(record) = self.admit_empty(cx) {
             propose(cx, applier, record, TxnSource::Own, None);
         }
+    }
+
+    /// The transaction belongs to no session, so no learner can mistake it for the result of a forwarded request.
+    fn admit_empty(&mut self, cx: &mut Context<'_>) -> Option<Record> {
+        self.admit(cx, Requester::without_identity(SessionId::NONE, 0), |admission| {
+            admission.admit_own(kind::ERROR, Txn::Error { err: Code::Ok.number() })
+        })
     }
 
     /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].

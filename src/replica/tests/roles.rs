@@ -440,7 +440,11 @@ fn only_a_digest_that_oxkeeper_has_computed_ends_the_service() {
             w.node.handle_committed(lies.zxid, w.now);
             assert_eq!(w.node.divergence().is_some(), diverges, "transaction {step}");
             assert_eq!(c.phase() == ConnPhase::Closed, diverges, "transaction {step}");
-            assert_eq!(w.node.replace_doubt(false), !diverges, "transaction {step}");
+            assert_eq!(
+                w.node.tree_check() == crate::replica::TreeCheck::InDoubt,
+                !diverges,
+                "transaction {step}"
+            );
         }
     });
 }

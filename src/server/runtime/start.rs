@@ -422,11 +422,7 @@ impl Starting {
             window,
         };
         let mut machine = ensemble::setup::member(&mut self, begin, &handles)?;
-        if start.is_in_doubt {
-            machine.member.doubt_tree();
-        } else if start.is_confirmed {
-            machine.member.confirm_tree();
-        }
+        machine.member.set_tree_check(start.tree_check);
         let status = Arc::clone(&machine.io.status);
         let me = status.me;
         let members = self.settings.quorum.ensemble.members.len();

@@ -113,10 +113,6 @@ impl Leader {
         self.paused.is_some()
     }
 
-    pub(crate) fn is_handing_over(&self) -> bool {
-        self.hand_over.is_some()
-    }
-
     /// Whether every proposal is committed and no hand-over is in progress.
     pub(crate) fn is_drained(&self) -> bool {
         self.outstanding.is_empty() && self.hand_over.is_none()

@@ -29,7 +29,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
 use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
-use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
+use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState, TreeCheck};
 use crate::session::LearnerReport;
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::leader::{
@@ -78,6 +78,8 @@ pub(super) struct Leading {
     reported_followers_version: Option<u64>,
     /// The next role of this member, if a reconfiguration has assigned one.
     designated: Option<RoleAssignment>,
+    /// Whether the first transaction after a site promotion has yet to be proposed.
+    must_start_generation: bool,
     // Buffers for the node's outputs. They are empty between calls, and are kept to avoid an allocation per
     // request.
     proposals: Vec<Proposal>,
@@ -132,6 +134,7 @@ impl Leading {
             next_capacity_update: now.mono,
             reported_followers_version: None,
             designated: None,
+            must_start_generation: false,
             proposals: Vec::new(),
             syncs: Vec::new(),
             revalidations: Vec::new(),
@@ -364,6 +367,7 @@ impl Leading {
             progressed = true;
             self.begin_service(cx, now)?;
         }
+        progressed |= self.start_generation(cx, now);
         self.record_contact(cx, now);
         self.update_capacity(cx, now);
         match cx.node.step_down_reason() {
@@ -526,10 +530,6 @@ impl Leading {
                 if cx.transfer.is_stopping() {
                     return Err(RoleEnd::Stopping);
                 }
-                // A request that was held back may be partly admitted, and then has the next zxid.
-                if !cx.node.is_admitting() {
-                    self.start_generation(cx, now);
-                }
                 self.release_delayed_inputs(cx, now);
             }
             LeaderOutput::StepDown(StepDownReason::NoQuorum(loss)) => return Err(RoleEnd::NoQuorum(loss)),
@@ -568,6 +568,9 @@ impl Leading {
         // Snapshots that were waiting for the end of the history can be sent now.
         self.sync_source().send_due_snapshots(cx, now);
         self.settle_doubt(cx, now);
+        let last = *cx.promises.last_zxid.get();
+        self.must_start_generation =
+            cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch());
         self.start_generation(cx, now);
         // The node ignored earlier reports of the synchronized followers, because it was not leading yet, so
         // `report_synced_followers` must report again now.
@@ -606,29 +609,33 @@ impl Leading {
     /// A successor whose own tree has matched proposes its digest at once. If it waited for a client's write, its
     /// predecessor could win another election first, with the same tree but without the doubt.
     fn settle_doubt(&mut self, cx: &mut MemberContext, now: Now) {
-        if !cx.node.replace_doubt(false) {
-            if cx.node.is_tree_confirmed() && cx.lineage.lineage().may_end_in_doubt() {
-                cx.node.propose_digest(now);
+        match cx.node.tree_check() {
+            TreeCheck::InDoubt => {
+                cx.node.set_tree_check(TreeCheck::Undecided);
+                if self.hand_over(None, now).is_ok()
+                    && let LeadingStage::CatchingUp { requests } = &mut self.stage
+                {
+                    self.leader.hold_back(std::mem::take(requests));
+                }
             }
-        } else if self.hand_over(None, now).is_ok()
-            && let LeadingStage::CatchingUp { requests } = &mut self.stage
-        {
-            self.leader.hold_back(std::mem::take(requests));
+            TreeCheck::Confirmed if cx.lineage.lineage().may_end_in_doubt() => cx.node.propose_digest(now),
+            TreeCheck::Confirmed | TreeCheck::Undecided => {}
         }
     }
 
     /// After a site promotion, clients may have seen zxids from the old site that never reached this one. A server
     /// rejects a client that has seen a higher zxid than its own. A generation therefore starts with an empty
-    /// transaction, whose zxid is higher than any from the old site.
+    /// transaction, whose zxid is higher than any from the old site. Returns whether that was proposed now.
     ///
-    /// A transfer writes such a transaction itself, so none is proposed while one is in progress.
-    fn start_generation(&self, cx: &mut MemberContext, now: Now) {
-        let last = *cx.promises.last_zxid.get();
-        let is_new =
-            cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch());
-        if is_new && !self.leader.is_handing_over() {
+    /// It waits for a transfer, which writes such a transaction itself unless it fails, and for a request that is
+    /// partly admitted, which has the next zxid.
+    fn start_generation(&mut self, cx: &mut MemberContext, now: Now) -> bool {
+        let is_due = self.must_start_generation && !self.leader.is_paused() && !cx.node.is_admitting();
+        if is_due {
+            self.must_start_generation = false;
             cx.node.propose_empty(now);
         }
+        is_due
     }
 
     /// Advances a planned switch to the standby site, if one was requested. Returns true if the switch has

@@ -33,7 +33,9 @@ use super::stranded::StrandedLearners;
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
 use crate::peer::Packet;
-use crate::replica::{Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
+use crate::replica::{
+    Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState, TreeCheck,
+};
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
@@ -170,14 +172,9 @@ impl Member {
         self
     }
 
-    /// Declares that the recovered tree differs from the last digest in the log, which ZooKeeper may have computed.
-    pub(crate) fn doubt_tree(&mut self) {
-        self.cx.node.replace_doubt(true);
-    }
-
-    /// Declares that the recovered tree matches the last digest in the log.
-    pub(crate) fn confirm_tree(&mut self) {
-        self.cx.node.confirm_tree();
+    /// Declares how the recovered tree compares with the last digest in the log.
+    pub(crate) fn set_tree_check(&mut self, check: TreeCheck) {
+        self.cx.node.set_tree_check(check);
     }
 
     /// Handles one input.

@@ -18,7 +18,7 @@ mod wrong_leader;
 use super::*;
 use crate::jute::Reader;
 use crate::proto::{ConnectRequest, ConnectResponse, CreateKind, OpCode, ReplyHeader, Request as Asked};
-use crate::replica::{Accepted, Conn, DiskDone, StorageState, Wake, accept};
+use crate::replica::{Accepted, Conn, DiskDone, StorageState, TreeCheck, Wake, accept};
 use crate::types::{Acl, ConnId, ServerId, ServerRole, SessionId, Zxid, mutant};
 use net::Cluster;
 use std::sync::Arc;
@@ -227,7 +227,9 @@ fn a_member_whose_tree_is_in_doubt_leads_only_if_the_others_are_in_doubt_too() {
         assert_eq!(cluster.create(&mut client, "/before"), Some(0));
         (1..=3).for_each(|id| cluster.kill(id));
         (1..=3).for_each(|id| cluster.start(id));
-        doubted.iter().for_each(|id| cluster.servers.get_mut(id).unwrap().member.doubt_tree());
+        doubted
+            .iter()
+            .for_each(|id| cluster.servers.get_mut(id).unwrap().member.set_tree_check(TreeCheck::InDoubt));
         cluster.elect();
         cluster.advance(1000);
         assert!(leaders.contains(&cluster.elect()), "{doubted:?}");
@@ -255,9 +257,9 @@ fn only_a_confirmed_successor_repairs_a_tree_in_doubt_without_a_client() {
         corrupt_tree(&cluster, 3);
         for (id, server) in &mut cluster.servers {
             if *id == 3 {
-                server.member.doubt_tree();
+                server.member.set_tree_check(TreeCheck::InDoubt);
             } else if is_confirmed {
-                server.member.confirm_tree();
+                server.member.set_tree_check(TreeCheck::Confirmed);
             }
         }
         cluster.elect();
