@@ -1,4 +1,4 @@
-#!/bin/bash
+# shellcheck shell=bash
 # bundle.sh [DIRECTORY HOST]: prints the scripts for a member, with its files from the setup directory if it has any, as
 # an archive in Base64.
 set -euo pipefail

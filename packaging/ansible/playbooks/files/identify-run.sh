@@ -1,4 +1,4 @@
-#!/bin/sh
+# shellcheck shell=sh
 # identify-run.sh WORKER: prints the name of the control node, the process ID of the ansible-playbook whose worker
 # process is given, and the IDs of all Ansible processes. A claim by a process that is not among them is stale.
 set -eu

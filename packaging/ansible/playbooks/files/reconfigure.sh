@@ -1,4 +1,4 @@
-#!/bin/bash
+# shellcheck shell=bash
 # reconfigure.sh DIRECTORY LINE...: gives an ensemble with reconfig these server lines, as its super user.
 set -uo pipefail
 directory=$1

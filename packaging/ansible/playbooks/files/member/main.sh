@@ -1,4 +1,4 @@
-#!/bin/bash
+# shellcheck shell=bash
 # main.sh ACTION: runs one action on this member, as root, and deletes the directory that it was unpacked in.
 # vars/main.yml lists the inputs. Messages for the operator go to standard error, and the reply, in YAML, to standard
 # output. The file that PROCEDURE names provides the actions `plan` and `change`, and any others of that procedure.
