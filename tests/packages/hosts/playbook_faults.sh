@@ -16,6 +16,19 @@ interrupted() {
     play "$@" && echo "(figure killed after ${delays[*]:-no} s)"
 }
 
+# interrupted_before_leader STEP: first kills a run while it changes the second follower, so that only the leader keeps
+# its old files.
+interrupted_before_leader() {
+    play "$1" '' 'kill_early() {
+        : > played
+        timeout 600 "$@" > played &
+        while kill -0 $! && [ "$(grep -c "^TASK .Change zk" played)" -lt 2 ]; do sleep 0.2; done
+        sleep 3
+        kill -KILL -- -$!
+    }
+    kill_early' > /dev/null && interrupted "$1"
+}
+
 refuses_bad_keytab() {
     local keytab=ensemble/hosts/zk2.example.com/zookeeper.keytab status
     on admin "mv $keytab good.keytab

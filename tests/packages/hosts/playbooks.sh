@@ -128,7 +128,7 @@ change_members() { setup "${@:2}" && on admin 'sh ensemble/kadmin.sh' && "$1" in
 
 replace_machine() { create "$1" && play install && serves "$1"; }
 
-# exercise_members RUNNER: ends with zk4 in place of the first leader, and then with that host in the ensemble again.
+# exercise_members RUNNER [FIRST_RUNNER]: puts zk4 in place of the first leader, and then adds that host again.
 exercise_members() {
     local former MEMBERS=("${MEMBERS[@]}")
     former=$(leader)
@@ -136,7 +136,7 @@ exercise_members() {
     on admin "cp ensemble/hosts/$former.example.com/zookeeper.keytab former.keytab"
     mapfile -t MEMBERS < <(printf '%s\n' "${MEMBERS[@]}" | grep -vx "$former")
     requires 'the leader is replaced by a host with a new name' \
-        undisturbed change_members "$1" --add zk4.example.com --remove "$former.example.com" || return
+        undisturbed change_members "${2:-$1}" --add zk4.example.com --remove "$former.example.com" || return
     MEMBERS+=(zk4)
     holds 'the new host votes' has_voters "${MEMBERS[@]}"
     holds 'the old one is stopped and disabled' is_retired "$former"
@@ -155,7 +155,7 @@ exercise_members() {
 }
 
 scenario_playbook_members() {
-    need_managed_ensemble && exercise_members interrupted
+    need_managed_ensemble && exercise_members interrupted interrupted_before_leader
 }
 
 scenario_playbook_reconfig() {

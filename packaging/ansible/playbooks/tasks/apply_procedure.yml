@@ -51,6 +51,8 @@
     - name: Remember those that can be reached
       ansible.builtin.set_fact:
         ox_leaving: "{{ ox_replies | map(attribute='host') | list }}"
+        # One of them may be the leader, which a new member cannot join before that leader lists it.
+        ox_leaving_views: "{{ ox_replies | selectattr('serving') | map(attribute='servers') | list }}"
 
 # A member cannot be verified before there is a quorum, so the first round does that.
 - name: Start an ensemble of which no member is serving

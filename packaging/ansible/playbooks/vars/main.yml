@@ -27,7 +27,9 @@ ox_environment:
   PACKAGE: "{{ ox_package }}"
   SERVERS: "{{ ox_stage | default([]) | join(' ') }}"
   LEAST_NEED: "{{ ox_least_need | default('nothing') }}"
-  IS_NEW: "{{ (ox_views | default([]) | map('join', ' ') | reject('contains', '=' ~ item ~ ':') | list != []) | lower }}"
+  IS_NEW: >-
+    {{ ((ox_views | default([]) + ox_leaving_views | default([]))
+        | map('join', ' ') | reject('contains', '=' ~ item ~ ':') | list != []) | lower }}
   RECONFIG: "{{ ox_state.reconfig | default(false) | lower }}"
   BACKUPS: "{{ ox_state.backups | default(none) | lower }}"
   QUIET_SECONDS: "{{ ox_survey | default([]) | map(attribute='session_timeout') | max | default(0) }}"
