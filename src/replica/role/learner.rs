@@ -35,6 +35,8 @@ pub(crate) enum ToLeader {
     Request(ForwardedRequest, Identities),
     /// A request to resume a client's session on this server. Sent as a REVALIDATE packet.
     Revalidate(Touch),
+    /// A client has tried to resume its session, and was refused because this member is cut off.
+    Refused(Touch),
 }
 
 /// A request in the queue of its session.
@@ -362,9 +364,11 @@ impl LearnerState {
         }
     }
 
-    /// Includes a session that has no connection in the next report to the leader.
-    pub(crate) fn report_activity(&mut self, id: SessionId, timeout_ms: u32) {
-        self.disconnected.insert(id, wire_timeout(timeout_ms));
+    /// Includes the session of a refused client in the next report to the leader.
+    pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32) {
+        let timeout = wire_timeout(timeout_ms);
+        self.disconnected.insert(session, timeout);
+        self.to_leader.push(ToLeader::Refused(Touch { session, timeout }));
     }
 
     /// Returns the global sessions that have been active since the last call, sorted by id.

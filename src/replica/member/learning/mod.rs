@@ -464,10 +464,15 @@ impl Learning {
     fn forward_requests(&mut self, cx: &mut MemberContext) -> bool {
         cx.node.take_to_leader(&mut self.to_leader);
         let progressed = !self.to_leader.is_empty();
+        let follows_zookeeper = progressed && self.follows_zookeeper(cx);
         for message in self.to_leader.drain(..) {
             match message {
                 ToLeader::Request(request, identities) => self.learner.request(&request, identities.to_vec()),
                 ToLeader::Revalidate(touch) => self.learner.revalidate(touch),
+                // A ZooKeeper leader that wakes from a pause expires sessions before its next ping is answered.
+                // Only packets that are already waiting in its socket can save them.
+                ToLeader::Refused(touch) if follows_zookeeper => self.learner.report_early(touch),
+                ToLeader::Refused(_) => {}
             }
         }
         progressed

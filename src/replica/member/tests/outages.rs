@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::error::Code;
+use crate::peer::{PacketKind, Touch};
 use crate::replica::{ConnPhase, Input};
 
 const TIMEOUT_MS: u64 = 10_000;
@@ -85,6 +86,22 @@ fn a_client_that_is_always_refused_keeps_its_session_while_a_link_flaps() {
             assert!(cluster.has_session(3, live));
         }
     });
+}
+
+#[test]
+fn a_silent_zookeeper_leader_is_sent_the_session_of_a_refused_client() {
+    for zookeepers in [&[3][..], &[]] {
+        let mut cluster = mixed(3, 1, zookeepers);
+        let session = cluster.abandoned_session(4);
+        cluster.silence(&[4]);
+        cluster.advance(4000);
+        assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
+        let reported: Vec<Touch> = (cluster.packets_in_transit(3).into_iter())
+            .filter(|packet| packet.kind == PacketKind::Ping)
+            .flat_map(|packet| Touch::decode_list(&packet.data.unwrap_or_default()).unwrap())
+            .collect();
+        assert_eq!(reported.iter().any(|touch| touch.session == session), !zookeepers.is_empty());
+    }
 }
 
 #[test]
