@@ -71,6 +71,8 @@ impl ClientState {
             }
             Ok::<_, ClientError>(())
         })?;
+        // The watcher may be connected to a member that has not applied the other sessions' writes yet.
+        self.retry(|held| held.watcher.wait(held.watcher.client().sync("/held")))?;
         if self.persistent {
             self.watcher.wait(self.watcher.client().add_watch("/held", AddWatchMode::Persistent))?;
         }
