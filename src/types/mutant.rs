@@ -60,6 +60,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("flapping-keeps-sessions", "repeated outages postpone the expiry of a session without limit"),
     ("refused-client-is-silent", "a reconnection that a cut-off member refuses does not count as activity"),
     ("stranded-learner-unawaited", "sessions expire while a ZooKeeper learner of the old leader serves them"),
+    ("new-leader-awaits-itself", "a leader that had only just joined its predecessor delays session expiry"),
     ("absent-learner-awaited", "a ZooKeeper learner that was already down delays the expiry of sessions"),
     ("zookeeper-leader-stops-reads", "the followers of a failed ZooKeeper leader stop answering reads"),
     ("read-only-awaits-election", "a member that is cut off enters read-only mode only after syncLimit"),

@@ -134,10 +134,12 @@ impl Learning {
         if !was_silent || !self.is_serving() || self.is_observer {
             return;
         }
-        let learners = match self.learner.zookeeper_learners() {
+        let mut learners = match self.learner.zookeeper_learners() {
             Some(listed) => listed.to_vec(),
             None => self.possible_zookeeper_learners(cx),
         };
+        // A leader lists every learner that has not answered a ping yet, which may include this member.
+        learners.retain(|learner| *learner != cx.config.me || mutant::on("new-leader-awaits-itself"));
         cx.stranded.record(learners, self.last_packet);
     }
 
