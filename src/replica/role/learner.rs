@@ -22,7 +22,7 @@ use crate::replica::request::{Origin, Request};
 use crate::session::Session;
 use crate::txn::{TxnHeader, kind};
 use crate::types::{Instant, SessionId, Zxid, mutant};
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// The maximum number of empty queues that are kept so that their allocations can be reused.
@@ -119,6 +119,9 @@ pub(crate) struct LearnerState {
     /// Sessions that were active since the last report to the leader but whose connection has closed, with
     /// their timeouts.
     disconnected: BTreeMap<SessionId, i32>,
+    /// The sessions whose clients have been refused since the last report. Clients retry for as long as an outage
+    /// lasts, so passing on every attempt would fill the link's queue without limit.
+    refused: HashSet<SessionId>,
     /// The time of the last report of active sessions to the leader, in milliseconds of the monotonic clock.
     /// `None` after the leader was lost, because that report may not have arrived.
     reported_ms: Option<u64>,
@@ -368,7 +371,9 @@ impl LearnerState {
     pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32) {
         let timeout = wire_timeout(timeout_ms);
         self.disconnected.insert(session, timeout);
-        self.to_leader.push(ToLeader::Refused(Touch { session, timeout }));
+        if self.refused.insert(session) {
+            self.to_leader.push(ToLeader::Refused(Touch { session, timeout }));
+        }
     }
 
     /// Returns the global sessions that have been active since the last call, sorted by id.
@@ -388,6 +393,7 @@ impl LearnerState {
             .filter(|session| !session.is_local() && session.heard_ms() >= since(session))
             .map(|session| Touch { session: session.id, timeout: wire_timeout(session.timeout_ms()) })
             .collect();
+        self.refused.clear();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
         heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
         // The sort is stable and open connections come first, so a session that has reconnected is reported

@@ -89,18 +89,20 @@ fn a_client_that_is_always_refused_keeps_its_session_while_a_link_flaps() {
 }
 
 #[test]
-fn a_silent_zookeeper_leader_is_sent_the_session_of_a_refused_client() {
+fn a_silent_zookeeper_leader_is_sent_the_session_of_a_refused_client_once() {
     for zookeepers in [&[3][..], &[]] {
         let mut cluster = mixed(3, 1, zookeepers);
         let session = cluster.abandoned_session(4);
         cluster.silence(&[4]);
         cluster.advance(4000);
-        assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
+        for _ in 0..3 {
+            assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
+        }
         let reported: Vec<Touch> = (cluster.packets_in_transit(3).into_iter())
             .filter(|packet| packet.kind == PacketKind::Ping)
             .flat_map(|packet| Touch::decode_list(&packet.data.unwrap_or_default()).unwrap())
             .collect();
-        assert_eq!(reported.iter().any(|touch| touch.session == session), !zookeepers.is_empty());
+        assert_eq!(reported.iter().filter(|touch| touch.session == session).count(), zookeepers.len());
     }
 }
 
@@ -161,6 +163,24 @@ fn a_zookeeper_member_that_is_down_delays_no_expiry() {
         let session = cluster.abandoned_session(5);
         cluster.silence(&[1, 5]);
         assert!(cluster.seconds_until_expiry(2, session) <= 13);
+    });
+}
+
+#[test]
+fn a_leader_that_had_only_just_joined_its_predecessor_delays_no_expiry() {
+    mutant::assert_detects(&["new-leader-awaits-itself"], || {
+        let mut cluster = mixed(3, 0, &[]);
+        let session = cluster.abandoned_session(3);
+        cluster.kill(2);
+        cluster.start(2);
+        let has_joined = |_| {
+            cluster.advance(1);
+            cluster.servers[&2].roles.last().is_some_and(|role| role.serving)
+        };
+        assert!((0..5000).any(has_joined));
+        cluster.silence(&[3]);
+        assert!(cluster.seconds_until_expiry(2, session) <= 13);
+        assert_eq!(cluster.leader(), Some(2));
     });
 }
 
