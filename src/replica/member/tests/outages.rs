@@ -180,7 +180,7 @@ fn a_leader_that_had_only_just_joined_its_predecessor_delays_no_expiry() {
         assert!((0..5000).any(has_joined));
         cluster.silence(&[3]);
         assert!(cluster.seconds_until_expiry(2, session) <= 13);
-        assert_eq!(cluster.leader(), Some(2));
+        assert_eq!(cluster.servers[&2].member.role(), ServerRole::Leader);
     });
 }
 
