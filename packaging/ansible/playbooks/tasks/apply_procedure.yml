@@ -52,7 +52,11 @@
       ansible.builtin.set_fact:
         ox_leaving: "{{ ox_replies | map(attribute='host') | list }}"
         # One of them may be the leader, which a new member cannot join before that leader lists it.
-        ox_leaving_views: "{{ ox_replies | selectattr('serving') | map(attribute='servers') | list }}"
+        # A host that lists none of the planned members belongs to another ensemble by now.
+        ox_leaving_views: >-
+          {{ ox_lists | zip(ox_lists | map('intersect', ox_stages | flatten)) | selectattr('1') | map('first') | list }}
+      vars:
+        ox_lists: "{{ ox_replies | selectattr('serving') | map(attribute='servers') | list }}"
 
 # A member cannot be verified before there is a quorum, so the first round does that.
 - name: Start an ensemble of which no member is serving
