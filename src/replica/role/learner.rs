@@ -22,7 +22,7 @@ use crate::replica::request::{Origin, Request};
 use crate::session::Session;
 use crate::txn::{TxnHeader, kind};
 use crate::types::{Instant, SessionId, Zxid, mutant};
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 /// The maximum number of empty queues that are kept so that their allocations can be reused.
@@ -119,9 +119,9 @@ pub(crate) struct LearnerState {
     /// Sessions that were active since the last report to the leader but whose connection has closed, with
     /// their timeouts.
     disconnected: BTreeMap<SessionId, i32>,
-    /// The sessions whose clients have been refused since the last report. Clients retry for as long as an outage
-    /// lasts, so passing on every attempt would fill the link's queue without limit.
-    refused: HashSet<SessionId>,
+    /// For each session whose client has been refused since the last report, when the next attempt may be passed
+    /// on, in milliseconds of the monotonic clock.
+    next_refusal_ms: HashMap<SessionId, u64>,
     /// The time of the last report of active sessions to the leader, in milliseconds of the monotonic clock.
     /// `None` after the leader was lost, because that report may not have arrived.
     reported_ms: Option<u64>,
@@ -368,10 +368,14 @@ impl LearnerState {
     }
 
     /// Includes the session of a refused client in the next report to the leader.
-    pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32) {
+    pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32, now: Instant) {
         let timeout = wire_timeout(timeout_ms);
         self.disconnected.insert(session, timeout);
-        if self.refused.insert(session) {
+        // Passing on every attempt would fill the link's queue during an outage. A leader that still hears this
+        // member needs one as often as a connected client pings.
+        let next_ms = self.next_refusal_ms.entry(session).or_default();
+        if now.millis() >= *next_ms {
+            *next_ms = now.millis() + u64::from(timeout_ms / 3);
             self.to_leader.push(ToLeader::Refused(Touch { session, timeout }));
         }
     }
@@ -393,7 +397,7 @@ impl LearnerState {
             .filter(|session| !session.is_local() && session.heard_ms() >= since(session))
             .map(|session| Touch { session: session.id, timeout: wire_timeout(session.timeout_ms()) })
             .collect();
-        self.refused.clear();
+        self.next_refusal_ms.clear();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
         heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
         // The sort is stable and open connections come first, so a session that has reconnected is reported

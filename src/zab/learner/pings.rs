@@ -168,10 +168,10 @@ impl Learner {
         self.pong(zxid, touches);
     }
 
-    /// Reports an active session without waiting for a ping. The packet answers no round.
-    pub(crate) fn report_early(&mut self, touch: Touch) {
+    /// Reports active sessions without waiting for a ping. The packet answers no round.
+    pub(crate) fn report_early(&mut self, touches: &[Touch]) {
         let zxid = Pong { round: PingRound::NEWLEADER, is_native: self.has_native_leader() }.to_zxid();
-        self.send(Packet::with(PacketKind::Ping, zxid, Touch::encode_list(&[touch])));
+        self.send(Packet::with(PacketKind::Ping, zxid, Touch::encode_list(touches)));
     }
 
     /// Sets whether the following answers ask an Oxkeeper leader not to count this learner as synchronized.

@@ -471,7 +471,7 @@ impl Learning {
                 ToLeader::Revalidate(touch) => self.learner.revalidate(touch),
                 // A ZooKeeper leader that wakes from a pause expires sessions before its next ping is answered.
                 // Only packets that are already waiting in its socket can save them.
-                ToLeader::Refused(touch) if follows_zookeeper => self.learner.report_early(touch),
+                ToLeader::Refused(touch) if follows_zookeeper => self.learner.report_early(&[touch]),
                 ToLeader::Refused(_) => {}
             }
         }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::error::Code;
-use crate::peer::{PacketKind, Touch};
+use crate::peer::{PacketKind, PingRound, Pong, Touch};
 use crate::replica::{ConnPhase, Input};
 
 const TIMEOUT_MS: u64 = 10_000;
@@ -34,6 +34,16 @@ impl Cluster {
         self.deliver(server, MemberInput::Client(Input::Disconnected { conn }));
         self.advance(1000);
         id
+    }
+
+    /// Counts the reports of `session` that are on their way to `leader` and answer no ping.
+    fn early_reports(&self, leader: i64, session: SessionId) -> usize {
+        (self.packets_in_transit(leader).into_iter())
+            .filter(|packet| packet.kind == PacketKind::Ping)
+            .filter(|packet| Pong::from_zxid(packet.zxid).round == PingRound::NEWLEADER)
+            .flat_map(|packet| Touch::decode_list(&packet.data.unwrap_or_default()).unwrap())
+            .filter(|touch| touch.session == session)
+            .count()
     }
 
     /// Returns for how many more seconds the session exists on `server`.
@@ -89,21 +99,33 @@ fn a_client_that_is_always_refused_keeps_its_session_while_a_link_flaps() {
 }
 
 #[test]
-fn a_silent_zookeeper_leader_is_sent_the_session_of_a_refused_client_once() {
-    for zookeepers in [&[3][..], &[]] {
+fn a_zookeeper_leader_is_sent_the_session_of_a_refused_client_three_times_per_timeout() {
+    for (zookeepers, expected) in [(&[3][..], 3), (&[], 0)] {
         let mut cluster = mixed(3, 1, zookeepers);
         let session = cluster.abandoned_session(4);
         cluster.silence(&[4]);
         cluster.advance(4000);
-        for _ in 0..3 {
+        for _ in 0..10 {
             assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
+            cluster.advance(TIMEOUT_MS / 10);
         }
-        let reported: Vec<Touch> = (cluster.packets_in_transit(3).into_iter())
-            .filter(|packet| packet.kind == PacketKind::Ping)
-            .flat_map(|packet| Touch::decode_list(&packet.data.unwrap_or_default()).unwrap())
-            .collect();
-        assert_eq!(reported.iter().filter(|touch| touch.session == session).count(), zookeepers.len());
+        assert_eq!(cluster.early_reports(3, session), expected);
     }
+}
+
+#[test]
+fn a_relay_passes_the_session_of_a_refused_client_to_a_zookeeper_leader_at_once() {
+    let mut cluster = settled(Cluster::mixed(3, 1, &[3], |config| {
+        long_sync_limit(config);
+        config.relays = true;
+    }));
+    let session = cluster.abandoned_session(4);
+    let relay = cluster.servers[&4].member.status().master.unwrap().0;
+    assert_ne!(relay, 3);
+    cluster.delay_packets_of(Some(relay));
+    cluster.advance(5000);
+    assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
+    assert_eq!(cluster.early_reports(3, session), 1);
 }
 
 #[test]
