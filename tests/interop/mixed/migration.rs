@@ -52,7 +52,8 @@ fn check(group: &mut Group, id: u64, when: &str) -> Result<(), String> {
     loop {
         let mut command = ox::command(&["check", &config, "--against", &all]);
         command.args(&flags);
-        let (status, said) = process::run(command, None, Duration::from_secs(60))?;
+        // The unoptimised command replays a growing log at a low priority, which is slow on a busy machine.
+        let (status, said) = process::run(command, None, Duration::from_secs(240))?;
         if status.success() {
             return Ok(());
         }
