@@ -188,7 +188,7 @@ fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
     rig.learner.timeout(rig.now);
     assert_eq!(rig.out(), ["2< Ping 0x300000002"]);
     let data = Touch::encode_list(&touches(&[(3, 30), (4, 40)]));
-    assert_eq!(rig.from(A, Packet::with(PacketKind::Ping, Zxid(0), data)), NOTHING);
+    assert_eq!(rig.from(A, Packet::with(PacketKind::Ping, z(3, 2), data)), NOTHING);
     rig.learner.pong(z(5, 0), &touches(&[(4, 44), (5, 50)]));
     let Some(LearnerOutput::Send(pong)) = rig.learner.poll_output() else { panic!("a pong") };
     let sent = Touch::decode_list(&pong.data.unwrap()).unwrap();
@@ -205,6 +205,15 @@ fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
     rig.learner.timeout(rig.now);
     assert_eq!(rig.out(), ["2 closed: the observer was silent for too long (see initLimit and syncLimit)"]);
     assert!(rig.learner.poll_timeout() > Some(rig.now + Duration::from_millis(1000)), "nobody to ping");
+}
+
+#[test]
+fn a_report_that_answers_no_ping_is_forwarded_to_a_zookeeper_leader_at_once() {
+    let mut rig = rig();
+    rig.add_observer(A, 9);
+    let report = |touches: &[Touch]| Packet::with(PacketKind::Ping, Zxid::ZERO, Touch::encode_list(touches));
+    assert_eq!(rig.from(A, report(&[])), NOTHING);
+    assert_eq!(rig.from(A, report(&[Touch { session: SessionId(3), timeout: 30 }])), ["> Ping 0x0"]);
 }
 
 #[test]
