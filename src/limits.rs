@@ -247,7 +247,7 @@ pub(crate) const TLS_DER_DEPTH: usize = 24;
 /// ones are ignored. Java refuses a longer chain.
 pub(crate) const TLS_CHAIN_CERTIFICATES: usize = 10;
 
-/// Timeout of a TLS handshake, in milliseconds, as in ZooKeeper. After it, the connection is closed.
+/// Timeout of a client's TLS handshake, in milliseconds, as in ZooKeeper. After it, the connection is closed.
 pub(crate) const TLS_HANDSHAKE_MS: u64 = 10_000;
 
 // SASL authentication of clients.
@@ -282,9 +282,8 @@ pub(crate) const QUORUM_AUTH_TOKEN: usize = SASL_TOKEN;
 /// fails. The value is ZooKeeper's `MAX_RETRIES`.
 pub(crate) const QUORUM_AUTH_ROUNDS: usize = 5;
 
-/// Timeout of an authentication between two members, in milliseconds, regardless of the socket's own timeout.
-/// After it, the authentication fails.
-pub(crate) const QUORUM_AUTH_MS: u64 = 10_000;
+/// The shortest timeout of a TLS handshake or an authentication between two members, in milliseconds.
+pub(crate) const PEER_HANDSHAKE_MS: u64 = 10_000;
 // The audit log.
 
 /// Maximum length of a line that is read from an audit file, in bytes.

@@ -33,6 +33,7 @@ pub(crate) struct ClientTls {
     side: TlsSide,
     role: TlsRole,
     current: ArcSwap<ClientConfig>,
+    timeout: Duration,
 }
 
 impl std::fmt::Debug for ClientTls {
@@ -50,8 +51,13 @@ impl ClientTls {
     pub(crate) fn new(side: &TlsSide, role: &TlsRole) -> Result<(ClientTls, Vec<String>), TlsError> {
         let material = Material::load(side, role.prefix())?;
         let current = ArcSwap::from_pointee(configure(side, role, &material)?);
-        let tls = ClientTls { side: side.clone(), role: role.clone(), current };
+        let timeout = Duration::from_millis(TLS_HANDSHAKE_MS);
+        let tls = ClientTls { side: side.clone(), role: role.clone(), current, timeout };
         Ok((tls, material.notices))
+    }
+
+    pub(super) fn with_timeout(self, timeout: Duration) -> ClientTls {
+        ClientTls { timeout, ..self }
     }
 
     /// Uses `material` for new connections.
@@ -77,8 +83,7 @@ impl ClientTls {
             )
         })?;
         let connector = TlsConnector::from(self.current.load_full());
-        let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
-        match tokio::time::timeout(limit, connector.connect(name, stream)).await {
+        match tokio::time::timeout(self.timeout, connector.connect(name, stream)).await {
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(e)) => Err(refusal::from_io_error(&e)),
             Err(_) => Err(refusal::from_io_error(&io::ErrorKind::TimedOut.into())),

@@ -82,11 +82,12 @@ impl QuorumTls {
             .filter(|_| side.hostname_verification);
         let hosts = own.iter().flat_map(|own| &own.addresses).map(|address| address.host.clone()).collect();
         let purposes = members::purposes(side);
+        let timeout = settings.member_handshake_timeout();
         let tls = QuorumTls {
             audience: Mutex::new(Audience::Members { purposes, hosts }),
             lapse: Mutex::new(LapseDetector::new(purposes)),
-            acceptor: Arc::new(acceptor),
-            connector: connector.map(|(connector, _)| connector),
+            acceptor: Arc::new(acceptor.with_timeout(timeout)),
+            connector: connector.map(|(connector, _)| connector.with_timeout(timeout)),
             accepts_plaintext: quorum.port_unification,
             detection_timeout: Duration::from_millis(u64::from(side.handshake_detection_timeout_millis)),
         };

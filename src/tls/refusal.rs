@@ -3,6 +3,7 @@
 //! An error that has no specific [`Reason`] is reported as [`Reason::TlsHandshake`].
 
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
@@ -45,6 +46,11 @@ pub(crate) fn from_io_error(error: &io::Error) -> AuthRefusal {
         }
         _ => AuthRefusal::new(Reason::TlsHandshake, error.to_string()),
     }
+}
+
+pub(crate) fn handshake_timeout(limit: Duration) -> AuthRefusal {
+    let detail = format!("the handshake did not complete within {} ms", limit.as_millis());
+    AuthRefusal::new(Reason::TlsHandshake, detail)
 }
 
 /// Converts a rustls error into a refusal.

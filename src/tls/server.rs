@@ -152,6 +152,7 @@ pub(crate) struct ServerTls {
     /// Each handshake in progress holds one of `limit` permits.
     permits: Semaphore,
     limit: usize,
+    timeout: Duration,
 }
 
 impl std::fmt::Debug for ServerTls {
@@ -181,6 +182,7 @@ impl ServerTls {
             peers: CertifiedPeers::default(),
             permits: Semaphore::new(TLS_HANDSHAKES),
             limit: TLS_HANDSHAKES,
+            timeout: Duration::from_millis(TLS_HANDSHAKE_MS),
         };
         Ok((tls, material.notices.clone()))
     }
@@ -189,6 +191,10 @@ impl ServerTls {
     pub(crate) fn with_handshake_limit(self, limit: usize) -> ServerTls {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
         ServerTls { permits: Semaphore::new(limit), limit, ..self }
+    }
+
+    pub(super) fn with_timeout(self, timeout: Duration) -> ServerTls {
+        ServerTls { timeout, ..self }
     }
 
     /// Replaces the member hosts that incoming certificates are checked against. Established connections are
@@ -290,16 +296,11 @@ impl ServerTls {
         // between.
         let current = self.current.load_full();
         let acceptor = TlsAcceptor::from(Arc::clone(&current.config));
-        let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
-        let mut stream = match tokio::time::timeout(limit, acceptor.accept(Revocable::new(stream))).await {
+        let handshake = acceptor.accept(Revocable::new(stream));
+        let mut stream = match tokio::time::timeout(self.timeout, handshake).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(e)) => return Err(refusal::from_io_error(&e)),
-            Err(_) => {
-                return Err(AuthRefusal::new(
-                    Reason::TlsHandshake,
-                    format!("the handshake did not complete within {TLS_HANDSHAKE_MS} ms"),
-                ));
-            }
+            Err(_) => return Err(refusal::handshake_timeout(self.timeout)),
         };
         let identity = self.identity(&current, stream.get_ref().1, from)?;
         let (transport, connection) = stream.get_mut();

@@ -36,12 +36,14 @@ pub(crate) use tls::{ClientAuth, TlsSettings, TlsSide, TlsStoreSettings};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::access::{self, AccessSettings};
 use super::fair_share::{self, Limit};
 use super::jaas::Jaas;
 use super::parsed_values::ParsedValues;
 pub use super::secret::Secret;
+use crate::limits::PEER_HANDSHAKE_MS;
 
 /// A file that contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,6 +116,14 @@ impl Settings {
         let section = self.jaas.as_ref().and_then(|jaas| jaas.section(&self.auth.sasl_serverconfig));
         let modules = section.into_iter().flat_map(|section| &section.modules);
         modules.flat_map(|module| module.digest_users()).map(|(user, _)| user).collect()
+    }
+
+    /// Returns the longest time that a TLS handshake or an authentication between two members may take. ZooKeeper
+    /// waits for `initLimit` ticks on the quorum port, and for `quorumCnxnTimeoutMs` on the election port.
+    pub(crate) fn member_handshake_timeout(&self) -> Duration {
+        let init_ms = u64::from(self.session.tick_time.unsigned_abs()) * u64::from(self.quorum.init_limit);
+        let election_ms = u64::from(self.quorum.quorum_cnxn_timeout_ms);
+        Duration::from_millis(init_ms.max(election_ms).max(PEER_HANDSHAKE_MS))
     }
 
     /// Builds the settings from validated values. The loader later fills in the parts that come from other

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::config::Settings;
 use crate::config::quorum::ConfiguredMember;
 use crate::config::settings::IpStack;
-use crate::limits::{ELECTION_REDIAL_MS, QUORUM_AUTH_MS};
+use crate::limits::{ELECTION_REDIAL_MS, PEER_HANDSHAKE_MS};
 use crate::net::peering::listen::PeerAddress;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
@@ -59,7 +59,7 @@ impl ElectionConfig {
         let listen =
             member.map(|m| PeerAddress::of(m, everywhere, stack, |a| a.election_port)).unwrap_or_default();
         let greeting = match u64::from(quorum.quorum_cnxn_timeout_ms) {
-            0 => QUORUM_AUTH_MS,
+            0 => PEER_HANDSHAKE_MS,
             ms => ms,
         };
         ElectionConfig {

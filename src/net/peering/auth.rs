@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::conn::{PeerConnection, describe_io_error};
+use super::dial_timeout::{DialTimeout, TimedOut};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
@@ -31,10 +32,10 @@ use crate::kerberos::quorum::{
     SharedAllowedPrincipals, config_warning, learner_login, server_logins, token_verifier,
 };
 use crate::kerberos::server::SaslServer;
-use crate::limits::QUORUM_AUTH_MS;
 use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
 use crate::tls::TlsError;
 use crate::tls::quorum::{PeerStream, QuorumTls};
+use crate::tls::refusal::handshake_timeout;
 use crate::types::ServerId;
 
 /// Why the credentials for connections between members cannot be loaded.
@@ -73,6 +74,8 @@ pub struct PeerAuth {
     incoming_sasl: Option<IncomingSasl>,
     /// This member's own credentials, for outgoing connections.
     learner: Option<Arc<LearnerLogin>>,
+    tls_timeout: DialTimeout,
+    sasl_timeout: DialTimeout,
 }
 
 impl std::fmt::Debug for PeerAuth {
@@ -87,11 +90,9 @@ fn io_refusal(e: &io::Error) -> AuthRefusal {
     AuthRefusal::new(Reason::SaslEnded, describe_io_error(e))
 }
 
-fn timeout_refusal() -> AuthRefusal {
-    AuthRefusal::new(
-        Reason::AuthTimeout,
-        format!("authentication did not complete within {QUORUM_AUTH_MS} ms"),
-    )
+fn sasl_timeout_refusal(limit: Duration) -> AuthRefusal {
+    let detail = format!("authentication did not complete within {} ms", limit.as_millis());
+    AuthRefusal::new(Reason::AuthTimeout, detail)
 }
 
 impl PeerAuth {
@@ -112,7 +113,14 @@ impl PeerAuth {
         if let Ok(Some(warning)) = config_warning(settings) {
             warn!("{warning}");
         }
-        Ok(PeerAuth { tls, incoming_sasl: logins, learner })
+        let longest = settings.member_handshake_timeout();
+        Ok(PeerAuth {
+            tls,
+            incoming_sasl: logins,
+            learner,
+            tls_timeout: DialTimeout::up_to(longest),
+            sasl_timeout: DialTimeout::up_to(longest),
+        })
     }
 
     pub(crate) fn tls(&self) -> Option<&Arc<QuorumTls>> {
@@ -165,9 +173,10 @@ impl PeerAuth {
         stream: TcpStream,
         host: &str,
     ) -> Result<PeerConnection, AuthRefusal> {
-        match &self.tls {
-            Some(tls) => tls.connect(stream, host).await.map(PeerConnection::new),
-            None => Ok(PeerConnection::new(PeerStream::Plain(stream))),
+        let Some(tls) = &self.tls else { return Ok(PeerConnection::new(PeerStream::Plain(stream))) };
+        match self.tls_timeout.run(host, tls.connect(stream, host)).await {
+            Ok(outcome) => outcome.map(PeerConnection::new),
+            Err(TimedOut(limit)) => Err(handshake_timeout(limit)),
         }
     }
 
@@ -179,8 +188,8 @@ impl PeerAuth {
     /// allows that.
     pub async fn authenticate_peer(&self, conn: &mut PeerConnection) -> Result<PeerAuthStatus, AuthRefusal> {
         let Some(logins) = &self.incoming_sasl else { return Ok(PeerAuthStatus::NotConfigured) };
-        let limit = Duration::from_millis(QUORUM_AUTH_MS);
-        timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(timeout_refusal()))
+        let limit = self.sasl_timeout.longest();
+        timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(sasl_timeout_refusal(limit)))
     }
 
     /// Authenticates this member to a peer with SASL, if that is configured. `host` is the peer's host as
@@ -192,10 +201,8 @@ impl PeerAuth {
     /// response cannot be verified.
     pub async fn log_in(&self, conn: &mut PeerConnection, host: &str) -> Result<(), AuthRefusal> {
         let Some(learner) = &self.learner else { return Ok(()) };
-        let limit = Duration::from_millis(QUORUM_AUTH_MS);
-        timeout(limit, log_in(Arc::clone(learner), conn, host))
-            .await
-            .unwrap_or_else(|_| Err(timeout_refusal()))
+        let outcome = self.sasl_timeout.run(host, log_in(Arc::clone(learner), conn, host)).await;
+        outcome.unwrap_or_else(|TimedOut(limit)| Err(sasl_timeout_refusal(limit)))
     }
 
     /// Checks that a peer that authenticated as `who` may use the member id `server`.

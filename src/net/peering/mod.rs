@@ -7,6 +7,7 @@
 //! | [`handshake_limiter`] | limits the number of connections that have not identified themselves |
 //! | [`acceptor`] | accepts connections on a port and runs their tasks |
 //! | [`dial`] | resolves a member's host names and connects to one of its addresses |
+//! | [`dial_timeout`] | gives a slow member more time for its handshakes |
 //! | [`names`] | remembers the addresses of the members' host names |
 //! | [`history`] | remembers addresses that accepted a connection but never responded |
 //! | [`clock`] | supplies the time to the state machines that decide when to dial |
@@ -25,6 +26,7 @@ pub(crate) mod clock;
 pub(crate) mod conn;
 pub(crate) mod connection_log;
 pub(crate) mod dial;
+mod dial_timeout;
 mod error;
 pub(crate) mod handshake_limiter;
 pub(crate) mod history;

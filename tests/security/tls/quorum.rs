@@ -8,6 +8,7 @@ use std::time::Duration;
 use oxkeeper::auth::reason::Reason;
 use oxkeeper::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use oxkeeper::config::{Secret, Settings};
+use oxkeeper::net::peering::PeerAuth;
 use oxkeeper::tls::quorum::{PeerStream, QuorumTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -119,6 +120,51 @@ async fn we_connect(tls: &QuorumTls, pki: &Pki, command: Command, port: &str, ho
     exchange(stream, b"ping", b"pong").await;
     java.wait(LIMIT).expect("Java ends");
     assert!(java.log().contains("ping by TLS"), "{}", java.log());
+}
+
+/// More than the ten seconds that a handshake gets at first.
+const SLOW: Duration = Duration::from_secs(11);
+
+fn patient_settings(pki: &Pki) -> Settings {
+    settings(pki, "server.pem", "127.0.0.1", |s| s.quorum.init_limit = 60)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_slow_to_connect_is_accepted() {
+    let pki = Pki::new();
+    let tls = quorum(&patient_settings(&pki));
+    let (listener, port) = listener().await;
+    let outgoing = TcpStream::connect(format!("127.0.0.1:{port}")).await.expect("a connection");
+    let (incoming, from) = listener.accept().await.expect("a peer");
+    // The first poll sends the ClientHello.
+    let mut connecting = Box::pin(tls.connect(outgoing, "127.0.0.1"));
+    assert!(tokio::time::timeout(Duration::from_millis(100), &mut connecting).await.is_err());
+    let (accepted, connected) = tokio::join!(tls.accept(incoming, from.ip()), async {
+        tokio::time::sleep(SLOW).await;
+        connecting.await
+    });
+    assert!(accepted.expect("the acceptor waits").0.is_encrypted());
+    assert!(connected.expect("the connector waits").is_encrypted());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_always_slow_to_accept_is_reached_by_the_second_attempt() {
+    let pki = Pki::new();
+    let settings = patient_settings(&pki);
+    let tls = quorum(&settings);
+    let auth = PeerAuth::new(&settings).expect("good stores");
+    let (listener, port) = listener().await;
+    let attempt = async || {
+        let outgoing = TcpStream::connect(format!("127.0.0.1:{port}")).await.expect("a connection");
+        let (incoming, from) = listener.accept().await.expect("a peer");
+        let (dialled, _) = tokio::join!(auth.encrypt_dialled(outgoing, "127.0.0.1"), async {
+            tokio::time::sleep(SLOW).await;
+            tls.accept(incoming, from.ip()).await
+        });
+        dialled.map(drop).map_err(|refusal| refusal.detail)
+    };
+    assert_eq!(attempt().await, Err("the handshake did not complete within 10000 ms".to_owned()));
+    assert_eq!(attempt().await, Ok(()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
