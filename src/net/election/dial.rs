@@ -9,11 +9,13 @@
 //! * Each failed dial is reported to the election immediately.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
 use super::{ElectionContext, ElectionEvent, notifications};
+use crate::limits::PEER_HANDSHAKE_MS;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol};
 use crate::types::ServerId;
@@ -28,6 +30,8 @@ enum DialError {
     /// The member was reached, but TLS or SASL failed. The cause may be on either side, or at the KDC.
     #[error("cannot authenticate to this member: {0}")]
     Authentication(String),
+    #[error("this member has not completed the handshake, but has opened a connection of its own since")]
+    Stale,
 }
 
 /// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
@@ -91,8 +95,12 @@ async fn attempt(shared: Arc<ElectionContext>, to: ServerId) -> Result<Dialled, 
 /// Performs the handshake if an attempt has connected, and reports the outcome to the channel. A failure is
 /// also reported to the election.
 async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dialled, String>) {
+    let grace = Duration::from_millis(PEER_HANDSHAKE_MS);
     let outcome = match attempt {
-        Ok(dialled) if shared.peers.reached(to) => handshake(shared, to, dialled).await,
+        Ok(dialled) if shared.peers.reached(to) => tokio::select! {
+            () = shared.peers.greeting_is_stale(to, grace) => Err(DialError::Stale),
+            outcome = handshake(shared, to, dialled) => outcome,
+        },
         Ok(_) => return,
         Err(why) => Err(DialError::Unreachable(why)),
     };

@@ -61,6 +61,8 @@ struct ElectionPeer {
     announced: Vec<ElectionAddress>,
     /// The source of the peer's last incoming connection.
     last_caller: Option<IpAddr>,
+    /// Whether the peer has connected since this member's latest greeting began.
+    has_called: bool,
     history: Arc<AddressHistory>,
 }
 
@@ -115,6 +117,7 @@ impl PeerTable {
             failures: 0,
             announced: Vec::new(),
             last_caller: None,
+            has_called: false,
             history: Arc::default(),
         })
     }
@@ -165,6 +168,25 @@ impl PeerTable {
         self.with(to, |peer| peer.channel.reached())
     }
 
+    /// Completes if a greeting that begins now turns out to be stale, but not before `grace` has passed.
+    ///
+    /// A host that hangs still accepts connections, so its greetings get ever longer timeouts. If it then restarts
+    /// and calls, the call-back must not wait for one of those. A greeting that follows a call is never stale, because
+    /// the repeated calls of a slow peer would otherwise cancel every greeting.
+    pub(crate) async fn greeting_is_stale(&self, to: ServerId, grace: Duration) {
+        if self.with(to, |peer| std::mem::take(&mut peer.has_called)) {
+            return std::future::pending().await;
+        }
+        tokio::time::sleep(grace).await;
+        loop {
+            let contact = self.contact();
+            if self.with(to, |peer| peer.has_called) {
+                return;
+            }
+            contact.await;
+        }
+    }
+
     /// See [`Channel::keeps_dialled`].
     pub(crate) fn keeps_dialled(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.keeps_dialled())
@@ -204,6 +226,7 @@ impl PeerTable {
     /// still worked.
     pub(crate) fn incoming(&self, from: ServerId) -> Incoming {
         self.with(from, |peer| {
+            peer.has_called = true;
             let incoming = peer.channel.incoming();
             if incoming == Incoming::CallBack {
                 if let Some(live) = peer.connection.take() {
@@ -302,6 +325,7 @@ impl PeerTable {
 mod tests {
     use super::*;
     use crate::peer::PeerState;
+    use tokio::time::timeout;
 
     const A: ServerId = ServerId(1);
 
@@ -363,5 +387,22 @@ mod tests {
         assert!(peers.announce(A, Vec::new(), known), "a member always has room");
         assert!(peers.ended(ServerId(2), 1));
         assert!(peers.announce(ServerId(900), Vec::new(), known));
+    }
+
+    #[tokio::test]
+    async fn a_call_cancels_only_a_greeting_that_began_without_one() {
+        const SHORT: Duration = Duration::from_millis(20);
+        let peers = peers();
+        let mut first = Box::pin(peers.greeting_is_stale(A, Duration::ZERO));
+        assert!(timeout(SHORT, &mut first).await.is_err());
+        peers.incoming(ServerId(8));
+        assert!(timeout(SHORT, &mut first).await.is_err());
+        peers.incoming(A);
+        assert!(timeout(Duration::from_secs(60), first).await.is_ok());
+
+        let mut second = Box::pin(peers.greeting_is_stale(A, Duration::ZERO));
+        assert!(timeout(SHORT, &mut second).await.is_err());
+        peers.incoming(A);
+        assert!(timeout(SHORT, second).await.is_err());
     }
 }

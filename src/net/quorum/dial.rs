@@ -7,7 +7,6 @@
 //! `connectToLearnerMasterLimit` limits the total time of all attempts, including TLS handshakes. SASL
 //! authentication has a separate timeout.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::time::{Instant, sleep, timeout_at};
@@ -17,6 +16,7 @@ use super::accept::run_link;
 use super::error::LinkError;
 use super::types::LinkEvent;
 use super::{LinkPort, LinksContext};
+use crate::auth::reason::Reason;
 use crate::net::peering::PeerConnection;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
@@ -29,11 +29,7 @@ pub(crate) fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port
     shared.register(link, Some(to), None);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {
-        let outcome = match connect_with_retries(&me, link, to, port).await {
-            Ok(connected) => log_in(&me, connected).await,
-            Err(why) => Err(why),
-        };
-        match outcome {
+        match connect_with_retries(&me, link, to, port).await {
             Ok(conn) => run_link(&me, link, conn, true, None, || me.emit(LinkEvent::Up { link })),
             Err(why) => {
                 warn!(%to, ?port, "cannot connect to this member to synchronize with it: {why}");
@@ -44,29 +40,14 @@ pub(crate) fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port
     shared.attach_task(link, task);
 }
 
-/// A connection that is ready for SASL authentication, with the peer's configured host name and its address.
-struct Connected {
-    conn: PeerConnection,
-    host: String,
-    at: SocketAddr,
-}
-
-async fn log_in(shared: &LinksContext, connected: Connected) -> Result<PeerConnection, LinkError> {
-    let Connected { mut conn, host, at } = connected;
-    match shared.auth.log_in(&mut conn, &host).await {
-        Ok(()) => Ok(conn),
-        Err(refusal) => Err(LinkError::Refused { at, refusal }),
-    }
-}
-
-/// Opens a TCP connection and performs the TLS handshake, retrying until the connect timeout expires or no
+/// Opens a TCP connection, performs the TLS handshake and authenticates, retrying until the connect timeout expires or no
 /// retries are left.
 async fn connect_with_retries(
     shared: &LinksContext,
     link: LinkId,
     to: ServerId,
     port: LinkPort,
-) -> Result<Connected, LinkError> {
+) -> Result<PeerConnection, LinkError> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
         return Err(LinkError::UnknownMember(to));
@@ -77,7 +58,7 @@ async fn connect_with_retries(
     let mut handshake_pauses = pauses.iter();
     loop {
         // `connect` retries failed TCP connections itself, separately for each address. This loop retries
-        // failed TLS handshakes.
+        // failed TLS handshakes, and authentications that time out.
         let left = deadline.saturating_duration_since(Instant::now());
         let dialled = connect(&addresses, left, &pauses, &history).await?;
         history.connected(dialled.to, dialled.has_alternative);
@@ -88,7 +69,13 @@ async fn connect_with_retries(
         }
         let _ = stream.set_nodelay(shared.config.follower_nodelay);
         let why = match timeout_at(deadline, shared.auth.encrypt_dialled(stream, &host)).await {
-            Ok(Ok(conn)) => return Ok(Connected { conn, host, at }),
+            Ok(Ok(mut conn)) => match shared.auth.log_in(&mut conn, &host).await {
+                Ok(()) => return Ok(conn),
+                // The next attempt gets more time. A leader that needs this learner for its quorum holds no
+                // new election until `initLimit` has passed.
+                Err(refusal) if refusal.reason == Reason::AuthTimeout => LinkError::Refused { at, refusal },
+                Err(refusal) => return Err(LinkError::Refused { at, refusal }),
+            },
             Ok(Err(refusal)) => LinkError::Refused { at, refusal },
             Err(_) => return Err(LinkError::HandshakeTimeout(at)),
         };
