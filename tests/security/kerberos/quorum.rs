@@ -10,6 +10,7 @@ use crate::support::active_directory::join;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::now;
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
+use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::kdc::Realm;
@@ -69,30 +70,41 @@ fn kerberized() -> Plan {
     Plan { own_addresses: true, ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::KERBEROS) }
 }
 
-#[test]
-fn members_elect_a_leader_after_their_keytabs_have_lost_the_old_keys() {
-    need!("an ensemble with Kerberos", available());
-    let mut group = Group::start(&kerberized()).unwrap_or_else(|why| panic!("{why}"));
-    // The election connections are authenticated by now, so the members hold tickets for each other.
+/// Gives every member a keytab with a new key alone, and waits until it has discarded the old one.
+fn replace_quorum_keys(group: &Group) {
     let realm = group.site.realm().expect("a realm");
+    let is_confirmation = |line: &&str| line.contains("the KDC confirmed") && line.contains("zkquorum");
+    let confirmations = |member: &Member| member.log().lines().filter(is_confirmation).count();
+    let before: Vec<usize> = group.members.iter().map(confirmations).collect();
     for member in &group.members {
         realm.bump_key(&format!("zkquorum/{}", member.host)).expect("a new key");
         group.site.issue_keytab(&member.host).expect("a keytab with the new key alone");
         give_to_server(&group.site.host_keytab(&member.host));
     }
-    for member in &group.members {
-        eventually("the old keys are discarded", || {
-            member.log().lines().any(|line| line.contains("the KDC confirmed") && line.contains("zkquorum"))
-        });
+    for (member, before) in group.members.iter().zip(before) {
+        eventually("the old keys are discarded", || confirmations(member) > before);
     }
-    for _ in 0..2 {
-        let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
-        group.member(leader).kill();
-        group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        group.join(leader).unwrap_or_else(|why| panic!("{why}"));
+}
+
+#[test]
+fn members_elect_a_leader_after_their_keytabs_have_lost_the_old_keys() {
+    need!("an ensemble with Kerberos", available());
+    // The election connections are authenticated once the group has started, so the members hold tickets for each other.
+    let mut group = Group::start(&kerberized()).unwrap_or_else(|why| panic!("{why}"));
+    // A member that happens to reach the dying leader renews its tickets, and then has no outdated one to offer.
+    for _ in 0..5 {
+        replace_quorum_keys(&group);
+        for _ in 0..2 {
+            let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
+            group.member(leader).kill();
+            group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+            group.join(leader).unwrap_or_else(|why| panic!("{why}"));
+        }
+        if group.members.iter().any(|member| member.log().contains("KRB_")) {
+            return;
+        }
     }
-    let logs: String = group.members.iter().map(|member| member.log()).collect();
-    assert!(logs.contains("KRB_"), "no member offered an outdated ticket:\n{logs}");
+    panic!("no member offered an outdated ticket:\n{}", group.logs());
 }
 
 #[test]
