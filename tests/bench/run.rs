@@ -262,8 +262,7 @@ impl Options {
             Group::Greedy => vec![Kind::Oxkeeper],
         };
         round.retain(|kind| self.kinds.contains(kind));
-        // A run of the greedy rows has several rounds of its own.
-        round.repeat(if group == Group::Greedy { 1 } else { self.runs() })
+        round.repeat(self.runs())
     }
 }
 
