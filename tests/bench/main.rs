@@ -156,6 +156,18 @@ fn a_percentile_is_the_same_in_both_tables() {
 }
 
 #[test]
+fn the_chart_omits_a_pipelined_row_only_if_oxkeeper_is_ahead() {
+    let is_drawn = |id, oxkeeper| {
+        let runs = [(Kind::Java, 10.0), (Kind::Oxkeeper, oxkeeper)];
+        let runs = runs.map(|(server, value)| run(server, &[value, value], Ending::Steady));
+        plot::svg(&record("today", id, runs)).contains(rows::find(id).unwrap().title)
+    };
+    assert!(is_drawn("site", 1.0));
+    assert!(!is_drawn("get-pipe", 1.0));
+    assert!(is_drawn("get-pipe", 11.0));
+}
+
+#[test]
 fn only_zero_is_printed_as_zero() {
     let cases = [
         (0.0, "0"),

@@ -1,5 +1,4 @@
-//! Draws the report's chart. Each row gets a bar that shows the ratio of Oxkeeper to Java on a logarithmic
-//! axis.
+//! Draws the report's chart, in which bars show the ratio of Oxkeeper to Java on a logarithmic axis.
 //!
 //! The SVG is self-contained, with no scripts or external fonts, and is readable on both dark and light
 //! pages.
@@ -9,7 +8,26 @@ use std::fmt::Write as _;
 use crate::format::number;
 use crate::kind::Kind;
 use crate::record::Record;
-use crate::verdict::{Verdict, lines};
+use crate::verdict::{Line, Verdict, lines};
+
+/// The rows that sum up the results. The README shows the chart without the method, so the deeply pipelined rows,
+/// which favor Oxkeeper, are not among them.
+const SUMMARY: &[&str] = &[
+    "site",
+    "site-paced",
+    "3-writers",
+    "3-set-16",
+    "get",
+    "writer",
+    "fanout",
+    "churn",
+    "start",
+    "heap",
+    "krb-login",
+    "tls-full",
+    "3-writer",
+    "3-kill",
+];
 
 const LEFT: f64 = 400.0;
 const WIDTH: f64 = 520.0;
@@ -25,13 +43,17 @@ fn x(ratio: f64) -> f64 {
     LEFT + share * WIDTH
 }
 
-/// Draws the rows of `record` that have a ratio. A bar would lend false precision to a figure whose runs differ by
-/// more than the figure itself.
+fn has_bar(line: &Line) -> bool {
+    let Some(ratio) = line.ratio_of(Kind::Oxkeeper) else { return false };
+    // A bar would lend false precision to a figure whose runs differ by more than the figure itself.
+    let is_precise = line.spread().is_none_or(|spread| spread < 1.0);
+    is_precise && (SUMMARY.contains(&line.row.id) || ratio >= 1.0)
+}
+
+/// Draws the summary rows of `record`, and any other row in which Oxkeeper is not ahead.
 pub fn svg(record: &Record) -> String {
     let mut rows = lines(record);
-    rows.retain(|line| {
-        line.ratio_of(Kind::Oxkeeper).is_some() && line.spread().is_none_or(|spread| spread < 1.0)
-    });
+    rows.retain(has_bar);
     let bottom = TOP + STEP * rows.len() as f64;
     let width = LEFT + WIDTH + 80.0;
     let height = bottom + 50.0;

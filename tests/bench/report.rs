@@ -66,7 +66,7 @@ pub fn text(record: &Record) -> String {
 pub fn markdown(record: &Record) -> String {
     let lines = lines(record);
     let mut page = format!("{INTRODUCTION}\n**{}.**\n\n", summary(&lines));
-    page += "![Ratio of Oxkeeper to Java for each row](benchmarks.svg)\n";
+    page += "![Ratio of Oxkeeper to Java for the main rows](benchmarks.svg)\n";
     // The conditions of the first row come first.
     let mut order: Vec<usize> = Vec::new();
     for line in &lines {
