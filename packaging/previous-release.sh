@@ -8,10 +8,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# Version 0.3.0.
+COMMIT=3d76f3e5a28e1d7a6c45de1148f7acb046570320
 # Version 0.2.0.
-COMMIT=e8b91fc4a56e4a1d88c6e398362e6db5dd241a6a
-# The last release with the version 0.1.0.
-OLDER_COMMIT=d2c76ce81338b1457dc3a837161df3b925c78d27
+OLDER_COMMIT=e8b91fc4a56e4a1d88c6e398362e6db5dd241a6a
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {
