@@ -14,6 +14,10 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.curator.framework.CuratorFramework;
+import org.apache.curator.framework.CuratorFrameworkFactory;
+import org.apache.curator.framework.state.ConnectionState;
+import org.apache.curator.retry.RetryOneTime;
 import org.apache.zookeeper.admin.ZooKeeperAdmin;
 import org.apache.zookeeper.client.ConnectStringParser;
 import org.apache.zookeeper.client.StaticHostProvider;
@@ -35,9 +39,12 @@ public final class Sessions {
         PINNED,
         /** Reads until the command "die", and then disappears without closing its session. */
         VICTIM,
+        /** Only pings. Curator gives the session up once it has been disconnected for its timeout. */
+        CURATOR,
     }
 
     private static final String NAME_PROPERTY = "session.name";
+    private static final String RECEIPTS = "/receipts";
     /** The locks that no writer has taken yet. Each is named after the id of its holder's session. */
     private static final Set<String> LOCKS = ConcurrentHashMap.newKeySet();
     private static final CountDownLatch DEATH = new CountDownLatch(1);
@@ -51,6 +58,9 @@ public final class Sessions {
     private final int timeoutMs;
     private final long phaseMs;
     private final AtomicBoolean mustCheckLocks = new AtomicBoolean();
+    private long writes;
+    /** The znode that the last acknowledged write has created. */
+    private String lastReceipt = "/";
 
     private Sessions(String name, long phaseMs) {
         String[] parts = name.split("-");
@@ -66,6 +76,7 @@ public final class Sessions {
         servers = args[1];
         intervalMs = Long.parseLong(args[2]);
         ZooKeeperAdmin admin = new ZooKeeperAdmin(servers.split(",")[0], 120_000, event -> {});
+        admin.create(RECEIPTS, null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
         int count = args.length - 3;
         for (int index = 0; index < count; index++) {
             // Evenly spread requests measure an outage far more precisely than one interval.
@@ -95,10 +106,12 @@ public final class Sessions {
                 runVictim();
             } else if (role == Role.PINNED) {
                 runPinned();
+            } else if (role == Role.CURATOR) {
+                runCurator();
             } else {
                 runLive();
             }
-        } catch (IOException | InterruptedException | RuntimeException e) {
+        } catch (Exception e) {
             e.printStackTrace();
             System.exit(1);
         }
@@ -124,6 +137,35 @@ public final class Sessions {
         }
         report(name, "Died", client.getSessionId());
         client.cnxn.disconnect();
+    }
+
+    private void runCurator() throws Exception {
+        CuratorFramework curator = CuratorFrameworkFactory.builder()
+                .connectString(servers)
+                .ensembleTracker(false)
+                .sessionTimeoutMs(timeoutMs)
+                .retryPolicy(new RetryOneTime(1000))
+                .zookeeperFactory((hosts, timeout, watcher, readOnly) ->
+                        new ZooKeeper(hosts, timeout, watcher, readOnly, hostProvider()))
+                .build();
+        curator.start();
+        curator.blockUntilConnected();
+        lock(curator.getZookeeperClient().getZooKeeper());
+        CountDownLatch lost = new CountDownLatch(1);
+        curator.getConnectionStateListenable().addListener((client, state) -> {
+            if (lost.getCount() > 0) {
+                report(name, state.name(), "-");
+            }
+            if (state == ConnectionState.LOST) {
+                lost.countDown();
+            }
+        });
+        while (!lost.await(intervalMs, TimeUnit.MILLISECONDS)) {
+            if (curator.getZookeeperClient().isConnected()) {
+                report(name, "Holding", "-");
+            }
+        }
+        curator.close();
     }
 
     /** Starts with a global session. A read-only server refuses those, so each failure leads to a new session. */
@@ -152,8 +194,7 @@ public final class Sessions {
     private void request(ZooKeeper client) throws InterruptedException {
         try {
             if (role == Role.WRITER) {
-                long epoch = client.setData("/", new byte[100], -1).getMzxid() >> 32;
-                report(name, "Wrote", epoch);
+                write(client);
                 if (mustCheckLocks.getAndSet(false)) {
                     takeFreeLocks(client);
                 }
@@ -162,6 +203,22 @@ public final class Sessions {
             }
         } catch (KeeperException e) {
             report(name, "Failed", e.code());
+        }
+    }
+
+    /** Each write creates a znode and checks that of the previous write, which shows if that write was lost. */
+    private void write(ZooKeeper client) throws KeeperException, InterruptedException {
+        String receipt = RECEIPTS + "/" + name + "-" + writes++;
+        try {
+            List<OpResult> results = client.multi(List.of(
+                    Op.setData("/", new byte[100], -1),
+                    Op.check(lastReceipt, -1),
+                    Op.create(receipt, null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT)));
+            report(name, "Wrote", ((OpResult.SetDataResult) results.get(0)).getStat().getMzxid() >> 32);
+            lastReceipt = receipt;
+        } catch (KeeperException.NoNodeException e) {
+            report(name, "LostWrite", lastReceipt);
+            lastReceipt = "/";
         }
     }
 

@@ -1,15 +1,17 @@
 //! Selects cases: named scenarios in each ensemble size, random pairs of them, and cases drawn from seeds.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
+use crate::draw::Family;
 use crate::fault::{Fault, Members};
 use crate::release::{Release, Variant};
 use crate::scenarios::{self, Scenario};
-use crate::setup::Ticks;
+use crate::setup::{Failover, Ticks};
 use crate::support::rng::Rng;
 use crate::support::size;
 use crate::{Result, draw, manual};
+
+const DEFAULT_SEEDS: &str = "seed-0-99,zookeeper-led-0-9,no-leases-0-9,raised-silence-0-9";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Origin {
@@ -46,6 +48,24 @@ impl Case {
         (0..self.size()).map(|index| variant.substitute(release(index))).collect()
     }
 
+    /// Whether the binary under test is meant to serve exactly as long as ZooKeeper does.
+    fn has_zookeepers_timing(&self) -> bool {
+        self.scenario.mix.first() == Some(&Release::ZooKeeper)
+            || self.scenario.setup.failover == Failover::WithoutLeases
+    }
+
+    pub fn has_leases(&self) -> bool {
+        !self.has_zookeepers_timing() || self.scenario.mix.iter().any(|release| release.is_earlier())
+    }
+
+    pub fn controls(&self) -> &'static [Variant] {
+        if self.has_zookeepers_timing() { &[Variant::ZooKeeper] } else { &Variant::CONTROLS }
+    }
+
+    pub fn variants(&self) -> impl Iterator<Item = Variant> {
+        [Variant::Tested].into_iter().chain(self.controls().iter().copied())
+    }
+
     pub fn faults(&self) -> impl Iterator<Item = Fault> {
         self.scenario.steps.iter().map(|step| step.fault)
     }
@@ -72,10 +92,8 @@ pub fn select(selectors: &str) -> Result<Vec<Case>> {
     let listed = named_and_pairs();
     let mut cases = Vec::new();
     for selector in selectors.split(',') {
-        let selected: Vec<Case> = match seeds(selector) {
-            Some(seeds) => seeds.map(draw::case).collect(),
-            None => listed.iter().filter(|case| case.matches(selector)).cloned().collect(),
-        };
+        let selected = drawn(selector)
+            .unwrap_or_else(|| listed.iter().filter(|case| case.matches(selector)).cloned().collect());
         if selected.is_empty() {
             let names: Vec<String> = listed.iter().map(Case::name).collect();
             return Err(format!("no case matches {selector}; use seed-N or {}", names.join(", ")).into());
@@ -87,13 +105,14 @@ pub fn select(selectors: &str) -> Result<Vec<Case>> {
     Ok(cases)
 }
 
-fn seeds(selector: &str) -> Option<RangeInclusive<u64>> {
+fn drawn(selector: &str) -> Option<Vec<Case>> {
     if selector == "drawn" {
-        return Some(0..=99);
+        return select(DEFAULT_SEEDS).ok();
     }
-    let range = selector.strip_prefix("seed-")?;
+    let (family, range) =
+        Family::ALL.into_iter().find_map(|family| Some((family, selector.strip_prefix(family.prefix())?)))?;
     let (first, last) = range.split_once('-').unwrap_or((range, range));
-    Some(first.parse().ok()?..=last.parse().ok()?)
+    Some((first.parse().ok()?..=last.parse().ok()?).map(|seed| draw::case(family, seed)).collect())
 }
 
 fn named_and_pairs() -> Vec<Case> {

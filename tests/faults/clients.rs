@@ -36,7 +36,7 @@ impl Clients {
         let servers: Vec<String> = ensemble.select(Members::All).map(Member::address).collect();
         let hosts: Vec<String> = ensemble.hosts().iter().map(|(ip, name)| format!("{ip} {name}\n")).collect();
         let hosts = dir.write("hosts", &format!("127.0.0.1 localhost\n{}", hosts.concat()));
-        let mut command = jvm::command()?;
+        let mut command = jvm::client_command()?;
         // The clients have their own hosts file, so that DNS faults affect only the servers.
         command.arg(format!("-Djdk.net.hosts.file={}", hosts.display()));
         if let Some(jaas) = ensemble.site().client_jaas() {
@@ -116,7 +116,7 @@ fn sessions(case: &Case) -> Vec<String> {
     let [short, long] = setup.timeouts;
     let mut sessions = Vec::new();
     for index in 0..case.size() {
-        let mut roles = vec![("WRITER", short), ("WRITER", long), ("READER", short)];
+        let mut roles = vec![("WRITER", short), ("WRITER", long), ("READER", short), ("CURATOR", short)];
         if setup.has_read_only_mode && !case.kills(index) {
             roles.push(("PINNED", short));
         }

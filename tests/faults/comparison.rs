@@ -35,56 +35,52 @@ impl Scope {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    Passed,
+    /// Worse than a control, but only as an exception allows.
+    Excused,
+    Failed,
+}
+
 pub struct Comparison<'a> {
     pub case: &'a Case,
-    /// The outcomes of the first runs.
-    pub outcomes: Outcomes,
+    pub rounds: Vec<Outcomes>,
     pub problems: Vec<Problem>,
-    /// The problems of the first run that a later run did not have.
-    pub unrepeated: Vec<Problem>,
 }
 
 impl<'a> Comparison<'a> {
     pub fn of(case: &'a Case, scope: Scope) -> Result<Self> {
-        let outcomes = first_outcomes(case, scope)?;
-        let problems = judge::problems(case, &outcomes);
-        let mut comparison = Comparison { case, outcomes, problems, unrepeated: Vec::new() };
-        for repeat in 1..=size::count("OXKEEPER_FAULTS_REPEATS", 2, 2) {
-            if comparison.problems.iter().any(|problem| problem.needs_confirmation()) {
-                comparison.repeat(repeat, scope)?;
+        let mut rounds = vec![first_outcomes(case, scope)?];
+        let mut problems = judge::problems(case, &rounds);
+        let is_acceptable = problems.iter().all(|problem| problem.is_excused());
+        let repeats = if is_acceptable { 0 } else { size::count("OXKEEPER_FAULTS_REPEATS", 2, 2) };
+        // Stopping as soon as the totals look good would favor the tested ensemble.
+        for repeat in 1..=repeats {
+            if problems.iter().any(|problem| problem.is_final()) {
+                break;
             }
+            let runs =
+                case.variants().map(|variant| Ok((variant, store::repeat_dir(case, variant, repeat)?)));
+            rounds.push(obtain_all(case, &runs.collect::<Result<Vec<_>>>()?, scope));
+            problems = judge::problems(case, &rounds);
         }
-        Ok(comparison)
+        Ok(Comparison { case, rounds, problems })
     }
 
-    pub fn has_failed(&self) -> bool {
-        self.problems.iter().any(|problem| !matches!(problem, Problem::Excepted(..)))
-    }
-
-    /// Runs the tested ensemble again, side by side with the controls that did better.
-    fn repeat(&mut self, repeat: usize, scope: Scope) -> Result<()> {
-        let did_better = |control: &Variant| {
-            self.problems.iter().any(|problem| matches!(problem, Problem::Worse(_, than) if than == control))
-        };
-        let variants = [Variant::Tested].into_iter().chain(Variant::CONTROLS.into_iter().filter(did_better));
-        let runs = variants.map(|variant| Ok((variant, store::repeat_dir(self.case, variant, repeat)?)));
-        let mut outcomes = self.outcomes.clone();
-        outcomes.extend(obtain_all(self.case, &runs.collect::<Result<Vec<_>>>()?, scope));
-        self.confirm(&judge::problems(self.case, &outcomes));
-        Ok(())
-    }
-
-    fn confirm(&mut self, again: &[Problem]) {
-        if again.contains(&Problem::MemberExited) && !self.problems.contains(&Problem::MemberExited) {
-            self.problems.push(Problem::MemberExited);
+    pub fn verdict(&self) -> Verdict {
+        if self.problems.is_empty() {
+            Verdict::Passed
+        } else if self.problems.iter().all(|problem| problem.is_excused()) {
+            Verdict::Excused
+        } else {
+            Verdict::Failed
         }
-        let is_gone = |problem: &mut Problem| problem.needs_confirmation() && !again.contains(problem);
-        self.unrepeated.extend(self.problems.extract_if(.., is_gone));
     }
 }
 
 fn first_outcomes(case: &Case, scope: Scope) -> Result<Outcomes> {
-    let runs = Variant::ALL.into_iter().map(|variant| Ok((variant, store::dir(case, variant)?)));
+    let runs = case.variants().map(|variant| Ok((variant, store::dir(case, variant)?)));
     let runs = runs.collect::<Result<Vec<_>>>()?;
     let mut needed = runs.clone();
     let tested_dir = store::dir(case, Variant::Tested)?;
@@ -101,12 +97,12 @@ fn first_outcomes(case: &Case, scope: Scope) -> Result<Outcomes> {
         });
     }
     obtain_all(case, &needed, scope);
-    // The ceiling of an exception may rest on a control that was not needed for anything else.
-    let problems = judge::problems(case, &obtain_all(case, &runs, Scope::None));
-    if problems.iter().any(|problem| matches!(problem, Problem::Worse(..))) {
+    // The totals and the ceiling of an exception may rest on a control that was not needed for anything else.
+    let problems = judge::problems(case, &[obtain_all(case, &runs, Scope::None)]);
+    if problems.iter().any(|problem| matches!(problem, Problem::Worse(..) | Problem::Missed(_))) {
         obtain_all(case, &runs, scope);
     }
-    Variant::ALL.into_iter().try_for_each(|variant| store::link(case, variant))?;
+    case.variants().try_for_each(|variant| store::link(case, variant))?;
     Ok(obtain_all(case, &runs, Scope::None))
 }
 
@@ -133,17 +129,4 @@ fn obtain(case: &Case, variant: Variant, dir: &Path, scope: Scope) -> Option<Out
         result.ok()
     };
     store::load(dir).or_else(|| (0..attempts).find_map(attempt))
-}
-
-#[test]
-fn a_difference_counts_only_if_it_repeats_but_an_exit_always_counts() {
-    let case = crate::draw::case(0);
-    let worse = Problem::Worse(judge::Figure::Expired, Variant::Previous);
-    let problems = vec![worse, Problem::NoRecovery];
-    let mut comparison =
-        Comparison { case: &case, outcomes: Outcomes::new(), problems, unrepeated: Vec::new() };
-    comparison.confirm(&[worse, Problem::MemberExited]);
-    comparison.confirm(&[worse, Problem::NoRecovery]);
-    assert_eq!(comparison.problems, [worse, Problem::MemberExited]);
-    assert_eq!(comparison.unrepeated, [Problem::NoRecovery]);
 }

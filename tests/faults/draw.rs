@@ -9,8 +9,54 @@ use crate::fault::Members::{All, FirstFollower, Followers, LastFollower, LastMem
 use crate::fault::{Fault, LEAD_IN, Members, Millis, Packets, RoleChange, Step};
 use crate::release::Release;
 use crate::scenarios::{self, Scenario};
-use crate::setup::{Authentication, Setup, Ticks};
+use crate::setup::{Authentication, Failover, Setup, Ticks};
 use crate::support::rng::Rng;
+
+/// A series of drawn cases. Only [`Family::Any`] has members of earlier releases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Family {
+    Any,
+    ZooKeeperLed,
+    WithoutLeases,
+    RaisedSilence,
+}
+
+impl Family {
+    pub const ALL: [Family; 4] =
+        [Family::Any, Family::ZooKeeperLed, Family::WithoutLeases, Family::RaisedSilence];
+
+    /// Returns the part of a case's name that precedes its seed.
+    pub fn prefix(self) -> &'static str {
+        match self {
+            Family::Any => "seed-",
+            Family::ZooKeeperLed => "zookeeper-led-",
+            Family::WithoutLeases => "no-leases-",
+            Family::RaisedSilence => "raised-silence-",
+        }
+    }
+
+    fn failover(self, rng: &mut Rng) -> Failover {
+        match self {
+            Family::Any | Family::ZooKeeperLed => Failover::Default,
+            Family::WithoutLeases => Failover::WithoutLeases,
+            Family::RaisedSilence => Failover::AfterSilence(*rng.pick(&[3000, 8000, 15_000])),
+        }
+    }
+
+    fn restrict(self, mix: &mut [Release], voters: usize) {
+        if self == Family::Any {
+            return;
+        }
+        mix.iter_mut().filter(|release| release.is_earlier()).for_each(|release| *release = Release::Tested);
+        if self == Family::ZooKeeperLed {
+            mix[0] = Release::ZooKeeper;
+            // The first follower may be down from the start.
+            mix[voters - 1] = Release::Tested;
+        } else {
+            mix[0] = Release::Tested;
+        }
+    }
+}
 
 /// The state of the ensemble when the main fault begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,9 +85,9 @@ struct Draw {
     phrases: Vec<String>,
 }
 
-pub fn case(seed: u64) -> Case {
+pub fn case(family: Family, seed: u64) -> Case {
     // The generator's sequences for neighboring seeds can overlap, so the seed is scrambled first.
-    let mut rng = Rng::new(Rng::new(seed).next());
+    let mut rng = Rng::new(Rng::new(seed + ((family as u64) << 32)).next());
     let condition = rng.weighted(&[
         (48, Condition::Healthy),
         (34, Condition::MemberDown),
@@ -49,14 +95,10 @@ pub fn case(seed: u64) -> Case {
         (5, Condition::Reconfiguring(RoleChange::DemoteFollower)),
     ]);
     let voters = rng.weighted(&[(4, 3), (1, 5)]);
-    let setup = setup(&mut rng, condition);
+    let setup = setup(&mut rng, family, condition);
     let mut draw = Draw { rng, condition, voters, setup, steps: Vec::new(), phrases: Vec::new() };
-    let mix = draw.mix();
-    // The older release leaves a silent leader by itself. If the quorum needs that member and the others wait for
-    // `syncLimit`, only a long limit distinguishes the wait from TCP's backoff.
-    if condition == Condition::MemberDown && mix[1..voters].contains(&Release::Older) {
-        draw.setup.ticks = Ticks::MRS;
-    }
+    let mut mix = draw.mix();
+    family.restrict(&mut mix, voters);
     draw.add_condition();
     // This choice has its own generator, so that changing its weight keeps the other cases and their stored controls.
     let prefers_silence = Rng::new(!seed).chance(60);
@@ -65,12 +107,14 @@ pub fn case(seed: u64) -> Case {
         None => draw.add_main_fault(),
     }
     draw.add_background_fault();
-    let scenario =
-        Scenario::new(&format!("seed-{seed}"), &draw.steps).setup(draw.setup).mix(&mix).allow_disconnects();
+    let scenario = Scenario::new(&format!("{}{seed}", family.prefix()), &draw.steps)
+        .setup(draw.setup)
+        .mix(&mix)
+        .allow_disconnects();
     Case { scenario, voters, origin: Origin::Drawn { faults: draw.phrases.join("; ") } }
 }
 
-fn setup(rng: &mut Rng, condition: Condition) -> Setup {
+fn setup(rng: &mut Rng, family: Family, condition: Condition) -> Setup {
     let (ticks, timeouts) = rng.weighted(&[
         (2, (Ticks::DEFAULT, [6000, 30_000])),
         (1, (Ticks::DEFAULT, [10_000, 30_000])),
@@ -81,6 +125,7 @@ fn setup(rng: &mut Rng, condition: Condition) -> Setup {
     ]);
     let needs_observer = condition == Condition::Reconfiguring(RoleChange::PromoteObserver);
     Setup {
+        failover: family.failover(rng),
         ticks,
         timeouts,
         // Kerberos and TLS multiply the processor time that a JVM needs to start.
@@ -250,9 +295,11 @@ mod tests {
 
     #[test]
     fn a_seed_determines_a_case_that_tests_this_build_and_can_recover() {
-        for seed in 0..500 {
-            let drawn = case(seed);
-            assert_eq!(format!("{drawn:?}"), format!("{:?}", case(seed)));
+        for (family, seed) in
+            Family::ALL.into_iter().flat_map(|family| (0..500).map(move |seed| (family, seed)))
+        {
+            let drawn = case(family, seed);
+            assert_eq!(format!("{drawn:?}"), format!("{:?}", case(family, seed)));
             assert!(drawn.scenario.mix.contains(&Release::Tested), "{drawn:?}");
             let restarts = drawn.faults().filter(|fault| matches!(fault, Restart(_))).count();
             let killed = (0..drawn.voters).filter(|index| drawn.kills(*index)).count();

@@ -101,7 +101,12 @@ impl Ensemble {
         if self.case.faults().any(|fault| matches!(fault, Fault::Reconfigure(_))) {
             lines.extend(["reconfigEnabled=true", "skipACL=yes"]);
         }
-        lines.into_iter().map(str::to_owned).chain(setup.ticks.lines()).collect()
+        lines
+            .into_iter()
+            .map(str::to_owned)
+            .chain(setup.ticks.lines())
+            .chain(setup.failover.lines())
+            .collect()
     }
 
     fn launch(&mut self, index: usize) -> Result<()> {

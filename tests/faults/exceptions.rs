@@ -1,4 +1,4 @@
-//! The intended differences from the controls. None of them excuses a missed goal.
+//! The intended differences from the controls. None of them excuses a missed goal or a second lock holder.
 
 use crate::cases::{Case, Origin};
 use crate::fault::{Fault, Members, Packets, RoleChange, Step};
@@ -61,7 +61,7 @@ pub const EXCEPTIONS: &[Exception] = &[
                  which takes 2.2 s here.",
     },
     Exception {
-        applies: |case| can_lose_quorum(case) || election_needs_zookeeper(case),
+        applies: can_outlast_leases,
         figures: &[Figure::ReadOutage],
         controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
@@ -81,7 +81,7 @@ pub const EXCEPTIONS: &[Exception] = &[
                  rules of that release. Ceiling: the same figure with the previous release in place of this one.",
     },
     Exception {
-        applies: |case| case.scenario.setup.has_read_only_mode,
+        applies: |case| case.has_leases() && case.scenario.setup.has_read_only_mode,
         figures: &[Figure::ReadOnlyOutage],
         controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
@@ -91,7 +91,7 @@ pub const EXCEPTIONS: &[Exception] = &[
                  ZooKeeper's figure plus the time between the two.",
     },
     Exception {
-        applies: |_| true,
+        applies: Case::has_leases,
         figures: &[Figure::LockRelease],
         controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
@@ -100,18 +100,14 @@ pub const EXCEPTIONS: &[Exception] = &[
                  servers. Ceiling: one session timeout and one tick later than ZooKeeper.",
     },
     Exception {
-        applies: |case| {
-            let releases = case.releases(Variant::Tested);
-            releases[0] == Release::ZooKeeper
-                && (1..case.voters).any(|index| releases[index] == Release::ZooKeeper || case.kills(index))
-        },
-        figures: &[Figure::Expired, Figure::TwoHolders],
-        controls: &[Variant::Previous],
-        basis: Variant::ZooKeeper,
+        applies: can_outlast_leases,
+        figures: &[Figure::IdleLocksLost],
+        controls: &[Variant::ZooKeeper],
+        basis: Variant::Previous,
         ceiling: |_, figure, theirs| figure.of(theirs),
-        reason: "A member that has lost a ZooKeeper leader cannot tell whether that leader is dead if the other \
-                 followers run ZooKeeper or are down. It therefore keeps serving, as ZooKeeper does. The \
-                 previous release stopped, even if the leader was dead. Ceiling: ZooKeeper's figure.",
+        reason: "A member that has no contact with a quorum also stops answering pings. Curator then gives up \
+                 its session by its own timer, even if the ensemble keeps it. This applies to the same faults \
+                 as exception 3. Ceiling: the previous release's figure.",
     },
     Exception {
         applies: |case| {
@@ -138,6 +134,10 @@ fn is_drawn_blip_with_slow_disks(case: &Case) -> bool {
     matches!(case.origin, Origin::Drawn { .. })
         && case.faults().any(|fault| matches!(fault, Fault::SlowSyncs(..)))
         && case.scenario.steps.iter().any(is_blip)
+}
+
+fn can_outlast_leases(case: &Case) -> bool {
+    case.has_leases() && (can_lose_quorum(case) || election_needs_zookeeper(case))
 }
 
 /// Returns whether all members lose contact, or only two voters are left for the main fault.

@@ -10,7 +10,11 @@ use crate::release::Variant;
 use crate::scenarios::Goal;
 use crate::setup::DEAD_CLIENT_TIMEOUT;
 
+/// The outcomes of one round, in which each variant runs at most once.
 pub type Outcomes = BTreeMap<Variant, Outcome>;
+
+/// The time in which a connected client learns that its session has expired, in milliseconds.
+const NOTIFICATION_DELAY: i64 = 500;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Figure {
@@ -19,17 +23,19 @@ pub enum Figure {
     ReadOnlyOutage,
     Disconnects,
     Expired,
+    IdleLocksLost,
     TwoHolders,
     LockRelease,
 }
 
 impl Figure {
-    pub const ALL: [Figure; 7] = [
+    pub const ALL: [Figure; 8] = [
         Figure::WriteOutage,
         Figure::ReadOutage,
         Figure::ReadOnlyOutage,
         Figure::Disconnects,
         Figure::Expired,
+        Figure::IdleLocksLost,
         Figure::TwoHolders,
         Figure::LockRelease,
     ];
@@ -41,6 +47,7 @@ impl Figure {
             Figure::ReadOnlyOutage => "Read-only outage",
             Figure::Disconnects => "Disconnects",
             Figure::Expired => "Expired sessions",
+            Figure::IdleLocksLost => "Idle locks lost",
             Figure::TwoHolders => "Two holders",
             Figure::LockRelease => "Lock release",
         }
@@ -54,9 +61,14 @@ impl Figure {
             Figure::ReadOnlyOutage => outcome.read_only_outage,
             Figure::Disconnects => outcome.disconnects as i64,
             Figure::Expired => outcome.expired as i64,
+            Figure::IdleLocksLost => outcome.idle_locks_lost as i64,
             Figure::TwoHolders => outcome.two_holders,
             Figure::LockRelease => outcome.lock_release,
         }
+    }
+
+    pub fn is_count(self) -> bool {
+        matches!(self, Figure::Disconnects | Figure::Expired | Figure::IdleLocksLost)
     }
 
     fn is_judged(self, case: &Case, control: Variant) -> bool {
@@ -71,7 +83,8 @@ impl Figure {
     /// Returns the highest value that counts as no worse than `theirs`.
     fn limit(self, case: &Case, theirs: i64) -> i64 {
         match self {
-            Figure::Disconnects | Figure::Expired => theirs,
+            _ if self.is_count() => theirs,
+            Figure::TwoHolders if theirs <= NOTIFICATION_DELAY => theirs + NOTIFICATION_DELAY,
             Figure::LockRelease => theirs + DEAD_CLIENT_TIMEOUT,
             // The clients sample both ends of a period. A long period also depends on the phase of the ticks.
             _ => theirs + (2 * case.scenario.setup.interval).max(theirs / 15),
@@ -84,6 +97,7 @@ pub enum Problem {
     NoResult(Variant),
     NoRecovery,
     MemberExited,
+    LostWrite,
     Missed(Goal),
     Worse(Figure, Variant),
     /// Worse than a control, but within the ceiling of the exception with this index.
@@ -91,8 +105,18 @@ pub enum Problem {
 }
 
 impl Problem {
-    pub fn needs_confirmation(self) -> bool {
-        matches!(self, Problem::NoRecovery | Problem::Missed(_) | Problem::Worse(..))
+    pub fn is_excused(self) -> bool {
+        matches!(self, Problem::Excepted(..))
+    }
+
+    /// Whether the case fails whatever further rounds show.
+    pub fn is_final(self) -> bool {
+        match self {
+            Problem::NoResult(_) | Problem::NoRecovery | Problem::MemberExited | Problem::LostWrite => true,
+            Problem::Missed(goal) => !matches!(goal, Goal::OutageUnder(_) | Goal::ResumeUnder(_)),
+            Problem::Worse(figure, _) => figure == Figure::TwoHolders,
+            Problem::Excepted(..) => false,
+        }
     }
 }
 
@@ -103,6 +127,7 @@ impl fmt::Display for Problem {
             Problem::NoResult(variant) => write!(f, "no result for `{}`", variant.name()),
             Problem::NoRecovery => f.write_str("no recovery"),
             Problem::MemberExited => f.write_str("a member exited"),
+            Problem::LostWrite => f.write_str("an acknowledged write was lost"),
             Problem::Missed(goal) => write!(f, "missed \"{goal}\""),
             Problem::Worse(figure, control) => write!(f, "{} above `{}`", name(figure), control.name()),
             Problem::Excepted(figure, index) => write!(f, "{} (exception {})", name(figure), index + 1),
@@ -113,23 +138,31 @@ impl fmt::Display for Problem {
 /// Returns whether any outcome of the control could make the case fail.
 pub fn needs_control(case: &Case, ours: &Outcome, control: Variant) -> bool {
     let best = Outcome { lock_release: DEAD_CLIENT_TIMEOUT, ..Outcome::default() };
-    !worse_figures(case, ours, control, &best).is_empty()
+    !worse_figures(case, &[ours], control, &[&best]).is_empty()
 }
 
-pub fn problems(case: &Case, outcomes: &Outcomes) -> Vec<Problem> {
-    let Some(ours) = outcomes.get(&Variant::Tested) else { return vec![Problem::NoResult(Variant::Tested)] };
+/// Returns the variant's outcome in each round, unless one is missing.
+pub fn runs(rounds: &[Outcomes], variant: Variant) -> Option<Vec<&Outcome>> {
+    rounds.iter().map(|round| round.get(&variant)).collect()
+}
+
+pub fn problems(case: &Case, rounds: &[Outcomes]) -> Vec<Problem> {
+    let Some(ours) = runs(rounds, Variant::Tested) else { return vec![Problem::NoResult(Variant::Tested)] };
     let mut problems = Vec::new();
-    problems.extend((!ours.has_recovered).then_some(Problem::NoRecovery));
-    problems.extend((ours.exited > 0).then_some(Problem::MemberExited));
-    problems
-        .extend(case.scenario.goals.iter().copied().filter(|goal| !is_met(*goal, ours)).map(Problem::Missed));
-    for control in Variant::CONTROLS {
-        let Some(theirs) = outcomes.get(&control) else {
-            problems.extend(needs_control(case, ours, control).then_some(Problem::NoResult(control)));
+    problems.extend(ours.iter().any(|run| !run.has_recovered).then_some(Problem::NoRecovery));
+    problems.extend(ours.iter().any(|run| run.exited > 0).then_some(Problem::MemberExited));
+    problems.extend(ours.iter().any(|run| run.lost_writes > 0).then_some(Problem::LostWrite));
+    problems.extend(
+        case.scenario.goals.iter().copied().filter(|goal| !is_met(*goal, &ours)).map(Problem::Missed),
+    );
+    for &control in case.controls() {
+        let Some(theirs) = runs(rounds, control) else {
+            let is_needed = ours.iter().any(|run| needs_control(case, run, control));
+            problems.extend(is_needed.then_some(Problem::NoResult(control)));
             continue;
         };
-        for figure in worse_figures(case, ours, control, theirs) {
-            problems.push(match exception(case, figure, control, outcomes) {
+        for figure in worse_figures(case, &ours, control, &theirs) {
+            problems.push(match exception(case, figure, control, rounds) {
                 Some(index) => Problem::Excepted(figure, index),
                 None => Problem::Worse(figure, control),
             });
@@ -138,29 +171,44 @@ pub fn problems(case: &Case, outcomes: &Outcomes) -> Vec<Problem> {
     problems
 }
 
-fn worse_figures(case: &Case, ours: &Outcome, control: Variant, theirs: &Outcome) -> Vec<Figure> {
-    let judged = Figure::ALL.into_iter().filter(|figure| figure.is_judged(case, control));
-    judged.filter(|figure| figure.of(ours) > figure.limit(case, figure.of(theirs))).collect()
+/// Compares the totals over all rounds, except that no good round makes up for two holders of a lock.
+fn exceeds(case: &Case, figure: Figure, ours: &[&Outcome], theirs: impl Iterator<Item = i64>) -> bool {
+    let mut excesses =
+        ours.iter().zip(theirs).map(|(run, theirs)| figure.of(run) - figure.limit(case, theirs));
+    if figure == Figure::TwoHolders { excesses.any(|excess| excess > 0) } else { excesses.sum::<i64>() > 0 }
 }
 
-fn exception(case: &Case, figure: Figure, control: Variant, outcomes: &Outcomes) -> Option<usize> {
-    let ours = figure.of(&outcomes[&Variant::Tested]);
+fn worse_figures(case: &Case, ours: &[&Outcome], control: Variant, theirs: &[&Outcome]) -> Vec<Figure> {
+    let judged = Figure::ALL.into_iter().filter(|figure| figure.is_judged(case, control));
+    judged.filter(|figure| exceeds(case, *figure, ours, theirs.iter().map(|run| figure.of(run)))).collect()
+}
+
+fn exception(case: &Case, figure: Figure, control: Variant, rounds: &[Outcomes]) -> Option<usize> {
+    if figure == Figure::TwoHolders {
+        return None;
+    }
+    let ours = runs(rounds, Variant::Tested)?;
     EXCEPTIONS.iter().position(|exception| {
-        let is_under_ceiling = |basis| ours <= figure.limit(case, (exception.ceiling)(case, figure, basis));
+        let ceiling = |basis| (exception.ceiling)(case, figure, basis);
         exception.controls.contains(&control)
             && exception.figures.contains(&figure)
             && (exception.applies)(case)
-            && outcomes.get(&exception.basis).is_some_and(is_under_ceiling)
+            && runs(rounds, exception.basis)
+                .is_some_and(|basis| !exceeds(case, figure, &ours, basis.into_iter().map(ceiling)))
     })
 }
 
-fn is_met(goal: Goal, outcome: &Outcome) -> bool {
+fn is_met(goal: Goal, runs: &[&Outcome]) -> bool {
+    let count = runs.len() as i64;
     match goal {
-        Goal::OutageUnder(limit) => outcome.outage < limit,
-        Goal::ResumeUnder(limit) => outcome.expired == 0 && outcome.resume.is_some_and(|time| time < limit),
-        Goal::NoDisconnect => outcome.disconnects == 0,
-        Goal::NoElection => outcome.elections == 0,
-        Goal::NoSnapshot => outcome.snapshots == 0,
+        Goal::OutageUnder(limit) => runs.iter().map(|run| run.outage).sum::<i64>() < count * limit,
+        Goal::ResumeUnder(limit) => {
+            let total: Option<i64> = runs.iter().map(|run| run.resume.filter(|_| run.expired == 0)).sum();
+            total.is_some_and(|total| total < count * limit)
+        }
+        Goal::NoDisconnect => runs.iter().all(|run| run.disconnects == 0),
+        Goal::NoElection => runs.iter().all(|run| run.elections == 0),
+        Goal::NoSnapshot => runs.iter().all(|run| run.snapshots == 0),
     }
 }
 
@@ -175,7 +223,65 @@ mod tests {
     /// Judges the outcomes of the tested ensemble, ZooKeeper and the previous release, in this order.
     fn judge(name: &str, outcomes: &[&Outcome]) -> Vec<Problem> {
         let outcomes = Variant::ALL.into_iter().zip(outcomes.iter().copied().cloned()).collect();
-        problems(&cases::select(name).unwrap()[0], &outcomes)
+        problems(&cases::select(name).unwrap()[0], &[outcomes])
+    }
+
+    /// Judges three rounds, in each of which both controls have the same outcome.
+    fn judge_rounds(ours: [Outcome; 3], theirs: [Outcome; 3]) -> Vec<Problem> {
+        let round = |(ours, theirs): (Outcome, Outcome)| {
+            Variant::ALL.into_iter().zip([ours, theirs.clone(), theirs]).collect()
+        };
+        let rounds: Vec<Outcomes> = ours.into_iter().zip(theirs).map(round).collect();
+        problems(&cases::select("packet-loss").unwrap()[0], &rounds)
+    }
+
+    fn worse_than_both(figure: Figure) -> [Problem; 2] {
+        Variant::CONTROLS.map(|control| Problem::Worse(figure, control))
+    }
+
+    #[test]
+    fn a_lost_write_or_a_second_holder_in_one_of_three_runs_fails() {
+        for run in 0..3 {
+            let mut ours = [0; 3].map(outage);
+            ours[run].lost_writes = 1;
+            assert_eq!(judge_rounds(ours.clone(), ours), [Problem::LostWrite]);
+        }
+        let overlap = |two_holders| Outcome { two_holders, ..outage(0) };
+        let problems = judge_rounds([0, 600, 0].map(overlap), [9000, 0, 9000].map(overlap));
+        assert_eq!(problems, worse_than_both(Figure::TwoHolders));
+        assert!(problems[0].is_final() && Problem::LostWrite.is_final());
+    }
+
+    #[test]
+    fn sessions_and_outages_are_compared_by_their_totals() {
+        let expired = |expired| Outcome { expired, ..outage(0) };
+        assert_eq!(
+            judge_rounds([10, 0, 0].map(expired), [5, 0, 0].map(expired)),
+            worse_than_both(Figure::Expired)
+        );
+        assert_eq!(judge_rounds([7, 4, 4].map(expired), [4, 7, 4].map(expired)), []);
+        assert_eq!(
+            judge_rounds([3001, 0, 0].map(outage), [0; 3].map(outage)),
+            worse_than_both(Figure::WriteOutage)
+        );
+        assert_eq!(judge_rounds([3000, 0, 0].map(outage), [0; 3].map(outage)), []);
+    }
+
+    #[test]
+    fn the_price_of_leases_is_not_excused_with_zookeepers_timing() {
+        let ours = Outcome {
+            read_outage: 2500,
+            read_only_outage: 2500,
+            idle_locks_lost: 1,
+            lock_release: DEAD_CLIENT_TIMEOUT + 1,
+            ..outage(3000)
+        };
+        for case in cases::select("no-leases-0-19,zookeeper-led-0-19").unwrap() {
+            let problems = judge(&case.name(), &[&ours, &outage(3000)]);
+            let worse =
+                [Figure::ReadOutage, Figure::ReadOnlyOutage, Figure::IdleLocksLost, Figure::LockRelease];
+            assert_eq!(problems, worse.map(|figure| Problem::Worse(figure, Variant::ZooKeeper)), "{case:?}");
+        }
     }
 
     #[test]
@@ -185,7 +291,8 @@ mod tests {
             Outcome {
                 read_outage: time,
                 read_only_outage: time,
-                two_holders: time,
+                two_holders: NOTIFICATION_DELAY + excess as i64,
+                idle_locks_lost: excess,
                 lock_release: DEAD_CLIENT_TIMEOUT,
                 disconnects: excess,
                 expired: excess,
@@ -198,7 +305,7 @@ mod tests {
         let worse = Outcome { lock_release: DEAD_CLIENT_TIMEOUT + 2001, ..exceeding(1) };
         let all = |control| Figure::ALL.map(|figure| Problem::Worse(figure, control));
         assert_eq!(judge("packet-loss", &[&worse, &outage(0), &worse]), all(Variant::ZooKeeper));
-        assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)]), all(Variant::Previous)[..6]);
+        assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)]), all(Variant::Previous)[..7]);
     }
 
     #[test]

@@ -25,6 +25,10 @@ fn jars() -> Result<String> {
     Ok(format!("{}/*", cache::jars("zookeeper-3.9.6")?.display()))
 }
 
+fn curator_jars() -> Result<String> {
+    Ok(format!("{}/*", cache::jars("curator-5.9.0")?.display()))
+}
+
 pub fn server_jar() -> Result<PathBuf> {
     Ok(cache::jars("zookeeper-3.9.6")?.join("zookeeper-3.9.6.jar"))
 }
@@ -38,7 +42,8 @@ pub fn compile_client() -> Result<()> {
     }
     fs::create_dir_all(dir())?;
     fs::write(&source, CLIENT_SOURCE)?;
-    output_of(Command::new("javac").args(["-proc:none", "-cp", &jars()?, "-d"]).arg(dir()).arg(&source))?;
+    let class_path = [jars()?, curator_jars()?].join(":");
+    output_of(Command::new("javac").args(["-proc:none", "-cp", &class_path, "-d"]).arg(dir()).arg(&source))?;
     Ok(fs::rename(source, compiled)?)
 }
 
@@ -68,7 +73,7 @@ pub fn create_archive() -> Result<()> {
 }
 
 /// Returns a `java` command that uses the archive, or records its classes if there is none yet.
-pub fn command() -> Result<Command> {
+fn command(more_classes: &[String]) -> Result<Command> {
     let mut command = Command::new("java");
     command.args(FLAGS);
     if has_archive() {
@@ -77,12 +82,17 @@ pub fn command() -> Result<Command> {
         command.arg(format!("-XX:DumpLoadedClassList={}/%p.loaded", dir().display()));
     }
     // The archive is used only if the class path begins with the one that it was created for.
-    command.arg("-cp").arg(format!("{}:{}:{}", jars()?, cache::java_conf().display(), dir().display()));
+    let class_path = [&[jars()?, cache::java_conf().display().to_string()], more_classes].concat();
+    command.arg("-cp").arg(class_path.join(":"));
     Ok(command)
 }
 
+pub fn client_command() -> Result<Command> {
+    command(&[dir().display().to_string(), curator_jars()?])
+}
+
 pub fn serve_command(spec: &Spec, config: &Path) -> Result<Command> {
-    let mut command = command()?;
+    let mut command = command(&[])?;
     // With the default of 30 s, each DNS fault would have to begin that much earlier to have an effect.
     command.arg("-Dsun.net.inetaddr.ttl=3");
     // With the default of a minute, ZooKeeper would spin instead of renewing the short tickets of some cases.

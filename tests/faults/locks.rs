@@ -37,9 +37,13 @@ pub fn longest_overlap(events: &[Event], end: Millis) -> Millis {
                 holding.insert(session, (lock, *time));
             }
             EventKind::Connected => holding.extend(locks.get(session).map(|lock| (session, (*lock, *time)))),
-            EventKind::Disconnected | EventKind::Expired | EventKind::Died { .. } => {
+            EventKind::Disconnected
+            | EventKind::Suspended
+            | EventKind::GaveUp
+            | EventKind::Expired
+            | EventKind::Died { .. } => {
                 periods.extend(holding.remove(session).map(|(lock, since)| (lock, since..*time)));
-                if *kind != EventKind::Disconnected {
+                if !matches!(kind, EventKind::Disconnected | EventKind::Suspended) {
                     locks.remove(session);
                 }
             }

@@ -25,7 +25,10 @@ pub const ROWS: &[(&str, &str)] = &[
     ("zookeeper-leader-power-loss.3", "Long ticks: a ZooKeeper leader with Oxkeeper followers loses power"),
     ("read-only-cut-off.3", "Long ticks: a member in read-only mode is cut off (reads at that member)"),
     ("crash-during-promotion.3", "Long ticks: the leader crashes while an observer becomes a voter"),
-    ("older-follower-blip.3", "Long ticks: one follower is lost, and one with 0.1.0 loses contact for 2 s"),
+    (
+        "older-follower-blip.3",
+        "Long ticks: one follower is lost, and one with an older release loses contact for 2 s",
+    ),
 ];
 
 pub fn update(comparisons: &[Comparison]) -> Result<()> {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fs, thread};
 
 use crate::cases::{self, Case};
-use crate::comparison::{Comparison, Scope};
+use crate::comparison::{Comparison, Scope, Verdict};
 use crate::release::Variant;
 use crate::support::size;
 use crate::support::skip;
@@ -35,7 +35,7 @@ fn compare() -> Result<()> {
         fs::write("tests/faults/results.md", page)?;
         manual::update(&comparisons)?;
     }
-    let failed = comparisons.iter().filter(|comparison| comparison.has_failed());
+    let failed = comparisons.iter().filter(|comparison| comparison.verdict() == Verdict::Failed);
     let names: Vec<String> = failed.map(|comparison| comparison.case.name()).collect();
     assert!(names.is_empty(), "replay with OXKEEPER_FAULTS_RUN=all OXKEEPER_FAULTS={}", names.join(","));
     Ok(())

@@ -41,6 +41,14 @@ pub enum EventKind {
     Connected,
     Disconnected,
     Expired,
+    /// An acknowledged write has disappeared.
+    LostWrite,
+    /// An idle Curator client is connected.
+    Holding,
+    /// An idle Curator client has lost its connection.
+    Suspended,
+    /// An idle Curator client has given up its session and its lock.
+    GaveUp,
     Other,
 }
 
@@ -64,7 +72,11 @@ impl Event {
             "Died" => EventKind::Died { lock: detail.parse()? },
             "Failed" => EventKind::Failed,
             "Dialing" => EventKind::Dialing,
-            "SyncConnected" => EventKind::Connected,
+            "LostWrite" => EventKind::LostWrite,
+            "Holding" => EventKind::Holding,
+            "SUSPENDED" => EventKind::Suspended,
+            "LOST" => EventKind::GaveUp,
+            "SyncConnected" | "RECONNECTED" => EventKind::Connected,
             "Disconnected" => EventKind::Disconnected,
             // The application loses its session in both cases.
             "Expired" | "AuthFailed" => EventKind::Expired,
@@ -76,9 +88,9 @@ impl Event {
     /// A stale read does not end the wait, because its member may still be following a dead leader.
     pub fn ends_wait_for_service(&self, since: Millis) -> bool {
         match self.kind {
-            EventKind::Wrote { .. } => self.time > since,
+            EventKind::Wrote { .. } | EventKind::Holding => self.time > since,
             EventKind::Read { written } | EventKind::ReadPinned { written } => written > since,
-            EventKind::Died { .. } => true,
+            EventKind::Died { .. } | EventKind::GaveUp => true,
             _ => false,
         }
     }
@@ -106,6 +118,9 @@ pub struct Outcome {
     pub failed: usize,
     pub disconnects: usize,
     pub expired: usize,
+    /// The locks that idle Curator clients have given up.
+    pub idle_locks_lost: usize,
+    pub lost_writes: usize,
     /// How far the epoch of the writes has advanced.
     pub elections: u64,
     pub snapshots: u64,
@@ -142,6 +157,8 @@ impl Outcome {
             // The client reports a state only when it changes, so failed attempts do not count again.
             disconnects: of_kind(EventKind::Disconnected).count(),
             expired: of_kind(EventKind::Expired).count(),
+            idle_locks_lost: of_kind(EventKind::GaveUp).count(),
+            lost_writes: events.iter().filter(|event| event.kind == EventKind::LostWrite).count(),
             elections: epoch_at(window.end) - epoch_at(window.start),
             ..Outcome::default()
         }
@@ -215,6 +232,12 @@ mod tests {
     fn a_dead_clients_lock_is_held_until_another_client_takes_it() {
         assert_eq!(outcome(&["2 a Died 7", "5 b Took 7"]).lock_release, 3000);
         assert_eq!(outcome(&["2 a Died 7", "5 b Took 8"]).lock_release, 7000);
+    }
+
+    #[test]
+    fn a_lock_that_curator_gives_up_is_lost_and_has_one_holder() {
+        let outcome = outcome(&["0 a Locked 7", "2 a SUSPENDED -", "3 b Took 7", "4 a LOST -"]);
+        assert_eq!((outcome.idle_locks_lost, outcome.two_holders, outcome.expired), (1, 0, 0));
     }
 
     #[test]

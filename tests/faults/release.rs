@@ -30,6 +30,10 @@ impl Release {
         }
     }
 
+    pub fn is_earlier(self) -> bool {
+        matches!(self, Release::Older | Release::Previous)
+    }
+
     pub fn kind(self) -> Kind {
         if self == Release::ZooKeeper { Kind::Java396 } else { Kind::Oxkeeper }
     }

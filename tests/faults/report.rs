@@ -1,23 +1,28 @@
 //! Formats the outcomes and their verdicts as Markdown.
 
 use crate::cases::{Case, Origin};
-use crate::comparison::Comparison;
+use crate::comparison::{Comparison, Verdict};
 use crate::exceptions::EXCEPTIONS;
-use crate::judge::{Figure, Problem};
+use crate::judge::{self, Figure, Problem};
 use crate::release::{Release, Variant};
 
 const INTRODUCTION: &str = "# Results of `make faults`
 
-Each cell shows the first run of the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds.
+Each cell shows the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds. The runs of a
+repeated case are joined by plus signs.
 A dash marks a control that was not run because it could not change the verdict. The
-[README](../README.md#comparing-availability-with-zookeeper) explains the figures and when a result is \"ok\".
+[README](../README.md#comparing-availability-with-zookeeper) explains the figures and the results.
 
 The members are listed with the leader first, and observers after a plus sign. They run the tested binary (T),
 ZooKeeper (Z), the previous release (P) or the one before it (O).";
 
 pub fn page(comparisons: &[Comparison]) -> String {
-    let failed = comparisons.iter().filter(|comparison| comparison.has_failed()).count();
-    let mut page = format!("{INTRODUCTION}\n\nOf {} cases, {failed} failed.\n\n", comparisons.len());
+    let [passed, excused, failed] = [Verdict::Passed, Verdict::Excused, Verdict::Failed]
+        .map(|verdict| comparisons.iter().filter(|comparison| comparison.verdict() == verdict).count());
+    let mut page = format!(
+        "{INTRODUCTION}\n\nOf {} cases, {passed} passed, {excused} were excused, and {failed} failed.\n\n",
+        comparisons.len()
+    );
     page +=
         &header(&[&["Case", "Members"][..], &Figure::ALL.map(Figure::name), &["Result", "Details"]].concat());
     for comparison in comparisons {
@@ -45,18 +50,25 @@ pub fn cell(comparison: &Comparison, figure: Figure, variants: &[Variant]) -> St
     if figure == Figure::ReadOnlyOutage && !comparison.case.scenario.setup.has_read_only_mode {
         return String::new();
     }
-    let value = |variant| match comparison.outcomes.get(variant).map(|outcome| figure.of(outcome)) {
+    let number = |run| match figure.of(run) {
+        count if figure.is_count() => count.to_string(),
+        time => format!("{:.1}", time as f64 / 1000.0),
+    };
+    let value = |variant: &Variant| match judge::runs(&comparison.rounds, *variant) {
         None => "-".to_owned(),
-        Some(count) if matches!(figure, Figure::Disconnects | Figure::Expired) => count.to_string(),
-        Some(time) => format!("{:.1}", time as f64 / 1000.0),
+        Some(runs) => runs.into_iter().map(number).collect::<Vec<_>>().join("+"),
     };
     variants.iter().map(value).collect::<Vec<_>>().join(" / ")
 }
 
 pub fn verdict(comparison: &Comparison) -> String {
-    let mut parts = vec![if comparison.has_failed() { "**failed**" } else { "ok" }.to_owned()];
+    let word = match comparison.verdict() {
+        Verdict::Passed => "passed",
+        Verdict::Excused => "excused",
+        Verdict::Failed => "**failed**",
+    };
+    let mut parts = vec![word.to_owned()];
     parts.extend(comparison.problems.iter().map(Problem::to_string));
-    parts.extend(comparison.unrepeated.iter().map(|problem| format!("{problem} (did not repeat)")));
     parts.join("; ")
 }
 

@@ -50,8 +50,27 @@ pub enum Authentication {
     AgedTickets,
 }
 
+/// How Oxkeeper members react to silence. ZooKeeper ignores these keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Failover {
+    Default,
+    AfterSilence(Millis),
+    WithoutLeases,
+}
+
+impl Failover {
+    pub fn lines(self) -> Vec<String> {
+        match self {
+            Failover::Default => Vec::new(),
+            Failover::AfterSilence(silence) => vec![format!("peerSilenceMs={silence}")],
+            Failover::WithoutLeases => vec!["peerSilenceMs=0".to_owned(), "sessionLeases=false".to_owned()],
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Setup {
+    pub failover: Failover,
     pub ticks: Ticks,
     pub authentication: Authentication,
     pub observers: usize,
@@ -64,6 +83,7 @@ pub struct Setup {
 
 impl Setup {
     pub const DEFAULT: Setup = Setup {
+        failover: Failover::Default,
         ticks: Ticks::DEFAULT,
         authentication: Authentication::Kerberos,
         observers: 0,
@@ -85,6 +105,6 @@ impl fmt::Display for Setup {
         if self.has_read_only_mode {
             f.write_str(", read-only mode")?;
         }
-        Ok(())
+        self.failover.lines().iter().try_for_each(|line| write!(f, ", {line}"))
     }
 }

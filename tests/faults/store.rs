@@ -25,7 +25,7 @@ pub fn dir(case: &Case, variant: Variant) -> Result<PathBuf> {
     Ok(root().join(case.name()).join(format!("{:08x}", crc32fast::hash(definition.as_bytes()))))
 }
 
-/// Returns the directory of a run that confirms a difference. It lies within the first tested run, so that
+/// Returns the directory of a repeated run. It lies within the first tested run, so that
 /// another binary gets fresh controls.
 pub fn repeat_dir(case: &Case, variant: Variant, repeat: usize) -> Result<PathBuf> {
     let first = dir(case, variant)?;
