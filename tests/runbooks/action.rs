@@ -1,4 +1,4 @@
-//! What an operator does to an ensemble of three.
+//! What an operator does to an ensemble.
 
 use std::fmt;
 
@@ -6,7 +6,11 @@ pub type Id = usize;
 pub type Members = &'static [Id];
 
 pub const ALL: Members = &[1, 2, 3];
-pub const QUORUM: usize = 2;
+pub const ALL_FIVE: Members = &[1, 2, 3, 4, 5];
+
+pub fn quorum(voters: Members) -> usize {
+    voters.len() / 2 + 1
+}
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Action {
@@ -92,18 +96,21 @@ pub enum Layout {
     WithDataLogDir,
 }
 
-/// Actions that begin with empty directories, and end by reading from three started members.
+/// Actions that begin with empty directories, and end by starting and reading from all members.
 #[derive(Clone, Debug)]
 pub struct Sequence {
     pub name: String,
     pub layout: Layout,
+    pub voters: Members,
     pub actions: Vec<Action>,
+    /// A member that must end up refusing with data that `resolve` recovers, whatever ZooKeeper does.
+    pub last_copy: Option<Id>,
 }
 
 impl Sequence {
-    pub fn new(name: &str, layout: Layout, actions: &[Action]) -> Self {
-        let actions = [actions, &[Action::Start(ALL), Action::Read]].concat();
-        Self { name: name.to_owned(), layout, actions }
+    pub fn new(name: &str, layout: Layout, voters: Members, actions: &[Action]) -> Self {
+        let actions = [actions, &[Action::Start(voters), Action::Read]].concat();
+        Self { name: name.to_owned(), layout, voters, actions, last_copy: None }
     }
 }
 

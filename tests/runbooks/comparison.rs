@@ -1,7 +1,8 @@
-//! Runs one sequence on both products, repeats it if they differ, and prints the result.
+//! Runs one sequence on both products, repeats it if Oxkeeper served on fewer members, and prints the result.
 
 use crate::action::Sequence;
-use crate::judge::{self, Problem};
+use crate::batch::Batches;
+use crate::judge::{self, Problem, Reason, Shortfalls};
 use crate::outcome::Observation;
 use crate::run::Run;
 use crate::settings::{Controls, Settings};
@@ -20,31 +21,33 @@ pub enum Verdict {
     Resolved,
     /// Like `Resolved`, but the refusal is acceptable only because ZooKeeper lost data or members.
     ResolvedWhereZooKeeperFails,
+    /// Fewer members served than with ZooKeeper in the first run, but not in the total over the repeats.
+    EvenOverRepeats,
     Failed,
 }
 
 pub fn compare(sequence: &Sequence, settings: &Settings) -> Verdict {
-    let name = &sequence.name;
-    for attempt in 0..=settings.repeats {
-        let run = Run::new(sequence, Product::Oxkeeper, attempt).expect("the directories can be created");
-        let mut comparison = Comparison { sequence, attempt, run, control: Vec::new() };
-        match comparison.execute(settings.controls) {
-            Ok(verdict) => {
-                println!("{name}: {verdict:?}");
-                if settings.keeps_all {
-                    println!("{}", comparison.report(None));
-                }
-                return verdict;
-            }
-            // No timing excuses members that serve different data.
-            Err(problem) if attempt == settings.repeats || matches!(problem, Problem::Disagreement(_)) => {
-                println!("{name}: FAILED: {problem}\n{}", comparison.report(problem.step()));
-                break;
-            }
-            Err(problem) => println!("{name}: will be repeated: {problem}"),
+    let mut shortfalls = Shortfalls::default();
+    let mut comparison = Comparison::new(sequence, 0);
+    let mut result = comparison.execute(settings.controls, &mut shortfalls);
+    if let (Ok(_), Err(problem)) = (&result, shortfalls.check()) {
+        println!("{}: will be repeated: {problem}\n{}", sequence.name, comparison.report(problem.step()));
+        let repeats = (1..=settings.repeats).try_for_each(|attempt| {
+            comparison = Comparison::new(sequence, attempt);
+            comparison.execute(Controls::All, &mut shortfalls).map(drop)
+        });
+        result = repeats.and_then(|()| shortfalls.check()).map(|()| Verdict::EvenOverRepeats);
+    }
+    match &result {
+        Ok(verdict) if settings.keeps_all => {
+            println!("{}: {verdict:?}\n{}", sequence.name, comparison.report(None))
+        }
+        Ok(verdict) => println!("{}: {verdict:?}", sequence.name),
+        Err(problem) => {
+            println!("{}: FAILED: {problem}\n{}", sequence.name, comparison.report(problem.step()))
         }
     }
-    Verdict::Failed
+    result.unwrap_or(Verdict::Failed)
 }
 
 struct Comparison<'a> {
@@ -54,18 +57,31 @@ struct Comparison<'a> {
     control: Vec<Observation>,
 }
 
-impl Comparison<'_> {
-    fn execute(&mut self, controls: Controls) -> Result<Verdict, Problem> {
-        self.run.execute(&self.sequence.actions)?;
+impl<'a> Comparison<'a> {
+    fn new(sequence: &'a Sequence, attempt: u32) -> Self {
+        let run = Run::new(sequence, Product::Oxkeeper, attempt).expect("the directories can be created");
+        Comparison { sequence, attempt, run, control: Vec::new() }
+    }
+
+    fn execute(&mut self, controls: Controls, shortfalls: &mut Shortfalls) -> Result<Verdict, Problem> {
+        let actions = &self.sequence.actions;
+        self.run.execute(actions)?;
         let tested = &self.run.observations;
-        if controls == Controls::Needed && tested.iter().all(judge::is_perfect) {
+        if controls == Controls::Needed
+            && self.sequence.last_copy.is_none()
+            && tested.iter().all(judge::is_perfect)
+        {
             return Ok(Verdict::Served);
         }
-        self.control = control::observations(self.sequence, self.attempt)?;
-        assert_eq!(tested.len(), self.control.len());
         tested.iter().try_for_each(judge::check_agreement)?;
-        tested.iter().zip(&self.control).try_for_each(|(tested, control)| judge::compare(tested, control))?;
+        tested.windows(2).try_for_each(|pair| judge::check_continuity(&pair[0], &pair[1], actions))?;
+        // A control that did not complete says nothing about Oxkeeper, so it gets a second try with more time.
+        self.control = control::observations(self.sequence, self.attempt)
+            .or_else(|_| control::observations(self.sequence, self.attempt + 1))?;
+        assert_eq!(tested.len(), self.control.len());
+        tested.iter().zip(&self.control).try_for_each(|(tested, control)| shortfalls.add(tested, control))?;
 
+        let wanted = self.wanted()?;
         let end = self.run.latest();
         if end.refusing().is_empty() {
             return Ok(if end.serving(&end.all_data) > 0 {
@@ -75,17 +91,29 @@ impl Comparison<'_> {
             });
         }
         let verdict = judge::reason(end).map_or(Verdict::ResolvedWhereZooKeeperFails, |_| Verdict::Resolved);
-        let mut wanted = &self.control[tested.len() - 1].leaders_data() & &end.acknowledged;
-        // If ZooKeeper chose the other branch, the later writes went to different histories in the two runs.
-        if !end.members.values().any(|member| member.on_disk.is_superset(&wanted)) {
-            let is_conflict =
-                |seen: &&_| judge::reason(seen) == Some(judge::Reason::BothBranchesChangedZnodes);
-            let noticed_at = tested.iter().find(is_conflict).map_or(usize::MAX, |seen| seen.step);
-            wanted.retain(|batch| *batch < noticed_at);
-        }
         way_out::follow(&mut self.run, &wanted)?;
         judge::check_agreement(self.run.latest())?;
         Ok(verdict)
+    }
+
+    /// Returns the batches that the way out of a refusal has to recover.
+    fn wanted(&self) -> Result<Batches, Problem> {
+        let tested = &self.run.observations;
+        let end = self.run.latest();
+        if let Some(id) = self.sequence.last_copy {
+            let kept = &end.members[&id].on_disk;
+            let is_left_out =
+                end.serving(kept) == 0 && !end.leaders_data().is_empty() && end.refusing().contains(&id);
+            return if is_left_out { Ok(kept.clone()) } else { Err(Problem::LastCopyNotKept(id)) };
+        }
+        let mut wanted = &self.control[tested.len() - 1].leaders_data() & &end.acknowledged;
+        // If ZooKeeper chose the other branch, the later writes went to different histories in the two runs.
+        if !end.members.values().any(|member| member.on_disk.is_superset(&wanted)) {
+            let is_conflict = |seen: &&_| judge::reason(seen) == Some(Reason::Conflict);
+            let noticed_at = tested.iter().find(is_conflict).map_or(usize::MAX, |seen| seen.step);
+            wanted.retain(|batch| *batch < noticed_at);
+        }
+        Ok(wanted)
     }
 
     /// Describes both runs, with the logs at `step` or else at the end, and keeps the directory.

@@ -4,20 +4,20 @@ use std::fs;
 
 use sha2::{Digest, Sha256};
 
-use crate::action::{Action, Layout, Sequence};
+use crate::action::{ALL, Action, Layout, Sequence};
 use crate::outcome::Observation;
 use crate::run::Run;
 use crate::site::{self, Product};
 use crate::{Result, jvm, store_dir};
 
 /// Increment this after changing how actions are executed or observed.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 pub fn prepare() -> Result<()> {
     fs::create_dir_all(store_dir())?;
     jvm::prepare(|| {
         let actions = [Action::Start(&[1, 2]), Action::Write, Action::Stop(&[1, 2])];
-        let sequence = Sequence::new("training", Layout::DataDirOnly, &actions);
+        let sequence = Sequence::new("training", Layout::DataDirOnly, ALL, &actions);
         let mut run = Run::new(&sequence, Product::Java, 2)?;
         run.execute(&sequence.actions)?;
         // A ZooKeeper that cannot run here would make every comparison pass.

@@ -5,21 +5,64 @@
 use crate::action::Action::{self, *};
 use crate::action::FileKind::*;
 use crate::action::Files::{self, *};
-use crate::action::{ALL, Layout, Members, Method, Sequence, Solo, Source, Usage};
+use crate::action::{ALL, ALL_FIVE, Id, Layout, Members, Method, Sequence, Solo, Source, Usage, quorum};
 use crate::support::rng::Rng;
 
 const ORDERS: [Members; 6] = [&[1, 2, 3], &[1, 3, 2], &[2, 1, 3], &[2, 3, 1], &[3, 1, 2], &[3, 2, 1]];
+const ORDERS_OF_FIVE: [Members; 6] = [
+    &[1, 2, 3, 4, 5],
+    &[5, 4, 3, 2, 1],
+    &[2, 4, 1, 5, 3],
+    &[3, 5, 1, 4, 2],
+    &[4, 1, 5, 2, 3],
+    &[2, 5, 3, 1, 4],
+];
 
-pub fn sequence(seed: u64) -> Sequence {
-    let mut rng = Rng::new(seed);
+#[derive(Clone, Copy, PartialEq)]
+pub enum Family {
+    ThreeVoters,
+    FiveVoters,
+    Rollback,
+}
+
+impl Family {
+    pub const ALL: [Family; 3] = [Family::ThreeVoters, Family::FiveVoters, Family::Rollback];
+
+    /// Returns the part of a sequence's name that precedes its seed.
+    pub fn prefix(self) -> &'static str {
+        match self {
+            Family::ThreeVoters => "seed-",
+            Family::FiveVoters => "five-",
+            Family::Rollback => "rollback-",
+        }
+    }
+}
+
+pub fn sequence(family: Family, seed: u64) -> Sequence {
+    let mut rng = Rng::new(seed + ((family as u64) << 32));
     let layout = *rng.pick(&[Layout::DataDirOnly, Layout::WithDataLogDir]);
-    let mut draw = Draw { rng, layout, actions: Vec::new() };
-    let count = draw.rng.weighted(&[(3, 1), (2, 2)]);
-    let interventions: Vec<_> = (0..count).map(|_| draw.intervention()).collect();
-    draw.history(&interventions);
-    draw.outage(&interventions);
-    draw.return_to_service();
-    Sequence::new(&format!("seed-{seed}"), layout, &draw.actions)
+    let voters = match family {
+        Family::ThreeVoters => ALL,
+        Family::FiveVoters => ALL_FIVE,
+        Family::Rollback => rng.weighted(&[(2, ALL), (1, ALL_FIVE)]),
+    };
+    let mut draw = Draw { rng, layout, voters, actions: Vec::new() };
+    let last_copy = if family == Family::Rollback {
+        Some(draw.rollback())
+    } else {
+        draw.interventions();
+        None
+    };
+    let name = format!("{}{seed}", family.prefix());
+    Sequence { last_copy, ..Sequence::new(&name, layout, voters, &draw.actions) }
+}
+
+#[derive(Clone, Copy)]
+enum Share {
+    Minority,
+    /// A quorum, but not all voters.
+    Majority,
+    Whole,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -41,30 +84,71 @@ struct Intervention {
 struct Draw {
     rng: Rng,
     layout: Layout,
+    voters: Members,
     actions: Vec<Action>,
 }
 
 impl Draw {
-    fn members(&mut self, count: usize) -> Members {
-        &self.rng.pick(&ORDERS)[..count]
+    fn members(&mut self, share: Share) -> Members {
+        let order = *self.rng.pick(if self.voters == ALL { &ORDERS } else { &ORDERS_OF_FIVE });
+        let extra = usize::from(self.voters == ALL_FIVE && self.rng.chance(50));
+        match share {
+            Share::Minority => &order[..1 + extra],
+            Share::Majority => &order[..quorum(order) + extra],
+            Share::Whole => order,
+        }
+    }
+
+    /// Reverts a majority of the hosts to an earlier image. The others are several epochs ahead, and start only
+    /// when that majority serves. Returns one of them.
+    fn rollback(&mut self) -> Id {
+        let order = self.members(Share::Whole);
+        let reverted = &order[..self.members(Share::Majority).len()];
+        self.actions.extend([Start(order), Write, Pause, Backup(reverted, Everything, Method::Copies)]);
+        for _ in 0..2 + self.rng.below(3) {
+            self.stop(order);
+            self.actions.extend([Start(&order[order.len() - quorum(order)..]), Write]);
+        }
+        self.actions.extend([
+            Pause,
+            Stop(order),
+            Replace(reverted, Everything, Source::OwnBackup),
+            Start(reverted),
+        ]);
+        self.actions.push(self.rng.weighted(&[(1, Write), (3, Read)]));
+        if self.rng.chance(40) {
+            self.actions.extend([Start(order), Read]);
+            let restarted = self.members(Share::Whole);
+            self.restart(restarted);
+        }
+        order[order.len() - 1]
+    }
+
+    fn interventions(&mut self) {
+        let count = self.rng.weighted(&[(3, 1), (2, 2)]);
+        let interventions: Vec<_> = (0..count).map(|_| self.intervention()).collect();
+        self.history(&interventions);
+        self.outage(&interventions);
+        self.return_to_service();
     }
 
     fn intervention(&mut self) -> Intervention {
         use Kind::*;
+        use Share::*;
         let kinds =
             [(3, Empty), (3, CopyFromPeer), (5, Restore), (4, Delete), (2, Prune), (4, Alone), (2, Java)];
         let kind = self.rng.weighted(&kinds);
-        let count = self.rng.weighted(match kind {
-            CopyFromPeer => &[(1, 1), (2, 2)],
-            Alone => &[(6, 1), (2, 2), (1, 3)],
-            Empty | Java => &[(3, 1), (4, 2), (1, 3)],
-            Restore | Delete | Prune => &[(2, 1), (3, 2), (3, 3)],
+        let share = self.rng.weighted(match kind {
+            CopyFromPeer => &[(1, Minority), (2, Majority)],
+            Alone => &[(6, Minority), (2, Majority), (1, Whole)],
+            Empty | Java => &[(3, Minority), (4, Majority), (1, Whole)],
+            Restore | Delete | Prune => &[(2, Minority), (3, Majority), (3, Whole)],
         });
-        Intervention { kind, members: self.members(count) }
+        Intervention { kind, members: self.members(share) }
     }
 
     fn history(&mut self, interventions: &[Intervention]) {
-        let order = self.members(3);
+        let order = self.members(Share::Whole);
         self.actions.extend([Start(order), Write]);
         let find = |kind| interventions.iter().find(|intervention| intervention.kind == kind);
         // A restart begins a new log, without which there would be nothing to prune.
@@ -72,7 +156,7 @@ impl Draw {
             self.restart(prune.members);
             self.actions.push(Write);
         } else if self.rng.chance(25) {
-            let member = self.members(1);
+            let member = self.members(Share::Minority);
             self.restart(member);
             self.actions.push(Write);
         }
@@ -80,7 +164,7 @@ impl Draw {
             self.backup(restore.members);
         }
         if self.rng.chance(30) {
-            let lagging = self.members(1);
+            let lagging = self.members(Share::Minority);
             self.stop(lagging);
             self.use_ensemble();
         }
@@ -89,11 +173,11 @@ impl Draw {
     fn backup(&mut self, members: Members) {
         if self.rng.chance(35) {
             let [first, second] = *self.rng.pick(&[[Version2, OutsideVersion2], [OutsideVersion2, Version2]]);
-            let copy = |files| Backup(ALL, files, Method::Copies);
+            let copy = |files| Backup(self.voters, files, Method::Copies);
             self.actions.extend([copy(first), Write, Pause, copy(second)]);
             return;
         }
-        let backup = Backup(ALL, Everything, *self.rng.pick(&[Method::Copies, Method::HardLinks]));
+        let backup = Backup(self.voters, Everything, *self.rng.pick(&[Method::Copies, Method::HardLinks]));
         if self.rng.chance(50) {
             self.stop(members);
             self.actions.extend([backup, Start(members)]);
@@ -106,7 +190,7 @@ impl Draw {
     fn outage(&mut self, interventions: &[Intervention]) {
         let is_total = self.rng.chance(60);
         if is_total {
-            self.stop(ALL);
+            self.stop(self.voters);
         }
         for intervention in interventions {
             if !is_total {
@@ -121,7 +205,7 @@ impl Draw {
         match kind {
             Kind::Empty => self.actions.push(Remove(members, extent)),
             Kind::CopyFromPeer => {
-                let peer = ALL.iter().find(|id| !members.contains(id)).expect("at most two are replaced");
+                let peer = self.voters.iter().find(|id| !members.contains(id)).expect("not all are replaced");
                 self.actions.push(Replace(members, Version2, Source::Peer(*peer)));
             }
             Kind::Restore => {
@@ -163,9 +247,9 @@ impl Draw {
     }
 
     fn return_to_service(&mut self) {
-        let order = self.members(3);
+        let order = self.members(Share::Whole);
         if self.rng.chance(35) {
-            self.actions.push(Start(&order[..2]));
+            self.actions.push(Start(&order[..quorum(order)]));
             if self.rng.chance(40) {
                 self.restart(&order[1..2]);
             } else {
@@ -174,7 +258,7 @@ impl Draw {
         }
         self.actions.extend([Start(order), Write]);
         if self.rng.chance(15) {
-            let member = self.members(1);
+            let member = self.members(Share::Minority);
             self.restart(member);
         }
     }

@@ -1,7 +1,8 @@
-//! Decides whether Oxkeeper did worse than ZooKeeper at one step of a sequence.
+//! Decides whether Oxkeeper did worse than ZooKeeper in a sequence.
 
-use crate::action::Id;
-use crate::batch::Batches;
+use std::collections::BTreeMap;
+
+use crate::action::{Action, Id};
 use crate::outcome::{Condition, MemberState, Observation, Service};
 use crate::site::Product;
 
@@ -11,6 +12,10 @@ pub enum Problem {
     Disagreement(usize),
     #[error("step {0}: less data is served than by ZooKeeper")]
     LessData(usize),
+    #[error("step {0}: a serving majority has given way to a member that started later")]
+    GaveWay(usize),
+    #[error("member {0} had the last copy of some data, and was not refused with it")]
+    LastCopyNotKept(Id),
     #[error("step {0}: a member refuses without a reason, and ZooKeeper serves all the data")]
     Refusal(usize),
     #[error("the members {0:?} refuse without naming the command that helps")]
@@ -24,15 +29,18 @@ pub enum Problem {
 impl Problem {
     pub fn step(&self) -> Option<usize> {
         match self {
-            Self::Disagreement(step) | Self::LessData(step) | Self::Refusal(step) => Some(*step),
-            Self::NoAdvice(_) | Self::WayOut(_) | Self::Incomplete(_) => None,
+            Self::Disagreement(step) | Self::LessData(step) | Self::GaveWay(step) | Self::Refusal(step) => {
+                Some(*step)
+            }
+            Self::LastCopyNotKept(_) | Self::NoAdvice(_) | Self::WayOut(_) | Self::Incomplete(_) => None,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Reason {
-    BothBranchesChangedZnodes,
+    /// Both branches have changed znodes, or a member with more data came after the others had begun to serve.
+    Conflict,
     VoterAbsent,
     RecordsMissing,
 }
@@ -43,26 +51,32 @@ pub fn reason(observation: &Observation) -> Option<Reason> {
     let members = || observation.members.values();
     let refusing = || members().filter(|member| member.served().is_none());
     let quorum = observation.voters / 2 + 1;
-    let diverge = |a: &Batches, b: &Batches| !a.is_subset(b) && !b.is_subset(a);
-    let has_rival = |member: &MemberState| members().any(|other| diverge(&member.on_disk, &other.on_disk));
+    let has_rival = |member: &MemberState| members().any(|other| conflict(member, other));
     let is_intact = |member: &&MemberState| member.condition == Condition::Intact;
     // A quorum that serves, or could, leaves no reason to wait: only a rival of its history may stay out.
     if members().any(|member| member.served().is_some()) {
-        return (refusing().count() > 0 && refusing().all(has_rival))
-            .then_some(Reason::BothBranchesChangedZnodes);
+        return (refusing().count() > 0 && refusing().all(has_rival)).then_some(Reason::Conflict);
     }
-    let intact_copies = |member: &MemberState| {
-        members().filter(is_intact).filter(|other| !diverge(&member.on_disk, &other.on_disk)).count()
-    };
+    let intact_copies =
+        |member: &MemberState| members().filter(is_intact).filter(|other| !conflict(member, other)).count();
     if members().filter(is_intact).any(|member| intact_copies(member) >= quorum) {
         None
     } else if members().any(has_rival) {
-        Some(Reason::BothBranchesChangedZnodes)
+        Some(Reason::Conflict)
     } else if members().any(|member| member.condition == Condition::RecordsMissing) {
         Some(Reason::RecordsMissing)
     } else {
         let is_waiting = members().all(|member| member.service == Service::Waits);
         (is_waiting && members().count() < observation.voters).then_some(Reason::VoterAbsent)
+    }
+}
+
+fn conflict(a: &MemberState, b: &MemberState) -> bool {
+    match (a.on_disk.is_subset(&b.on_disk), b.on_disk.is_subset(&a.on_disk)) {
+        (true, true) => false,
+        (true, false) => b.is_late,
+        (false, true) => a.is_late,
+        (false, false) => true,
     }
 }
 
@@ -81,18 +95,50 @@ pub fn check_agreement(tested: &Observation) -> Result<(), Problem> {
     }
 }
 
-pub fn compare(tested: &Observation, control: &Observation) -> Result<(), Problem> {
-    assert_eq!(tested.step, control.step);
-    // A batch that was not written during a refusal cannot be served later. That refusal had its own verdict.
-    let wanted = &control.all_data & &tested.acknowledged;
-    let required = control.serving(&control.all_data);
-    let complete = tested.serving(&wanted);
-    if complete >= required || reason(tested).is_some() {
+/// Checks that starting further members has not changed the history that an Oxkeeper majority served.
+pub fn check_continuity(
+    before: &Observation,
+    after: &Observation,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    let is_harmless =
+        |action: &Action| matches!(action, Action::Start(_) | Action::Pause | Action::Read | Action::Write);
+    let is_ours = after.members.values().all(|member| member.product == Product::Oxkeeper);
+    if !is_ours || !actions[before.step..=after.step].iter().all(is_harmless) {
+        return Ok(());
+    }
+    let Some(served) = before.members.values().find_map(MemberState::served) else { return Ok(()) };
+    let expected = served | &(&after.acknowledged - &before.acknowledged);
+    let is_unchanged = after.members.values().any(|member| member.served() == Some(&expected));
+    if is_unchanged { Ok(()) } else { Err(Problem::GaveWay(after.step)) }
+}
+
+/// For each step, how many more members served all the data with ZooKeeper than with Oxkeeper, summed over the runs.
+#[derive(Default)]
+pub struct Shortfalls(BTreeMap<usize, isize>);
+
+impl Shortfalls {
+    /// Fails at once if data is lost, because no other run makes up for that.
+    pub fn add(&mut self, tested: &Observation, control: &Observation) -> Result<(), Problem> {
+        assert_eq!(tested.step, control.step);
+        // A batch that was not written during a refusal cannot be served later. That refusal had its own verdict.
+        let wanted = &control.all_data & &tested.acknowledged;
+        let required = control.serving(&control.all_data);
+        let complete = tested.serving(&wanted);
+        if complete < required {
+            if reason(tested).is_some() {
+                return Ok(());
+            }
+            if complete + tested.refusing().len() < tested.members.len() {
+                return Err(Problem::LessData(tested.step));
+            }
+        }
+        *self.0.entry(tested.step).or_default() += required as isize - complete as isize;
         Ok(())
-    } else if complete + tested.refusing().len() < tested.members.len() {
-        Err(Problem::LessData(tested.step))
-    } else {
-        Err(Problem::Refusal(tested.step))
+    }
+
+    pub fn check(&self) -> Result<(), Problem> {
+        self.0.iter().find(|(_, total)| **total > 0).map_or(Ok(()), |(step, _)| Err(Problem::Refusal(*step)))
     }
 }
 
@@ -108,6 +154,7 @@ mod tests {
             service: Service::Waits,
             condition,
             on_disk,
+            is_late: false,
             log: String::new(),
         }
     }
@@ -122,14 +169,48 @@ mod tests {
     }
 
     fn verdict(members: &[MemberState]) -> Result<(), Problem> {
-        compare(&observed(members), &observed(&vec![serves(&[1, 2]); members.len()]))
+        compare(&[members], &[&vec![serves(&[1, 2]); members.len()]])
+    }
+
+    fn compare(tested: &[&[MemberState]], controls: &[&[MemberState]]) -> Result<(), Problem> {
+        let mut shortfalls = Shortfalls::default();
+        for (tested, control) in tested.iter().zip(controls) {
+            shortfalls.add(&observed(tested), &observed(control))?;
+        }
+        shortfalls.check()
+    }
+
+    #[test]
+    fn a_lost_write_in_one_of_three_runs_fails_and_refusals_count_by_their_total() {
+        let good = &vec![serves(&[1, 2]); 3];
+        let lost = &vec![serves(&[1]); 3];
+        let down = &vec![waits(Intact, &[1, 2]); 3];
+        assert!(matches!(compare(&[good, lost, good], &[lost, good, lost]), Err(Problem::LessData(_))));
+        assert!(matches!(compare(&[down, good, good], &[good, good, good]), Err(Problem::Refusal(_))));
+        assert!(compare(&[down, good, good], &[good, down, good]).is_ok());
+    }
+
+    #[test]
+    fn a_late_member_may_be_refused_only_if_it_has_more_data() {
+        let late = |on_disk| MemberState { is_late: true, ..waits(Intact, on_disk) };
+        assert!(verdict(&[serves(&[1]), serves(&[1]), late(&[1, 2])]).is_ok());
+        assert!(verdict(&[serves(&[1, 2]), serves(&[1, 2]), late(&[1])]).is_err());
+    }
+
+    #[test]
+    fn a_serving_majority_must_not_give_way() {
+        let before = observed(&[serves(&[1]), serves(&[1])]);
+        let after = |batches| Observation { step: 2, ..observed(&vec![serves(batches); 3]) };
+        let actions = [Action::Read, Action::Start(&[3]), Action::Read];
+        assert!(check_continuity(&before, &after(&[1]), &actions).is_ok());
+        assert!(check_continuity(&before, &after(&[1, 2]), &actions).is_err());
     }
 
     #[test]
     fn lost_data_counts_only_if_zookeeper_keeps_it() {
         let members = vec![serves(&[1]); 3];
         assert!(matches!(verdict(&members), Err(Problem::LessData(_))));
-        assert!(compare(&observed(&members), &observed(&members)).is_ok());
+        assert!(compare(&[&members], &[&members]).is_ok());
     }
 
     #[test]

@@ -72,5 +72,9 @@ fn operators_are_no_worse_off_than_with_zookeeper() {
         println!("{verdict:?}: {} of {}", names.len(), settings.sequences.len());
     }
     let failed = verdicts.remove(&Verdict::Failed).unwrap_or_default();
+    let total = settings.sequences.len();
+    let passed = verdicts.get(&Verdict::Served).map_or(0, Vec::len);
+    let excused = total - passed - failed.len();
+    println!("Of {total} sequences, {passed} passed, {excused} were excused, and {} failed.", failed.len());
     assert!(failed.is_empty(), "replay the failures with OXKEEPER_RUNBOOKS={}", failed.join(","));
 }

@@ -94,7 +94,7 @@ const CASES: &[(&str, Layout, &[Action])] = &[
 ];
 
 pub fn sequences() -> Vec<Sequence> {
-    let listed = CASES.iter().map(|(name, layout, actions)| Sequence::new(name, *layout, actions));
+    let listed = CASES.iter().map(|(name, layout, actions)| Sequence::new(name, *layout, ALL, actions));
     listed.chain([pruned_by_age()]).collect()
 }
 
@@ -106,5 +106,5 @@ fn pruned_by_age() -> Sequence {
         actions.extend([Pause, Remove(ALL, AllButNewest(3))]);
     }
     actions.push(Stop(ALL));
-    Sequence::new("pruned-by-age", DataDirOnly, &actions)
+    Sequence::new("pruned-by-age", DataDirOnly, ALL, &actions)
 }

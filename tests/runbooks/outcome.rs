@@ -32,6 +32,8 @@ pub struct MemberState {
     pub service: Service,
     pub condition: Condition,
     pub on_disk: Batches,
+    /// Whether the member started beside a serving majority, and has not served since.
+    pub is_late: bool,
     /// The log since the member's start.
     #[serde(skip)]
     pub log: String,

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::action::{ALL, Action, FileKind, Files, Id, Method, QUORUM, Sequence, Solo, Source, Usage};
+use crate::action::{Action, FileKind, Files, Id, Method, Sequence, Solo, Source, Usage, quorum};
 use crate::batch::{self, Batches};
 use crate::outcome::{Condition, MemberState, Observation, Service};
 use crate::site::{Product, Site};
-use crate::{Result, files};
+use crate::{Result, files, judge};
 
 /// Oxkeeper records a commit within two seconds.
 const PAUSE: Duration = Duration::from_millis(2500);
 /// An election can interrupt a client, which then tries again.
 const CLIENT_TRIES: usize = 3;
+/// A single refusal without a reason can fail a sequence, so a slow election must not be taken for one.
+const EXTRA_WAITS: usize = 2;
 
 pub struct Run {
     pub site: Site,
@@ -31,11 +33,11 @@ pub struct Run {
 impl Run {
     pub fn new(sequence: &Sequence, product: Product, attempt: u32) -> Result<Self> {
         Ok(Self {
-            site: Site::new(sequence.layout, attempt)?,
+            site: Site::new(sequence.layout, sequence.voters, attempt)?,
             observations: Vec::new(),
             product,
             step: 0,
-            conditions: ALL.iter().map(|&id| (id, Condition::InDoubt)).collect(),
+            conditions: sequence.voters.iter().map(|&id| (id, Condition::InDoubt)).collect(),
             acknowledged: Batches::new(),
             destroyed: Batches::new(),
         })
@@ -107,11 +109,11 @@ impl Run {
         members: &[Id],
         change: impl Fn(&Self, Id) -> Result<Condition>,
     ) -> Result<()> {
-        let before = self.on_disk(ALL);
+        let before = self.on_disk(self.site.voters());
         for &id in members {
             self.conditions.insert(id, change(self, id)?);
         }
-        self.destroyed = &(&self.destroyed | &before) - &self.on_disk(ALL);
+        self.destroyed = &(&self.destroyed | &before) - &self.on_disk(self.site.voters());
         Ok(())
     }
 
@@ -144,9 +146,21 @@ impl Run {
 
     fn observe_ensemble(&mut self) {
         self.site.settle();
+        let voters = self.site.voters();
         // A minority cannot serve, although a former leader may claim to for a moment.
-        let members = Some(self.site.started()).filter(|started| started.len() >= QUORUM).unwrap_or_default();
-        self.observe(&members, ALL.len(), &self.acknowledged - &self.destroyed);
+        let members =
+            Some(self.site.started()).filter(|started| started.len() >= quorum(voters)).unwrap_or_default();
+        let all_data = &self.acknowledged - &self.destroyed;
+        self.observe(&members, voters.len(), all_data.clone());
+        for _ in 0..EXTRA_WAITS {
+            let seen = self.latest();
+            if self.product == Product::Java || seen.refusing().is_empty() || judge::reason(seen).is_some() {
+                break;
+            }
+            self.observations.pop();
+            self.site.await_service(&members);
+            self.observe(&members, voters.len(), all_data.clone());
+        }
         for id in members {
             let member = &self.latest().members[&id];
             if member.served() == Some(&member.on_disk) {
@@ -162,6 +176,7 @@ impl Run {
                 service: self.service(id),
                 condition: self.conditions[&id],
                 on_disk: self.on_disk(&[id]),
+                is_late: self.site.is_late(id),
                 log: self.site.log(id),
             };
             (id, member)

@@ -4,6 +4,7 @@ use std::env;
 use std::num::NonZeroUsize;
 
 use crate::action::Sequence;
+use crate::draw::Family;
 use crate::{Result, draw, named};
 
 /// The selection of `make test`.
@@ -48,9 +49,11 @@ impl Settings {
 }
 
 fn select(selector: &str) -> Result<Vec<Sequence>> {
-    let sequences: Vec<_> = if let Some(seeds) = selector.strip_prefix("seed-") {
+    let drawn =
+        Family::ALL.into_iter().find_map(|family| Some((family, selector.strip_prefix(family.prefix())?)));
+    let sequences: Vec<_> = if let Some((family, seeds)) = drawn {
         let (first, last) = seeds.split_once('-').unwrap_or((seeds, seeds));
-        (first.parse()?..=last.parse()?).map(draw::sequence).collect()
+        (first.parse()?..=last.parse()?).map(|seed| draw::sequence(family, seed)).collect()
     } else {
         named::sequences().into_iter().filter(|case| selector == "named" || selector == case.name).collect()
     };

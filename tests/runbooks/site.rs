@@ -1,6 +1,6 @@
-//! Three servers on the loopback interface, with their directories and processes.
+//! Servers on the loopback interface, with their directories and processes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
-use crate::action::{ALL, Id, Layout, QUORUM, Solo};
+use crate::action::{Id, Layout, Members, Solo, quorum};
 use crate::files::{DATA_DIR, DATA_LOG_DIR};
 use crate::support::process::Process;
 use crate::support::{Spec, fourlw, ox, ports};
@@ -40,6 +40,9 @@ struct Server {
 }
 
 pub struct Site {
+    voters: Members,
+    /// The members that started beside a serving majority, and have not served since.
+    late: BTreeSet<Id>,
     servers: BTreeMap<Id, Server>,
     dir: TempDir,
     layout: Layout,
@@ -51,16 +54,18 @@ pub struct Site {
 
 impl Site {
     /// Each further attempt doubles the time for elections, so that a slow machine cannot fail them all.
-    pub fn new(layout: Layout, attempt: u32) -> Result<Self> {
+    pub fn new(layout: Layout, voters: Members, attempt: u32) -> Result<Self> {
         let site = Self {
+            voters,
+            late: BTreeSet::new(),
             servers: BTreeMap::new(),
             dir: TempDir::with_prefix("oxkeeper-runbooks-")?,
             layout,
-            first_port: ports::block(9),
+            first_port: ports::block(3 * voters.len() as u16),
             election_timeout: ELECTION_TIMEOUT * 2u32.pow(attempt),
             is_settled: false,
         };
-        for &id in ALL {
+        for &id in voters {
             fs::create_dir_all(site.home(id).join(DATA_DIR))?;
             fs::create_dir_all(site.home(id).join(DATA_LOG_DIR))?;
             fs::write(site.home(id).join(DATA_DIR).join("myid"), format!("{id}\n"))?;
@@ -72,6 +77,14 @@ impl Site {
     pub fn keep(&mut self) -> &Path {
         self.dir.disable_cleanup(true);
         self.dir.path()
+    }
+
+    pub fn voters(&self) -> Members {
+        self.voters
+    }
+
+    pub fn is_late(&self, id: Id) -> bool {
+        self.late.contains(&id)
     }
 
     pub fn home(&self, id: Id) -> PathBuf {
@@ -118,6 +131,8 @@ impl Site {
         for &id in members {
             if !self.servers.contains_key(&id) {
                 self.settle();
+                let serving = self.servers.keys().filter(|&&other| self.mode(other).is_some()).count();
+                self.late.extend((serving >= quorum(self.voters)).then_some(id));
                 self.launch(id, product, None)?;
             }
         }
@@ -146,7 +161,7 @@ impl Site {
 
     /// Gives the started members time to elect a leader, if they are a majority.
     pub fn settle(&mut self) {
-        if !self.is_settled && self.servers.len() >= QUORUM {
+        if !self.is_settled && self.servers.len() >= quorum(self.voters) {
             self.await_service(&self.started());
         }
         self.is_settled = true;
@@ -160,6 +175,12 @@ impl Site {
             let is_spinning = |id| self.java_processor_time(id) > before[&id] + SPINNING_AFTER;
             alive.iter().all(|&id| is_spinning(id) || self.mode(id).is_some())
         });
+        self.late = self
+            .late
+            .iter()
+            .copied()
+            .filter(|&id| !members.contains(&id) || self.mode(id).is_none())
+            .collect();
     }
 
     fn java_processor_time(&self, id: Id) -> Duration {
@@ -196,7 +217,7 @@ impl Site {
         }
         let line = |&id: &Id| format!("server.{id}=127.0.0.1:{}:{}\n", self.port(id) + 1, self.port(id) + 2);
         match solo {
-            None => text.extend(ALL.iter().map(line)),
+            None => text.extend(self.voters.iter().map(line)),
             Some(Solo::EnsembleOfOne) => text.extend([&line(&id), "standaloneEnabled=false\n"]),
             Some(Solo::Standalone) => {}
         }
@@ -206,7 +227,7 @@ impl Site {
 
 impl Drop for Site {
     fn drop(&mut self) {
-        self.stop(ALL, Signal::KILL);
+        self.stop(self.voters, Signal::KILL);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Follows the message of a refusal, as an operator would who wants the data that ZooKeeper serves.
+//! Follows the message of a refusal, as an operator would who wants certain data back.
 
 use std::cmp::Reverse;
 use std::process::ExitStatus;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::action::{ALL, Action, Id};
+use crate::action::{Action, Id};
 use crate::batch::Batches;
 use crate::files;
 use crate::judge::Problem;
@@ -28,8 +28,9 @@ pub fn follow(run: &mut Run, wanted: &Batches) -> Result<(), Problem> {
         return Err(Problem::NoAdvice(refusal.refusing()));
     }
     let site = &mut run.site;
+    let voters = site.voters();
     let keeps_majority = refusal.serving(wanted) > 0;
-    site.stop(if keeps_majority { &advising } else { ALL }, Signal::TERM);
+    site.stop(if keeps_majority { &advising } else { voters }, Signal::TERM);
     advising.iter().try_for_each(|&id| preview(site, id))?;
     if keeps_majority {
         advising.iter().try_for_each(|&id| choose(site, id, KEEP_OTHER))?;
@@ -38,11 +39,11 @@ pub fn follow(run: &mut Run, wanted: &Batches) -> Result<(), Problem> {
         if advising.contains(&keeper) {
             choose(site, keeper, KEEP_LOCAL)?;
         }
-        ALL.iter().filter(|&&id| id != keeper).try_for_each(|&id| choose(site, id, KEEP_OTHER))?;
+        voters.iter().filter(|&&id| id != keeper).try_for_each(|&id| choose(site, id, KEEP_OTHER))?;
         site.start(&[keeper], Product::Oxkeeper)?;
     }
-    run.execute(&[Action::Start(ALL), Action::Write])?;
-    if run.latest().serving(wanted) < ALL.len() {
+    run.execute(&[Action::Start(voters), Action::Write])?;
+    if run.latest().serving(wanted) < voters.len() {
         return Err(Problem::WayOut(format!("not all members serve the batches {wanted:?}")));
     }
     Ok(())
