@@ -255,3 +255,65 @@ fn an_older_daily_archive_serves_what_the_newest_one_lacks() {
     let undelete = format!("undelete /gone --from daily --server {}", second.address());
     assert!(run_in(&home, &undelete, 0).contains(&older));
 }
+
+/// Returns a time that is later than all earlier writes, and earlier than all later ones.
+fn moment() -> String {
+    std::thread::sleep(Duration::from_millis(5));
+    let now = format!("{:.3}", jiff::Timestamp::now());
+    std::thread::sleep(Duration::from_millis(5));
+    now
+}
+
+/// Adds a daily archive with the server's whole history to the directory `daily`.
+fn add_archive(home: &Dir, server: &Server, number: u32) -> String {
+    let archive = format!("daily/auto-00000{number}-2020-01-01");
+    run_in(home, &format!("backup --all --data-dir {} --to {archive}", server.data_dir().display()), 0);
+    archive
+}
+
+#[test]
+fn a_point_in_a_period_that_a_restore_abandoned_never_yields_the_restored_state() {
+    let home = Dir::new("backups");
+    let original = start(Spec::new());
+    create(&original, "/morning");
+    let morning = moment();
+    ["/noon", "/afternoon"].iter().for_each(|path| create(&original, path));
+    let afternoon = moment();
+    let old = add_archive(&home, &original, 1);
+    let end_of_old = choice(&home, "daily");
+    let evening = moment();
+    run_in(&home, &format!("restore --from daily --at {morning} --data-dir restored"), 0);
+    let restored = start(Spec::new().data_dir(&home.path().join("restored")));
+    create(&restored, "/night");
+    let night = moment();
+    let new = add_archive(&home, &restored, 2);
+
+    let refusal = run_in(&home, &format!("restore --from daily --at {evening} --data-dir empty"), 1);
+    let way_out = format!("{old}/manifest.json --at end");
+    assert!(refusal.contains(&way_out), "{refusal}");
+    assert_eq!(choice(&home, &way_out), end_of_old);
+    assert_eq!(choice(&home, &format!("daily --at {afternoon}")), end_of_old);
+    assert_eq!(choice(&home, &format!("daily --at {night}")).0, new);
+
+    // A reverted host brings the abandoned history back, with zxids above those of the restored one.
+    let reverted = add_archive(&home, &original, 3);
+    assert_eq!(choice(&home, &format!("daily --at {night}")).0, new);
+    let output = run_in(&home, &format!("backup verify daily --at {night}"), 0);
+    assert!(output.contains(&format!("{reverted} has another state")), "{output}");
+}
+
+#[test]
+fn the_printed_point_gives_the_same_state_among_the_archives_of_several_members() {
+    let home = Dir::new("backups");
+    let server = start(Spec::new());
+    let [first, _] = [1, 2].map(|id| {
+        fs::write(server.data_dir().join("myid"), id.to_string()).unwrap();
+        create(&server, &format!("/seen-by-{id}"));
+        add_archive(&home, &server, id)
+    });
+    let output = run_in(&home, &format!("restore --from {first} --data-dir first --epoch 1"), 0);
+    let point = output.split_once("--at ").unwrap().1.lines().next().unwrap();
+    let output = run_in(&home, &format!("restore --from daily --at {point} --data-dir second --epoch 1"), 0);
+    assert!(output.contains("archives of several members (1, 2)"), "{output}");
+    run_in(&home, "diff first second", 0);
+}

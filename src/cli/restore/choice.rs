@@ -5,15 +5,17 @@
 //!
 //! * Damage never leads to an earlier state than the one that was requested. If the newest archive fails
 //!   verification, its predecessor is not taken for the end of the backup.
+//! * An archive is not chosen for a point if another one has a later transaction before that point.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::point::{self, PointSpec, parse_time};
+use super::point::{self, PointSpec, Position, parse_time};
 use crate::cli::archive::daily::{DailyArchive, IN_PROGRESS_MARKER};
 use crate::cli::archive::manifest::{FOLDER, MANIFEST};
 use crate::cli::archive::{Archive, CopyThrottle, folder, open, verify};
-use crate::cli::error::CommandError;
+use crate::cli::error::{CommandError, sanitize};
 use crate::cli::progress::Progress;
 use crate::os::disk::RealDisk;
 
@@ -21,7 +23,7 @@ use crate::os::disk::RealDisk;
 pub(crate) struct Candidates {
     /// The newest archive comes first. The list is never empty.
     paths: Vec<PathBuf>,
-    /// Describes the archives that were passed over although they may be newer.
+    /// The reasons why the chosen archive may not be the one that the operator wants.
     pub warnings: Vec<String>,
 }
 
@@ -51,7 +53,25 @@ impl Candidates {
         if found.paths.is_empty() || path.join(MANIFEST).exists() {
             found.insert_manual(disk, path);
         }
+        found.warn_if_mixed(disk, path);
         found
+    }
+
+    /// Each member numbers its own archives, so the numbers of different members say nothing about their age.
+    fn warn_if_mixed(&mut self, disk: &RealDisk, root: &Path) {
+        if self.paths.len() < 2 {
+            return;
+        }
+        let member = |path: &PathBuf| folder::read_manifest(disk, path).ok()??.source.myid;
+        let members: BTreeSet<String> = self.paths.iter().filter_map(member).collect();
+        if members.len() > 1 {
+            self.warnings.push(format!(
+                "{} holds archives of several members ({}), so the highest number may not be the newest; to \
+                 use one particular archive, pass its {MANIFEST}",
+                root.display(),
+                sanitize(&Vec::from_iter(members).join(", "))
+            ));
+        }
     }
 
     /// Daily archives are ordered by number, which a wrong clock cannot disturb. A manual backup has no number,
@@ -111,17 +131,35 @@ impl Candidates {
         progress: &mut Progress,
     ) -> Result<Archive<RealDisk>, CommandError> {
         let mut covering = Vec::new();
+        let mut refusing = Vec::new();
         let mut reasons = Vec::new();
         for path in &self.paths {
-            match open(disk, path).and_then(|archive| Ok((point::find(&archive, at)?.zxid, archive))) {
-                Ok(found) => covering.push(found),
-                Err(CommandError::Refused(why)) => reasons.push(format!("{}: {why}", path.display())),
-                Err(e) => self.warnings.push(format!("{} is not used: {e}", path.display())),
+            match open(disk, path).map(|archive| (locate(&archive, at), archive)) {
+                Ok((Ok(position), archive)) => covering.push((position, archive)),
+                Ok((Err(CommandError::Refused(why)), archive)) => {
+                    reasons.push(format!("{}: {why}", path.display()));
+                    refusing.push(archive);
+                }
+                Ok((Err(e), _)) | Err(e) => {
+                    self.warnings.push(format!("{} is not used: {e}", path.display()))
+                }
             }
         }
-        covering.sort_by_key(|(zxid, _)| Reverse(*zxid));
-        let closest = covering.first().map(|(zxid, _)| *zxid);
-        for (_, archive) in covering.into_iter().take_while(|(zxid, _)| Some(*zxid) == closest) {
+        covering.sort_by_key(|(position, _)| Reverse(*position));
+        if let Some(&(closest, ref archive)) = covering.first() {
+            if let Some(later) = refusing.iter().find(|other| comes_closer(other, at, closest)) {
+                return Err(abandoned_period(archive, closest, later));
+            }
+            for (position, other) in covering.extract_if(.., |(position, _)| position.zxid != closest.zxid) {
+                self.warnings.push(format!(
+                    "{} has another state for that point ({}), for example because of a restore; to use it, \
+                     pass its {MANIFEST}",
+                    other.path.display(),
+                    position.zxid
+                ));
+            }
+        }
+        for (_, archive) in covering {
             match verify::verify(&archive, &mut CopyThrottle::new(None), progress) {
                 Ok(()) => return Ok(archive),
                 Err(e) => self.warnings.push(format!("{} is not used: {e}", archive.path.display())),
@@ -142,4 +180,49 @@ impl Candidates {
             count => format!("archive: {path} (chosen from {count}, last updated {})", chosen.manifest.made),
         }
     }
+}
+
+/// Returns the transaction to which the archive resolves `at`. Its time counts only if `at` is a time.
+fn locate(archive: &Archive<RealDisk>, at: PointSpec) -> Result<Position, CommandError> {
+    let zxid = point::find(archive, at)?.zxid;
+    let logged = if let PointSpec::Time(time) = at { point::neighbours(archive, time)?.0 } else { None };
+    Ok(logged.unwrap_or(Position { time: 0, zxid }))
+}
+
+/// Returns whether an archive that cannot restore `at` has a transaction between `closest` and `at`.
+fn comes_closer(archive: &Archive<RealDisk>, at: PointSpec, closest: Position) -> bool {
+    let last = archive.manifest.last();
+    match at {
+        PointSpec::End => false,
+        PointSpec::Zxid(zxid) => {
+            zxid.counter() > 0 && last.epoch() == zxid.epoch() && last.min(zxid) > closest.zxid
+        }
+        PointSpec::Time(time) => {
+            let logged = point::neighbours(archive, time).ok().and_then(|(last, _)| last);
+            // A snapshot does not record the times of its transactions, but they precede the backup.
+            let ran_between =
+                parse_time(&archive.manifest.made).is_some_and(|made| (closest.time..=time).contains(&made));
+            logged > Some(closest) || (ran_between && last > closest.zxid)
+        }
+    }
+}
+
+fn abandoned_period(
+    covering: &Archive<RealDisk>,
+    closest: Position,
+    later: &Archive<RealDisk>,
+) -> CommandError {
+    CommandError::Refused(format!(
+        "the state at that point is unknown; nothing was changed. {} has no transaction between {} and that \
+         point, for example because a restore has discarded them. {} has later transactions, but does not cover \
+         the point: it ends at {} with zxid {}. To restore its end, use --from {} --at end; for the earlier \
+         state, use --from {}",
+        covering.path.display(),
+        closest.zxid,
+        later.path.display(),
+        sanitize(&later.manifest.made),
+        later.manifest.last(),
+        later.path.join(MANIFEST).display(),
+        covering.path.join(MANIFEST).display()
+    ))
 }

@@ -123,8 +123,8 @@ pub(crate) struct RestorePoint<'a> {
     pub logs: Vec<&'a LogMember>,
     /// The zxid of the last transaction to restore, or that of the snapshot if no transaction follows it.
     pub zxid: Zxid,
-    /// The time of that transaction in milliseconds since the Unix epoch, or `None` if there is no
-    /// transaction.
+    /// The time of that transaction in milliseconds since the Unix epoch, or `None` if the archive's logs
+    /// do not contain it.
     pub time: Option<i64>,
     /// The digest of the tree that the log records for that transaction.
     pub digest: Option<TxnDigest>,
@@ -194,7 +194,28 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
             Ok(ControlFlow::Continue(()))
         })?;
     }
+    if point.time.is_none() {
+        point.time = time_of(archive, point.zxid)?;
+    }
+    // No transaction has the counter 0, so such a zxid stands for the end of the previous epoch.
+    if point.zxid < target && target.counter() > 0 {
+        point.note = Some(format!(
+            "the history in this archive has no transaction {target}, so the last one before it is used. If a \
+             restore has discarded that transaction, use an archive from before that restore"
+        ));
+    }
     Ok(point)
+}
+
+fn time_of<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<i64>, CommandError> {
+    let mut found = None;
+    if let Some(log) = archive.manifest.logs.iter().find(|log| (log.first.0..=log.last.0).contains(&zxid)) {
+        visit_times(archive, log, |logged| {
+            found = (logged.zxid == zxid).then_some(logged.time);
+            if logged.zxid < zxid { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+    }
+    Ok(found)
 }
 
 fn gap_error(from: Zxid, to: Zxid, target: Zxid) -> CommandError {
@@ -250,7 +271,7 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<(Zxid, Option
     let manifest = &archive.manifest;
     check_covered(manifest, time)?;
     let (last, next) = neighbours(archive, time)?;
-    let Some(last) = last else {
+    let Some(Position { zxid: last, .. }) = last else {
         let first = manifest.logs.first().map(|l| rfc3339(l.first_time));
         let first = first.map_or("it contains no transactions".to_owned(), |t| {
             format!("its first transaction is from {t}")
@@ -299,36 +320,57 @@ fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), CommandError> {
     )))
 }
 
-/// Returns the zxids on either side of `time`. The result is `(last, next)`, where `next` is the first
-/// transaction later than `time`, and `last` is the transaction before `next` in the archive.
-fn neighbours<D: Disk>(
+/// A transaction, ordered by time first, because a restore or a reverted host can make zxids go back.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    pub time: i64,
+    pub zxid: Zxid,
+}
+
+/// Returns the transactions on either side of `time`. The result is `(last, next)`, where `next` is the first
+/// transaction later than `time`, and `last` is the transaction before `next` in the archive. `last` has the
+/// highest time up to that transaction, because a new leader's clock may be behind.
+pub(super) fn neighbours<D: Disk>(
     archive: &Archive<D>,
     time: i64,
-) -> Result<(Option<Zxid>, Option<Zxid>), CommandError> {
-    let mut last = None;
+) -> Result<(Option<Position>, Option<Zxid>), CommandError> {
+    let mut last: Option<Position> = None;
     let mut next = None;
-    for l in &archive.manifest.logs {
+    let mut advance = |to: Position| {
+        last = Some(Position { time: last.map_or(to.time, |last| last.time.max(to.time)), ..to });
+    };
+    for log in &archive.manifest.logs {
         // The manifest shows that this log has no later transaction, so it does not have to be read.
-        if l.latest_time <= time {
-            last = Some(l.last.0);
+        if log.latest_time <= time {
+            advance(Position { time: log.latest_time, zxid: log.last.0 });
             continue;
         }
-        let name = l.file.name.clone();
-        walk(&archive.disk, &[log_file(l)], Zxid::ZERO, &mut |step| {
-            let e = &step.entry;
-            let record = txn::decode(e.bytes).map_err(|why| {
-                StorageError::damage(Path::new(&name), e.offset, Some(e.zxid), why.to_string())
-            })?;
-            if record.header.time > time {
-                next = Some(e.zxid);
-                return Ok(ControlFlow::Break(()));
+        visit_times(archive, log, |logged| {
+            if logged.time > time {
+                next = Some(logged.zxid);
+                return ControlFlow::Break(());
             }
-            last = Some(e.zxid);
-            Ok(ControlFlow::Continue(()))
+            advance(logged);
+            ControlFlow::Continue(())
         })?;
         break;
     }
     Ok((last, next))
+}
+
+fn visit_times<D: Disk>(
+    archive: &Archive<D>,
+    log: &LogMember,
+    mut visit: impl FnMut(Position) -> ControlFlow<()>,
+) -> Result<(), CommandError> {
+    walk(&archive.disk, &[log_file(log)], Zxid::ZERO, &mut |step| {
+        let entry = &step.entry;
+        let record = txn::decode(entry.bytes).map_err(|why| {
+            StorageError::damage(Path::new(&log.file.name), entry.offset, Some(entry.zxid), why.to_string())
+        })?;
+        Ok(visit(Position { time: record.header.time, zxid: entry.zxid }))
+    })?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -123,6 +123,10 @@ fn summarize(
         report.line(&format!("the digest of the restored tree is {digest}"));
     }
     if let Some(epoch) = epochs {
+        report.line(&format!(
+            "to give the other members the same data, restore them from a copy of this archive with --at {}",
+            point.zxid
+        ));
         // A restore uses the highest known epoch plus one, and `--epoch` counts as a known epoch. Passing
         // `epoch - 1` therefore makes the other members use `epoch` too.
         report.line(&format!(

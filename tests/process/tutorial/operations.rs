@@ -150,11 +150,19 @@ impl Operator {
         self.site.run(ADMIN, "sh ensemble/shell.sh -server zk1.example.com:2281 sync /");
         self.site.step(&["zk1"], "backup");
         self.site.run(ADMIN, "sh ensemble/shell.sh deleteall /written");
+        // The restore must not use the later backups of another member.
+        self.site.run(
+            "zk3",
+            "oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /var/backups/oxkeeper --keep-days 7",
+        );
 
         self.site.step(&THREE, "stop");
         let output = self.site.step(&["zk1"], "restore-first");
-        let (_, rest) = output.split_once("--epoch ").expect("the restore prints an epoch");
-        self.site.set("EPOCH", rest.chars().take_while(char::is_ascii_digit).collect::<String>());
+        for (variable, label) in [("ARCHIVE", "archive: "), ("ZXID", "--at "), ("EPOCH", "--epoch ")] {
+            let (_, rest) = output.split_once(label).expect("the restore prints the value");
+            self.site.set(variable, rest.split_whitespace().next().unwrap_or_default());
+        }
+        self.site.step(&["zk1"], "restore-copy");
         self.site.step(&THREE[1..], "restore-others");
         self.site.step(&THREE, "start");
         self.verify(&THREE, "the restore");
