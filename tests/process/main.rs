@@ -20,6 +20,7 @@ mod directories;
 mod ensemble;
 mod fair_share;
 mod fips;
+mod full_disk;
 mod history_checker;
 mod hostile_text;
 mod incidents;

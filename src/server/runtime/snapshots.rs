@@ -118,18 +118,22 @@ impl<D: Disk> SnapshotThread<D> {
         Duration::from_micros(least + entropy::seed() % least)
     }
 
-    /// Returns `None` if no snapshot is needed, or if it might leave too little space for a regular one and the log.
+    /// Returns `None` if no snapshot is needed, or if it would not fit. Little space is no reason to skip it,
+    /// because a script that keeps only the newest files would then delete the only copy of the data.
     fn interim_kind(&self) -> Option<SnapshotKind> {
         let store = self.shared.store();
         let zxid = store.tree.last_zxid();
         let size = store.tree.approximate_data_size() + store.tree.node_count() as u64 * ZNODE_OVERHEAD_BYTES;
         drop(store);
-        let needed = 3 * size + self.rules.room.good_from;
-        if self.disk.space(&self.dirs.snap()).ok()?.is_some_and(|space| space.free < needed) {
-            info!("no snapshot follows this start or election, because dataDir has little free space");
+        let kind = interim::next_kind(&self.disk, &self.dirs, zxid).ok()??;
+        if self.disk.space(&self.dirs.snap()).ok().flatten().is_some_and(|space| space.free < size) {
+            warn!(
+                "dataDir has no room for the snapshot that follows a start or an election; free some space, but do \
+                 not delete any log that was written after the newest snapshot"
+            );
             return None;
         }
-        interim::next_kind(&self.disk, &self.dirs, zxid).ok()?
+        Some(kind)
     }
 
     fn write(&self, kind: SnapshotKind, waiting: Waiters) {

@@ -79,7 +79,7 @@ use crate::server::telemetry::load::LoadReporter;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
-use crate::storage::{Dirs, LogReader, StorageError, StorageRules, set_aside};
+use crate::storage::{Dirs, LogReader, StorageError, StorageErrorKind, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
 /// Interval at which a slow startup logs its progress, in milliseconds.
@@ -337,7 +337,7 @@ impl Starting {
                     .map(|start| RecoveredData::Standalone(Box::new(start))),
             };
             let ended = clock::mono();
-            let found = found.map_err(|e: StorageError| ServerFailure::new(e.exit_code(), e.to_string()))?;
+            let found = found.map_err(recovery_failure)?;
             let (start, damage) = match &found {
                 RecoveredData::Standalone(start) => (&**start, None),
                 RecoveredData::Member(files) => (&files.start, files.damage.as_ref()),
@@ -614,6 +614,14 @@ fn log_progress(progress: LoadProgress) {
         LoadProgress::Loaded => {}
         LoadProgress::Transactions(transactions) => info!(transactions, "recovering: replaying the log"),
     }
+}
+
+fn recovery_failure(mut error: StorageError) -> ServerFailure {
+    // Only a server that is already running waits for space.
+    if error.kind == StorageErrorKind::Full {
+        error.remedy = "free some disk space, and start the server again".to_owned();
+    }
+    ServerFailure::new(error.exit_code(), error.to_string())
 }
 
 /// Logs that the member's files are damaged, and what it will do about that. The member still starts.
