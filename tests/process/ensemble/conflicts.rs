@@ -13,7 +13,7 @@ use crate::support::ensemble::{Group, Plan};
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, ox, process};
 
-const STRAY: u64 = 3;
+pub(super) const STRAY: u64 = 3;
 
 fn start() -> Group {
     let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
@@ -29,7 +29,7 @@ fn connect(group: &mut Group, id: u64) -> Blocking {
     zk
 }
 
-fn create(group: &mut Group, id: u64, prefix: &str, count: usize) {
+pub(super) fn create(group: &mut Group, id: u64, prefix: &str, count: usize) {
     let zk = connect(group, id);
     for n in 0..count {
         zk.wait(zk.client().create(&format!("{prefix}{n}"), None, &[Acl::open()], CreateMode::Persistent))
@@ -37,7 +37,7 @@ fn create(group: &mut Group, id: u64, prefix: &str, count: usize) {
     }
 }
 
-fn assert_history(group: &mut Group, ids: &[u64], kept: &str, discarded: &str) {
+pub(super) fn assert_history(group: &mut Group, ids: &[u64], kept: &str, discarded: &str) {
     for id in ids {
         let zk = connect(group, *id);
         let exists = |path| zk.wait(zk.client().exists(path, false)).unwrap().is_some();
@@ -46,7 +46,7 @@ fn assert_history(group: &mut Group, ids: &[u64], kept: &str, discarded: &str) {
 }
 
 /// Runs a command with the member's configuration, checks its exit status and returns its output.
-fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> String {
+pub(super) fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> String {
     let mut command = ox::command(args);
     command.arg("--config").arg(group.member(id).config());
     let (status, output) = process::run(command, None, SETTLE).unwrap();
@@ -55,7 +55,7 @@ fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> String {
 }
 
 /// Lets one member get far ahead as a standalone server, and then kills all members.
-fn run_standalone(group: &mut Group) {
+pub(super) fn run_standalone(group: &mut Group) {
     let stray = &mut group.members[STRAY as usize - 1];
     stray.stop();
     let lines = [&group.lines[..], &["standaloneEnabled=true".to_owned()]].concat();

@@ -12,7 +12,8 @@ use std::time::Duration;
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
-use super::second_site::{self, site_members};
+use super::conflicts::{self, STRAY};
+use super::second_site::{self, site_members, wait_until};
 use super::{LoadedGroup, plan, shape};
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
@@ -99,6 +100,49 @@ fn restart_in_turn(loaded: &mut LoadedGroup, mut ids: Vec<u64>, binary: Option<&
         loaded.join(id);
         loaded.wait_for_progress();
     }
+}
+
+#[test]
+fn a_recorded_conflict_survives_an_upgrade_and_a_downgrade() {
+    let _turn = run_beside_others();
+    let previous = need!("upgrade: a recorded conflict", previous_binary());
+    let previous = Some(previous.as_path());
+    for (recorder, other) in [(previous, None), (None, previous)] {
+        let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+        plan.lines = vec!["preAllocSize=64".to_owned()];
+        let mut group = Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
+        launch_all(&mut group, recorder);
+        conflicts::create(&mut group, STRAY, "/shared", 1);
+        conflicts::run_standalone(&mut group);
+        [STRAY, 1, 2].into_iter().for_each(|id| group.launch(id).unwrap());
+        assert_stray_is_refused(&mut group);
+        for binary in [other, recorder] {
+            for id in [STRAY, 1, 2] {
+                group.member(id).stop();
+                group.member(id).binary = binary.map(Path::to_path_buf);
+                group.launch(id).unwrap();
+                assert_stray_is_refused(&mut group);
+            }
+        }
+        group.members.iter_mut().for_each(Member::kill);
+        conflicts::run(&mut group, STRAY, &["resolve", "--keep", "local"], 0);
+        for id in [1, 2] {
+            conflicts::run(&mut group, id, &["resolve", "--keep", "other", "--force"], 0);
+        }
+        [STRAY, 1, 2].into_iter().for_each(|id| group.launch(id).unwrap());
+        conflicts::assert_history(&mut group, &[1, 2, STRAY], "/stray49", "/ensemble0");
+    }
+}
+
+fn assert_stray_is_refused(group: &mut Group) {
+    conflicts::assert_history(group, &[1, 2], "/ensemble0", "/stray0");
+    wait_until(group, "the stray member runs, and has recorded its refusal", |group| {
+        let stray = group.member(STRAY);
+        stray.ask("srvr").is_ok()
+            && stray.data_dir().join("version-2/oxkeeper.conflict").exists()
+            && conflicts::run(group, STRAY, &["resolve"], 1).contains("refuses the leader")
+    });
+    assert!(group.member(STRAY).mode().is_none(), "{}", group.logs());
 }
 
 #[test]
