@@ -67,19 +67,19 @@ impl<'a> Comparison<'a> {
         let actions = &self.sequence.actions;
         self.run.execute(actions)?;
         let tested = &self.run.observations;
-        if controls == Controls::Needed
-            && self.sequence.last_copy.is_none()
-            && tested.iter().all(judge::is_perfect)
-        {
-            return Ok(Verdict::Served);
-        }
         tested.iter().try_for_each(judge::check_agreement)?;
         tested.windows(2).try_for_each(|pair| judge::check_continuity(&pair[0], &pair[1], actions))?;
-        // A control that did not complete says nothing about Oxkeeper, so it gets a second try with more time.
-        self.control = control::observations(self.sequence, self.attempt)
-            .or_else(|_| control::observations(self.sequence, self.attempt + 1))?;
-        assert_eq!(tested.len(), self.control.len());
-        tested.iter().zip(&self.control).try_for_each(|(tested, control)| shortfalls.add(tested, control))?;
+        let is_decided = self.sequence.last_copy.is_some() || tested.iter().all(judge::is_perfect);
+        if controls == Controls::All || !is_decided {
+            // A control that did not complete says nothing about Oxkeeper, so it gets a second try with more time.
+            self.control = control::observations(self.sequence, self.attempt)
+                .or_else(|_| control::observations(self.sequence, self.attempt + 1))?;
+            assert_eq!(tested.len(), self.control.len());
+            tested
+                .iter()
+                .zip(&self.control)
+                .try_for_each(|(tested, control)| shortfalls.add(tested, control))?;
+        }
 
         let wanted = self.wanted()?;
         let end = self.run.latest();
@@ -106,7 +106,7 @@ impl<'a> Comparison<'a> {
                 end.serving(kept) == 0 && !end.leaders_data().is_empty() && end.refusing().contains(&id);
             return if is_left_out { Ok(kept.clone()) } else { Err(Problem::LastCopyNotKept(id)) };
         }
-        let mut wanted = &self.control[tested.len() - 1].leaders_data() & &end.acknowledged;
+        let mut wanted = &self.control.last().unwrap_or(end).leaders_data() & &end.acknowledged;
         // If ZooKeeper chose the other branch, the later writes went to different histories in the two runs.
         if !end.members.values().any(|member| member.on_disk.is_superset(&wanted)) {
             let is_conflict = |seen: &&_| judge::reason(seen) == Some(Reason::Conflict);

@@ -12,7 +12,7 @@ const QUICK: &str = "emptied-majority,copy-from-peer,live-backup,growing-back,te
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Controls {
-    /// ZooKeeper runs only if it could do better than Oxkeeper did.
+    /// ZooKeeper runs only if it could do better than Oxkeeper did, and the sequence does not prescribe its result.
     Needed,
     All,
 }
