@@ -1,16 +1,22 @@
 #!/bin/bash
 # Installs what a fresh Debian 12 or EL9 machine lacks to build and test Oxkeeper.
 #
-#   packaging/setup.sh build          compiler and libraries (what `make run` needs)
-#   packaging/setup.sh test           software to test against: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
-#   packaging/setup.sh all            both (default)
-#   packaging/setup.sh bench          both, and etcd for `make bench`
+#   packaging/setup.sh build          compiler and libraries
+#   packaging/setup.sh run            those, and MIT Kerberos' KDC and tools, OpenSSL and curl, for `make run`
+#   packaging/setup.sh core           those, and a JDK, Maven and two releases of ZooKeeper, for `make test`
+#   packaging/setup.sh test           all software to test against, including Hadoop, Kafka and Chromium, and the linters
+#   packaging/setup.sh all            build and test, for `make test-extended` (default)
+#   packaging/setup.sh bench          all, and etcd for `make bench`
 #   packaging/setup.sh docs           mdBook, for `make docs`; `test` and `all` include it
+#   packaging/setup.sh advisories     cargo-deny, for `make advisories`; `test` and `all` include it
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
 #   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
 #
-# Without root it installs nothing system-wide: it prints the command to run, and continues with the steps that
-# need no root. Anything unavailable is listed in not-had.txt in the cache, one `name<TAB>reason` per line. Tests
+# System packages are installed as root or through sudo. If neither works, micromamba installs what `build`, `run` and
+# `core` need from conda-forge into the cache, where with-tools.sh finds it. For anything else the script prints the
+# command to run, and stops unless only tests need those packages.
+#
+# Anything unavailable to the tests is listed in not-had.txt in the cache, one `name<TAB>reason` per line. Tests
 # that need it print "not run", and never count as passed. The script is safe to run again, and skips what is
 # already installed. With OXKEEPER_OFFLINE=1 nothing is fetched. ARCH=arm64 or ARCH=amd64 selects the
 # architecture of the packages.
@@ -19,11 +25,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 MODE=${1:-all}
 . packaging/arch.sh
+. packaging/with-tools.sh
+PATH=$PATH:/usr/sbin:/sbin
 CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 NOT_HAD=$CACHE/not-had.txt
 MIN_RUST=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
 KAZOO=2.11.0
-failed=0
+CARGO_DENY=cargo-deny=0.19.0
 
 say()     { printf '[setup] %s\n' "$*"; }
 not_had() { printf '%s\t%s\n' "$1" "$2" >> "$NOT_HAD"; say "unavailable: $1 ($2)"; }
@@ -31,12 +39,13 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|test|all|bench|docs|package|package-test) ;; *) sed -n '4,10p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|run|core|test|all|bench|docs|advisories|package|package-test) ;; *) sed -n '4,13p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
-# The list concerns only the tests, so the build, docs and package modes leave it unchanged.
-for_tests() { [ "$MODE" != build ] && [ "$MODE" != docs ] && [ "$MODE" != package ]; }
+# The list concerns only the tests, so the other modes leave it unchanged.
+for_all_tests() { [[ $MODE =~ ^(test|all|bench|package-test)$ ]]; }
+for_tests() { [ "$MODE" = core ] || for_all_tests; }
 ! for_tests || : > "$NOT_HAD"
 
 if has apt-get; then FAMILY=debian; elif has dnf; then FAMILY=el; else FAMILY=other; fi
@@ -48,7 +57,8 @@ pick() { case $FAMILY in debian) want $1 ;; el) want $2 ;; other) want "$1" ;; e
 libclang() { grep -qE 'libclang(-[0-9.]+)?\.so' <<< "$(compgen -G '/usr/lib/llvm-*/lib/libclang*'
                  compgen -G '/usr/lib64/libclang*'; compgen -G '/usr/lib/*-linux-gnu/libclang*')"; }
 lacking_for_build() {
-    has cc                                       || pick 'gcc libc6-dev' 'gcc glibc-devel'
+    [ ! -e "$CACHE/toolchain/user-build/.complete" ] || return 0
+    has cc && [ -e /usr/include/stdio.h ]        || pick 'gcc libc6-dev' 'gcc glibc-devel'
     has make                                     || pick make make
     has pkg-config                               || pick pkg-config pkgconf-pkg-config
     libclang                                     || pick libclang-dev clang-libs
@@ -78,13 +88,18 @@ lacking_for_package_tests() {
     has lintian                                      || want lintian
     has debootstrap || [ -x /usr/sbin/debootstrap ]  || want debootstrap
 }
-lacking_for_tests() {
+lacking_for_kerberos() {
+    has krb5kdc && has kadmin.local              || pick 'krb5-kdc krb5-admin-server' krb5-server
+    has kinit                                    || pick krb5-user krb5-workstation
+    has openssl                                  || pick openssl openssl
+    has curl                                     || pick curl curl
+}
+lacking_for_java() {
     has javac                                    || pick default-jdk-headless java-17-openjdk-devel
     has mvn                                      || pick maven maven
-    has krb5kdc || [ -x /usr/sbin/krb5kdc ]      || pick 'krb5-kdc krb5-admin-server' krb5-server
-    has kinit                                    || pick krb5-user krb5-workstation
+}
+lacking_for_tests() {
     has go                                       || pick golang-go golang
-    has curl                                     || pick curl curl
     has nc                                       || pick netcat-openbsd nmap-ncat
     has strace                                   || pick strace strace
     has ip || [ -x /usr/sbin/ip ]                || pick iproute2 iproute
@@ -114,26 +129,91 @@ lacking_for_tests() {
     fi
 }
 
-install_packages() {
-    [ ${#pkgs[@]} -gt 0 ] || return 0
-    local install
+# Sets $pkgs to the missing packages, and $required to the number of those without which this mode fails.
+find_lacking() {
+    pkgs=()
+    [ "$MODE" = test ] || lacking_for_build
+    [ "$MODE" != run ] || lacking_for_kerberos
+    [[ $MODE != package* ]] || lacking_for_packages
+    required=${#pkgs[@]}
+    ! for_tests || { lacking_for_kerberos; lacking_for_java; }
+    ! for_all_tests || lacking_for_tests
+    [ "$MODE" != package-test ] || lacking_for_package_tests
+}
+lacks() { # lacks GROUP
+    local pkgs=()
+    "lacking_for_$1"
+    [ ${#pkgs[@]} -gt 0 ]
+}
+
+# --- installing it -------------------------------------------------------------------------------
+
+install_command() {
     case $FAMILY in
-        debian) install="${CROSS:+dpkg --add-architecture $ARCH && }apt-get update && apt-get install -y --no-install-recommends ${pkgs[*]}" ;;
-        el)     install="dnf install -y ${pkgs[*]}" ;;
-        *)      say "unknown distribution; please install: ${pkgs[*]}"; return 1 ;;
+        debian) echo "${CROSS:+dpkg --add-architecture $ARCH && }apt-get update && apt-get install -y --no-install-recommends ${pkgs[*]}" ;;
+        el)     echo "dnf install -y ${pkgs[*]}" ;;
     esac
+}
+
+# Asks for a password only on a terminal, so that an unattended run never waits for one.
+sudo_works() {
+    has sudo || return 1
+    sudo -n true 2> /dev/null && return 0
+    [ -t 0 ] && say "sudo is needed to install: ${pkgs[*]}" && sudo true
+}
+
+install_system_packages() {
+    local shell=(sh)
+    [ $FAMILY != other ] || return 1
     if [ "$(id -u)" != 0 ]; then
-        say "missing: ${pkgs[*]}"
-        say "run this one command, then this script again:"
-        printf '\n    sudo sh -c "%s"\n\n' "$install"
-        return 1
+        sudo_works || return 1
+        shell=(sudo sh)
     fi
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { say "offline, not installed: ${pkgs[*]}"; return 1; }
     say "installing: ${pkgs[*]}"
-    DEBIAN_FRONTEND=noninteractive sh -c "$install" < /dev/null > "$CACHE/packages.log" 2>&1 && return 0
+    "${shell[@]}" -c "export DEBIAN_FRONTEND=noninteractive; $(install_command)" < /dev/null > "$CACHE/packages.log" 2>&1 9>&- &&
+        return 0
     say "the package manager failed; its output is in $CACHE/packages.log:"
     tail -n 3 "$CACHE/packages.log"
     return 1
+}
+
+# A group is installed as a whole, because conda's compiler does not use the system's headers and libraries.
+install_into_cache() (
+    has micromamba || has mamba || return 1
+    . packaging/toolchain.sh
+    if [ "$MODE" != test ] && [ -z "$CROSS" ] && lacks build; then
+        conda_prefix user-build "gcc=$GCC" binutils "sysroot_$CONDA_PLATFORM=2.28" pkg-config libclang=19 krb5=1.21 openssl=3 ||
+            return 1
+    fi
+    if { [ "$MODE" = run ] || for_tests; } && lacks kerberos; then
+        conda_prefix user-kerberos krb5=1.21 openssl=3 curl || return 1
+    fi
+    if for_tests && lacks java; then
+        conda_prefix user-java openjdk=17 maven=3
+    fi
+)
+
+# Fails if a required package is still missing afterwards.
+install_packages() {
+    find_lacking
+    [ ${#pkgs[@]} -gt 0 ] || return 0
+    if [ "${OXKEEPER_OFFLINE:-}" != 1 ]; then
+        install_system_packages && return 0
+        install_into_cache
+        use_cached_tools
+        find_lacking
+        [ ${#pkgs[@]} -gt 0 ] || return 0
+    fi
+    if [ $FAMILY = other ]; then
+        say "unknown distribution; please install the equivalents of these Debian packages: ${pkgs[*]}"
+    else
+        say "packages are missing. Install them with this command, and try again:"
+        printf '\n    %ssh -c "%s"\n\n' "$([ "$(id -u)" = 0 ] || echo 'sudo ')" "$(install_command)"
+    fi
+    if [[ $MODE =~ ^(build|run|core)$ ]] && ! has micromamba; then
+        say "if you cannot become root, put micromamba on PATH instead"
+    fi
+    [ "$required" = 0 ]
 }
 
 check_rust() {
@@ -200,14 +280,16 @@ PROVIDED="commons-cli:commons-cli:1.5.0 ch.qos.logback:logback-classic:1.3.15
 PROVIDED_OLD="commons-cli:commons-cli:1.5.0 org.slf4j:slf4j-reload4j:1.7.36 io.dropwizard.metrics:metrics-core:4.1.12.1
     org.eclipse.jetty:jetty-server:9.4.58.v20250814 org.eclipse.jetty:jetty-servlet:9.4.58.v20250814
     com.fasterxml.jackson.core:jackson-databind:2.15.2"
-java_peers() {
+current_zookeepers() {
     # The Prometheus provider of 3.9.6 is not in the repository; 3.9.4's exports the same metrics.
     java_set zookeeper-3.9.6 org.apache.zookeeper:zookeeper:3.9.6 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
+    java_set zookeeper-3.8.6 org.apache.zookeeper:zookeeper:3.8.6 $PROVIDED jline:jline:2.14.6
+}
+other_java_peers() {
     # The scripts in tests/interop/recorded_frames/record made the recordings in tests/data with this release.
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
-    java_set zookeeper-3.8.6 org.apache.zookeeper:zookeeper:3.8.6 $PROVIDED jline:jline:2.14.6
     # Members of mixed ensembles: the last release of each series.
     java_set zookeeper-3.7.2 org.apache.zookeeper:zookeeper:3.7.2 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.6.4 org.apache.zookeeper:zookeeper:3.6.4 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
@@ -233,6 +315,8 @@ java_peers() {
         $(printf '=io.opentelemetry:%s ' opentelemetry-api:1.15.0 opentelemetry-context:1.15.0 \
             opentelemetry-semconv:1.15.0-alpha)
     java_set kafka-3.9.1 org.apache.kafka:kafka_2.13:3.9.1 org.slf4j:slf4j-reload4j:1.7.36
+}
+java_logging() {
     mkdir -p "$CACHE/java/conf"
     cat > "$CACHE/java/conf/logback.xml" <<'X'
 <configuration>
@@ -420,7 +504,7 @@ conda_tool() { # conda_tool NAME PACKAGE...
     (. packaging/toolchain.sh && conda_prefix "$@") 2> "$CACHE/$1.log" || not_had "$1" "$(tail -n 1 "$CACHE/$1.log")"
 }
 rust_tools() {
-    conda_tool cargo-deny cargo-deny=0.19.0
+    conda_tool cargo-deny $CARGO_DENY
     # Its dependencies include a C compiler, which the machine already has.
     conda_tool minimum-rust --no-deps "rust=$MIN_RUST" "rust-std-$(uname -m)-unknown-linux-gnu=$MIN_RUST"
 }
@@ -434,6 +518,11 @@ site_builder() {
 
 # --- main --------------------------------------------------------------------------------------
 
+if [ "$MODE" = advisories ]; then
+    . packaging/toolchain.sh
+    conda_prefix cargo-deny $CARGO_DENY
+    exit
+fi
 if [ "$MODE" = docs ]; then
     site_builder && exit 0
     say "$(tail -n 1 "$CACHE/mdbook.log")"
@@ -441,19 +530,21 @@ if [ "$MODE" = docs ]; then
     exit 1
 fi
 
-[ "$MODE" = test ] || lacking_for_build
-[[ $MODE != package* ]] || lacking_for_packages
-needed_to_build=${#pkgs[@]}
-! for_tests || lacking_for_tests
-[ "$MODE" != package-test ] || lacking_for_package_tests
-install_packages || { [ "$needed_to_build" = 0 ] || failed=1; }
-[ "$MODE" = test ] || check_rust || failed=1
+# Rust is checked before anything is installed, except on EL9, where it is one of the packages.
+[ "$MODE" = test ] || [ $FAMILY = el ] || check_rust || exit 1
+install_packages || exit 1
+[ "$MODE" = test ] || [ $FAMILY != el ] || check_rust || exit 1
 
 if for_tests; then
-    java_peers
+    current_zookeepers
+    java_logging
+fi
+if for_all_tests; then
+    other_java_peers
     kazoo
     python_linter
     rust_tools
+    conda_tool actionlint --no-deps actionlint=1.7
     site_builder || not_had mdbook "$(tail -n 1 "$CACHE/mdbook.log")"
     c_sasl
     rust_client
@@ -463,10 +554,11 @@ if for_tests; then
     [ "$MODE" != bench ] || etcd_server
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"
     [ -x /usr/lib/zookeeper/bin/cli_mt ]     || not_had c-client "Debian's zookeeper-bin package is not installed"
-    has krb5kdc || [ -x /usr/sbin/krb5kdc ]  || not_had kdc "MIT Kerberos' KDC is not installed"
+fi
+if for_tests; then
+    has krb5kdc                              || not_had kdc "MIT Kerberos' KDC is not installed"
     has kinit                                || not_had kinit "MIT Kerberos' client tools are not installed"
     has javac                                || not_had javac "no JDK is installed"
     [ -s "$NOT_HAD" ] && say "tests that need an unavailable component will print \"not run\""
 fi
-[ $failed = 0 ] && say "ready ($MODE; peers in $CACHE)"
-exit $failed
+say "ready ($MODE; cache in $CACHE)"
