@@ -1,5 +1,5 @@
 # realm.sh: functions that `make run` and `make run-secure` source. They set up a private Kerberos realm with its KDC,
-# and a certificate authority, all in $dir and on loopback only. Needs $dir (absolute), $realm and $ox.
+# and a certificate authority, all in $dir and on loopback only. Needs $dir (absolute) and $realm.
 export PATH=$PATH:/usr/sbin:/sbin
 
 need_kerberos() {
@@ -8,24 +8,8 @@ need_kerberos() {
         command -v "$tool" > /dev/null || missing+=("$tool")
     done
     [ ${#missing[@]} -gt 0 ] || return 0
-    echo "This needs a KDC and Kerberos' tools; missing here: ${missing[*]}. Install them with this one command:"
-    echo
-    if command -v apt-get > /dev/null; then
-        echo "    sudo apt-get install -y --no-install-recommends krb5-kdc krb5-admin-server krb5-user openssl"
-    else
-        echo "    sudo dnf install -y krb5-server krb5-workstation openssl"
-    fi
-    echo
-    echo "or start a server without Kerberos: make run-standalone"
+    echo "These programs are missing: ${missing[*]}. Install them with: packaging/setup.sh run"
     exit 1
-}
-
-enter_directory() {
-    mkdir -p "$dir"
-    dir=$(cd "$dir" && pwd)
-    chmod 700 "$dir"
-    umask 077
-    export KRB5_CONFIG=$dir/krb5.conf KRB5_KDC_PROFILE=$dir/kdc/kdc.conf
 }
 
 make_realm_once() { # make_realm_once <services>
