@@ -1,33 +1,38 @@
 # Oxkeeper's commands. `make help` lists them.
 
+# Recipes also find the tools that the set-up installs into the cache for a user without root.
+SHELL  := packaging/with-tools.sh /bin/sh
 CARGO  ?= cargo
 PORT   ?= 2181
 RUN    ?= run
 OUT     = $${CARGO_TARGET_DIR:-target}
 PROFILE ?= quick
 OX      = $(OUT)/$(PROFILE)/oxkeeper
-# Tests that wait for servers share the build of the unit tests: optimising them costs more than it saves.
-PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked
+PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test oracle clients hadoop process faults inputs runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:       ## print this list
-	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
+	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
 	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, runbooks)"
 
+# What `quick` installs before it compiles.
+SETUP = build
+run run-secure: SETUP = run
+
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
-	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
+	@PORT=$(PORT) exec packaging/run-ensemble.sh $(RUN) $(OX)
 
 run-secure: quick  ## build and start a standalone server secured by Kerberos, with a KDC of its own, in ./run
-	@PORT=$(PORT) packaging/run-secure.sh $(RUN) $(OX)
+	@PORT=$(PORT) exec packaging/run-secure.sh $(RUN) $(OX)
 
 run-standalone: quick  ## build and start a plain standalone server in the foreground, data in ./run
-	@PORT=$(PORT) packaging/run.sh $(RUN) $(OX)
+	@PORT=$(PORT) exec packaging/run.sh $(RUN) $(OX)
 
 quick:      ## build the unoptimised binary that `make run` starts
-	@packaging/setup.sh build
+	@packaging/setup.sh $(SETUP)
 	$(CARGO) build --profile $(PROFILE) --locked
 	@[ $(PROFILE) != quick ] || echo "This build is not optimised. To judge speed: make run PROFILE=release"
 
@@ -60,8 +65,15 @@ check:      ## check formatting and lints, run unit and architecture tests; run 
 	$(CARGO) clippy --locked --lib --bins -- -D warnings
 	$(PLAIN) --lib --test architecture --test public_items
 
-test:       ## check formatting, lints and dependencies, and run all tests
-	@tests/run
+test:       ## run the unit tests, simulator seeds, and real servers with Kerberos, TLS and ZooKeeper's client
+	@tests/run core
+
+test-extended: ## run all linters, and the tests that `make test` leaves out; CI runs both
+	@tests/run extended
+
+advisories: ## check the dependencies against current security advisories; fails if the database cannot be fetched
+	@packaging/setup.sh advisories
+	"$${OXKEEPER_CACHE:-$$HOME/.cache/oxkeeper}/toolchain/cargo-deny/bin/cargo-deny" --locked check --config security/deny.toml advisories
 
 oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, and compare every reply
 	@packaging/setup.sh all

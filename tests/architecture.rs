@@ -204,7 +204,7 @@ fn only_test_modules_are_left_unchecked() {
     assert_eq!(test_modules(Path::new("a/b.rs"), &text), ["a/b/tests", "a/other_tests"].map(PathBuf::from));
 }
 
-/// The oracle does not count, because `make test` builds it without mutants.
+/// The oracle does not count, because CI builds it without mutants.
 #[test]
 fn every_mutant_is_injected_and_named_by_a_test() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -365,14 +365,13 @@ fn commands_print_through_the_output_module() {
     assert_no_problems(&problems);
 }
 
-/// Cargo discovers test binaries automatically, but `make test` lists them by name in `tests/run` and could
-/// miss a new one.
+/// Cargo discovers test binaries automatically, but `tests/run` lists them by name and could miss a new one.
 #[test]
 fn make_test_runs_every_test_program() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
     let run = fs::read_to_string(tests.join("run")).expect("tests/run");
     let named: BTreeSet<&str> =
-        run.split("--test ").skip(1).filter_map(|rest| rest.split([' ', ')']).next()).collect();
+        run.split("--test ").skip(1).filter_map(|rest| rest.split([' ', ')', '\n']).next()).collect();
     let entries = fs::read_dir(&tests).expect("tests").map(|entry| entry.expect("an entry").path());
     let is_program =
         |path: &PathBuf| path.join("main.rs").is_file() || path.extension().is_some_and(|e| e == "rs");

@@ -36,7 +36,7 @@ loads_nothing_else() {
 
 passes() { # passes CARGO_TEST_ARGUMENT...
     local result
-    OXKEEPER_TEST_BINARY=$system/oxkeeper cargo test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked "$@" \
+    OXKEEPER_TEST_BINARY=$system/oxkeeper cargo test --locked "$@" \
         > "$work/tests" 2>&1 || { grep -E 'FAILED|panicked|^error' "$work/tests" | tr '\n' ' '; return 1; }
     result=$(grep -oE '[1-9][0-9]* passed' "$work/tests") && echo "(figure $result)"
     ! grep '^not run' "$OXKEEPER_NOT_RUN" && [ -n "$result" ]
@@ -55,7 +55,7 @@ for versions in "${SYSTEMS[@]}"; do
     make_system "$glibc_version" "$krb5_version" || { fail "$name: the libraries could not be fetched"; continue; }
     holds "$name: the binary loads no library of this machine" loads_nothing_else
     # The first skipped test needs to load a Kerberos library of its own choice. The second needs KEYRING caches, which
-    # these builds of Kerberos lack. `make test` runs both.
+    # these builds of Kerberos lack. CI runs both.
     holds "$name: Kerberos and TLS" passes --test security -- --test-threads=4 \
         kerberos::served:: kerberos::quorum:: login:: tls:: \
         --skip with_a_library_that_lacks_file2 --skip from_every_type_of_credential_cache

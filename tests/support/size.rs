@@ -1,4 +1,4 @@
-//! Selects the size of a scenario: a short run in `make test`, or a full run with `OXKEEPER_FULL=1`.
+//! Selects the size of a scenario: a short run in CI, or a full run with `OXKEEPER_FULL=1`.
 
 pub fn is_full() -> bool {
     std::env::var("OXKEEPER_FULL").is_ok_and(|value| value == "1")

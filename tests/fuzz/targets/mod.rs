@@ -1,4 +1,4 @@
-//! The fuzz targets, one for each decoder. The fuzzers call them, and `make test` replays the corpus through
+//! The fuzz targets, one for each decoder. The fuzzers call them, and CI replays the corpus through
 //! them.
 //!
 //! A target must not panic on any input. Where an encoder exists, a decoded value must also keep its meaning

@@ -1,7 +1,7 @@
 //! Provides the results of Java ZooKeeper, which serve as the control for Oxkeeper's.
 //!
 //! With `OXKEEPER_FULL=1`, the Java servers run in parallel with Oxkeeper. Otherwise, as in
-//! `make test`, their results are read from `tests/interop/clients/recorded`. Set `OXKEEPER_RECORD=1` to run
+//! CI, their results are read from `tests/interop/clients/recorded`. Set `OXKEEPER_RECORD=1` to run
 //! the Java servers and regenerate those files.
 
 use std::fs;

@@ -10,7 +10,7 @@
 //! * zkCli and the C client
 //!
 //! Both kinds of server get the same scenario and configuration, and the observations ("notes") of the two
-//! runs must be equal. `make test` uses one authentication setup and Java's recorded notes. `make hadoop`
+//! runs must be equal. CI uses one authentication setup and Java's recorded notes. `make hadoop`
 //! (`OXKEEPER_FULL=1`) runs both kinds with a keytab and with a ticket cache, each with and without
 //! TLS.
 
@@ -38,7 +38,7 @@ use crate::need;
 use crate::support::size::is_full;
 use crate::support::{Kind, actor, java};
 
-/// The authentication setups. `make test` uses only the first.
+/// The authentication setups. CI uses only the first.
 const WAYS: [ClientMode; 4] = [
     ClientMode { ticket: false, tls: true },
     ClientMode { ticket: true, tls: false },

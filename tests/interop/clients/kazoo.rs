@@ -5,7 +5,7 @@
 //! first in the `PATH` and starts the server under test, with the same flags and configuration for both
 //! kinds.
 //!
-//! `make test` runs the whole suite on a standalone server, and uses ensembles only for the tests that need
+//! CI runs the whole suite on a standalone server, and uses ensembles only for the tests that need
 //! them. `make hadoop` and `make clients` also run the whole suite on ensembles.
 //!
 //! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output

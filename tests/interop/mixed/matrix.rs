@@ -35,7 +35,7 @@ enum Composition {
 
 /// How often the leader is killed in each cell, which makes 88 kills in the full matrix.
 const KILLS: usize = 2;
-/// The number of cells that `make test` runs.
+/// The number of cells that CI runs.
 pub const FEW: usize = 3;
 
 /// Returns one version from each ZooKeeper release line that can form an ensemble with Oxkeeper.
@@ -130,7 +130,7 @@ fn cells() -> Vec<Cell> {
     cells
 }
 
-/// Returns the cells that `make test` runs. They cover every composition, both kinds of leader, plaintext,
+/// Returns the cells that CI runs. They cover every composition, both kinds of leader, plaintext,
 /// Kerberos, TLS, and two ZooKeeper versions.
 fn few() -> [Cell; FEW] {
     let cell = |java, made, led_by_us, security| Cell { java, composition: made, led_by_us, security };

@@ -4,7 +4,7 @@
 //! Each combination is called a *cell*. A cell runs under load while its leader is killed. At the end, all
 //! members must have the same state, with valid digests and every acknowledged write.
 //!
-//! `make test` runs [`matrix::FEW`] cells. `make mixed` sets `OXKEEPER_FULL=1` and runs all of them, plus
+//! CI runs [`matrix::FEW`] cells. `make mixed` sets `OXKEEPER_FULL=1` and runs all of them, plus
 //! a control with only ZooKeeper servers. It lists the cells that cannot run on this machine, and fails if
 //! there are any.
 

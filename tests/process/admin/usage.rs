@@ -1,7 +1,7 @@
 //! Compares the server's running usage counters with `oxkeeper du` and with a model, after many random
 //! writes.
 //!
-//! `make test` uses 10,000 znodes, and `make process` a million.
+//! CI uses 10,000 znodes, and `make process` a million.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -53,7 +53,7 @@ enum Joiner {
     Participant,
 }
 
-/// The changes to test. `make test` runs only the first [`FEW`].
+/// The changes to test. CI runs only the first [`FEW`].
 const CHANGES: [Change; 14] = [
     Change::Restart { from: Size::Standalone, to: Size::Voters(3) },
     Change::Restart { from: Size::Voters(1), to: Size::Voters(3) },

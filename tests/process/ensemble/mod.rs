@@ -4,7 +4,7 @@
 //! A scenario under load must end with all members serving, the same state in all data directories, and no
 //! acknowledged write lost (see `support::ensemble::check`).
 //!
-//! `make test` runs a few rounds of each scenario, and `make process` (`OXKEEPER_FULL=1`) runs all
+//! CI runs a few rounds of each scenario, and `make process` (`OXKEEPER_FULL=1`) runs all
 //! rounds.
 
 mod addresses;
@@ -32,7 +32,7 @@ use crate::support::ensemble::history::{History, now};
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan, Security};
 
-/// Returns the number of rounds for a scenario: `few` under `make test`, and `many` under `make process`.
+/// Returns the number of rounds for a scenario: `few` in CI, and `many` under `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
     if crate::support::size::is_full() { many } else { few }
 }

@@ -1,7 +1,7 @@
 //! Runs the commands of `docs/tutorial.md`, `docs/members.md` and `docs/certificates.md` on simulated
 //! hosts with a real KDC.
 //!
-//! `make test` runs the tutorial. `make process` also runs the maintenance procedures on the resulting
+//! CI runs the tutorial. `make process` also runs the maintenance procedures on the resulting
 //! ensemble while a client is writing.
 
 mod certificates;

@@ -27,7 +27,7 @@ use model::Rules;
 use run::{Coverage, Plan, SESSIONS, run_history};
 use std::thread;
 
-/// Default number of decisions to compare, which `make test` uses.
+/// Default number of decisions to compare, which CI uses.
 const DECISIONS: u64 = 1_000_000;
 /// The histories of this seed and all higher ones have policies.
 const FIRST_POLICY_SEED: u64 = 1_000_000_000;

@@ -27,7 +27,7 @@ use chinese::ChineseWriter;
 use hosts::Hosts;
 use probes::Probes;
 
-/// The cells that `make test` runs. Between them, they need every remedy that the nine cells need.
+/// The cells that CI runs. Between them, they need every remedy that the nine cells need.
 const FEW: [(Kind, &str); 2] = [(Kind::Java3414, "C"), (Kind::Java381, "zh_CN.GBK")];
 
 /// Kerberos for clients only.

@@ -1,7 +1,7 @@
 //! Tests failover when a host's packets are dropped or its disk stops responding. Each member runs in its own
 //! network namespace.
 //!
-//! A short run (`make test`) executes each scenario once, with three members and long ticks. With those
+//! A short run (CI) executes each scenario once, with three members and long ticks. With those
 //! ticks, a member that waited for `initLimit` or `syncLimit` would take far longer than fast failure
 //! detection takes even on an overloaded machine. The short run can therefore distinguish the two without a
 //! tight time limit.
