@@ -177,6 +177,17 @@ install_system_packages() {
     return 1
 }
 
+# Unlike a distribution's JDK, conda's ignores the certificate authorities that the administrator has added. Maven needs
+# them behind a company's proxy.
+trust_local_authorities() { # trust_local_authorities PREFIX
+    local store=$1/lib/jvm/lib/security/cacerts file
+    # The file is a hard link that the user's other conda environments share.
+    cp "$store" "$store.new" && mv "$store.new" "$store" || return 1
+    for file in /usr/local/share/ca-certificates/*.crt /etc/pki/ca-trust/source/anchors/*; do
+        [ ! -f "$file" ] || "$1/bin/keytool" -importcert -noprompt -cacerts -storepass changeit -alias "$file" -file "$file"
+    done
+}
+
 # A group is installed as a whole, because conda's compiler does not use the system's headers and libraries.
 install_into_cache() (
     has micromamba || has mamba || return 1
@@ -189,7 +200,7 @@ install_into_cache() (
         conda_prefix user-kerberos krb5=1.21 openssl=3 curl || return 1
     fi
     if for_tests && lacks java; then
-        conda_prefix user-java openjdk=17 maven=3
+        conda_prefix user-java openjdk=17 maven=3 && trust_local_authorities "$TOOLCHAINS/user-java"
     fi
 )
 
