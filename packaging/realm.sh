@@ -13,10 +13,11 @@ need_kerberos() {
 }
 
 make_realm_once() { # make_realm_once <services>
-    [ ! -e "$dir/kdc/stash" ] || return 0
+    [ ! -e "$dir/kdc/stash" ] || [ -e "$dir/kdc/incomplete" ] || return 0
     echo "Creating a private realm in $dir ..."
     rm -rf "$dir/kdc"
     make_realm "${KDC_PORT:-$(free_port 18888)}" "$1"
+    rm "$dir/kdc/incomplete"
 }
 
 # make_realm <kdc port> <services>: the services get keys for every name of this machine's loopback.
@@ -59,7 +60,7 @@ X1
   kdc = FILE:$dir/kdc/kdc.log
   default = FILE:$dir/kdc/kdc.log
 X1
-    : > "$new/kadm5.acl"
+    touch "$new/kadm5.acl" "$new/incomplete"
     mv "$new" "$dir/kdc"
     rm -f "$dir"/keytabs/*.keytab
     openssl rand -base64 24 > "$dir/kdc/master.pw"
@@ -72,11 +73,11 @@ X1
         for service in $services; do
             for host in localhost 127.0.0.1 ${reverse:-localhost}; do
                 echo "addprinc -randkey $service/$host"
-                echo "ktadd -k $dir/keytabs/$service.keytab $service/$host"
+                echo "ktadd -k \"$dir/keytabs/$service.keytab\" $service/$host"
             done
         done | awk '!seen[$0]++'
         echo "addprinc -randkey alice"
-        echo "ktadd -k $dir/keytabs/alice.keytab alice"
+        echo "ktadd -k \"$dir/keytabs/alice.keytab\" alice"
         echo "addprinc -pw \"$(cat "$dir/bob.password")\" bob"
     } | kadmin.local -r "$realm" > "$dir/kdc/create.log" 2>&1
     [ -s "$dir/keytabs/alice.keytab" ] || { cat "$dir/kdc/create.log"; exit 1; }

@@ -21,6 +21,16 @@ esac
 declare -A pids=()
 kdc_pid=
 
+# Called before the ports are written to a configuration, after which the variable has no effect.
+need_free_ports() { # need_free_ports <variable> <first port> <count>
+    local port
+    for port in $(seq "$2" $(($2 + $3 - 1))); do
+        [ "$(free_port "$port")" != "$port" ] || continue
+        echo "Port $port is in use. Stop the program that listens on it, or add $1=<another port> to the command."
+        exit 1
+    done
+}
+
 basic_settings() { # basic_settings <make target> <data directory> <client port> <client address>
     cat <<X
 # Written by \`make $1\`. Any zoo.cfg of ZooKeeper 3.9 works as well.

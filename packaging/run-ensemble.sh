@@ -39,6 +39,8 @@ X
 write_configurations() {
     local port=${PORT:-2181} tls_port=${TLS_PORT:-2281} quorum=${QUORUM_PORT:-2888} election=${ELECTION_PORT:-3888}
     local admin=${ADMIN_PORT:-8080} metrics=${METRICS_PORT:-7000} lines='' n
+    need_free_ports PORT "$port" ${#MEMBERS[@]}
+    need_free_ports TLS_PORT "$tls_port" ${#MEMBERS[@]}
     for n in "${MEMBERS[@]}"; do
         quorum=$(free_port "$quorum")
         election=$(free_port "$election")
@@ -53,7 +55,8 @@ write_configurations() {
             basic_settings run "$dir/server.$n/data" $((port + n - 1)) localhost
             security_settings $((tls_port + n - 1)) "$dir/server.$n/audit.log"
             member_settings "$lines" $((admin++)) $((metrics++))
-        } > "$dir/server.$n/zoo.cfg"
+        } > "$dir/server.$n/zoo.cfg.new"
+        mv "$dir/server.$n/zoo.cfg"{.new,}
     done
 }
 
@@ -65,12 +68,14 @@ add_operators() {
     for n in "${MEMBERS[@]}"; do
         socket=$dir/server.$n/rescue.sock
         {
+            cat "$dir/server.$n/zoo.cfg"
             echo
             echo "# alice may use the operators' commands, and admin the console."
             echo "superUser=alice@$realm"
             echo "admin.auth.operate.1=digest:admin:$hash"
             [ "$(printf %s "$socket" | wc -c)" -gt $LONGEST_SOCKET_PATH ] || echo "rescue.socket=$socket"
-        } >> "$dir/server.$n/zoo.cfg"
+        } > "$dir/server.$n/zoo.cfg.new"
+        mv "$dir/server.$n/zoo.cfg"{.new,}
     done
     rm -f "$dir/root-guarded"
     cat > "$dir/curlrc" <<X

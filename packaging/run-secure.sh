@@ -6,13 +6,19 @@
 set -euo pipefail
 # shellcheck source=packaging/run-common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/run-common.sh"
+# The ensemble uses the same KDC and profile.
+flock -n "$dir/lock" true || { echo "The demo is already running in $shown."; exit 1; }
 start_realm
 cfg=$dir/secure.cfg
-[ -e "$cfg" ] || {
-    basic_settings run-secure "$dir/secure-data" "${PORT:-2181}" 127.0.0.1
-    echo admin.enableServer=false
-    security_settings "$(free_port "${TLS_PORT:-2281}")" "$dir/audit.log"
-} > "$cfg"
+if [ ! -e "$cfg" ]; then
+    need_free_ports PORT "${PORT:-2181}" 1
+    {
+        basic_settings run-secure "$dir/secure-data" "${PORT:-2181}" 127.0.0.1
+        echo admin.enableServer=false
+        security_settings "$(free_port "${TLS_PORT:-2281}")" "$dir/audit.log"
+    } > "$cfg.new"
+    mv "$cfg.new" "$cfg"
+fi
 port=$(sed -n 's/^clientPort=//p' "$cfg")
 tls_port=$(sed -n 's/^secureClientPort=//p' "$cfg")
 write_client_options "localhost:$port"

@@ -5,10 +5,14 @@ set -euo pipefail
 # shellcheck source=packaging/run-common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/run-common.sh"
 cfg=$dir/zoo.cfg
-[ -e "$cfg" ] || {
-    basic_settings run-standalone "$dir/data" "${PORT:-2181}" 127.0.0.1
-    echo admin.enableServer=false
-} > "$cfg"
+if [ ! -e "$cfg" ]; then
+    need_free_ports PORT "${PORT:-2181}" 1
+    {
+        basic_settings run-standalone "$dir/data" "${PORT:-2181}" 127.0.0.1
+        echo admin.enableServer=false
+    } > "$cfg.new"
+    mv "$cfg.new" "$cfg"
+fi
 port=$(sed -n 's/^clientPort=//p' "$cfg")
 cat <<X
 
