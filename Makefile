@@ -106,9 +106,9 @@ inputs:     ## damage each Kerberos and TLS file of running members, kill the le
 	@packaging/setup.sh all
 	OXKEEPER_INPUTS=$${OXKEEPER_INPUTS:-all} $(PLAIN) --test security inputs:: -- --nocapture
 
-runbooks:   ## empty, copy, restore and prune data files in 300 drawn sequences, and compare the results with ZooKeeper's
+runbooks:   ## empty, copy, restore and prune data files in 360 drawn sequences, and compare the results with ZooKeeper's
 	@packaging/setup.sh all
-	env OXKEEPER_RUNBOOKS=$${OXKEEPER_RUNBOOKS:-named,seed-0-299} OXKEEPER_RUNBOOKS_CONTROLS=$${OXKEEPER_RUNBOOKS_CONTROLS:-all} $(ARGS) \
+	env OXKEEPER_RUNBOOKS=$${OXKEEPER_RUNBOOKS:-named,seed-0-299,five-0-29,rollback-0-29} OXKEEPER_RUNBOOKS_CONTROLS=$${OXKEEPER_RUNBOOKS_CONTROLS:-all} $(ARGS) \
 	    $(PLAIN) --test runbooks -- --nocapture
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
@@ -121,6 +121,7 @@ upgrade:    ## build the previous release from git history; test its data direct
 	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
 
 sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others), 200 of each scenario, and crash images of a member
+	@packaging/setup.sh build
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(SIM) no_seed -- --nocapture
 	OXKEEPER_SIM_NO_SPARE_MEMORY=1 OXKEEPER_SIM_SEEDS=1000 $(SIM) no_seed -- --nocapture
 	OXKEEPER_SIM_IMAGES=30 $(SIM) images -- --nocapture

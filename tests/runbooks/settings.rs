@@ -7,7 +7,7 @@ use crate::action::Sequence;
 use crate::draw::Family;
 use crate::{Result, draw, named};
 
-/// The selection of `make test`.
+/// The selection of `make test-extended`.
 const QUICK: &str = "emptied-majority,copy-from-peer,live-backup,growing-back,tested-servers,seed-2-4";
 
 #[derive(Clone, Copy, PartialEq)]
