@@ -138,9 +138,8 @@ impl LeaderReport {
 /// known to be an Oxkeeper server.
 pub(crate) const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
 
-/// The zxid of a pong in which the leader of the previous epoch lists silent sessions instead of active ones. Each
-/// entry has the length of the silence in milliseconds in place of the timeout. It is sent only to a leader that
-/// lists its learners, because an earlier release would renew these sessions.
+/// The zxid of a pong in which a former leader of release 0.3.0 lists silent sessions instead of active ones. A
+/// leader must ignore it: the pong answers no ping, and its entries have no timeouts.
 pub(crate) const SILENCE_REPORT: Zxid = Zxid(NATIVE | ROUND_MASK);
 
 /// The contents of the zxid field in the answer to a ping.

@@ -2,7 +2,7 @@
 //!
 //! [`SessionTracker`] decides when a session expires. On a leader, [`LearnerReports`] delays the expiry if
 //! the client may be connected to a learner that has stopped reporting, and [`Outages`] does so while the
-//! leader is cut off. [`SessionSilence`] lets a new leader continue the timeouts of the previous term.
+//! leader is cut off.
 //!
 //! # Invariants
 //!
@@ -14,7 +14,6 @@ mod id;
 mod outages;
 mod reports;
 mod secrets;
-mod silence;
 mod tracker;
 
 pub(crate) use id::SessionIdGenerator;
@@ -24,6 +23,5 @@ pub(crate) use outages::Outages;
 pub(crate) use reports::{LearnerReport, LearnerReports};
 pub use secrets::SessionPasswords;
 pub(crate) use secrets::SessionSecrets;
-pub(crate) use silence::SessionSilence;
 pub use tracker::EXPIRED_TIMEOUT;
 pub(crate) use tracker::{Session, SessionTracker};

@@ -66,9 +66,10 @@ impl LearnerReports {
     }
 
     /// Returns the time at which the timeout of a global session starts, if its last known activity was at
-    /// `heard`. Reports that are complete up to `conclusive_at` would have included the session if its client were
-    /// alive.
-    pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration, conclusive_at: Instant) -> Instant {
+    /// `heard`.
+    pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
+        // A report that is complete up to this time would have included the session if its client were alive.
+        let conclusive_at = heard + timeout / 2;
         // `None` is less than any `Some`, so the report of a learner that has just joined counts as missing.
         let missing = self
             .learners
@@ -102,7 +103,7 @@ mod tests {
             let report = LearnerReport { complete_until: complete_until.map(at), answered: at(answered) };
             all.record(ServerId(learner), report);
         }
-        all.timeout_start(at(10_000), TIMEOUT, at(13_000)).millis()
+        all.timeout_start(at(10_000), TIMEOUT).millis()
     }
 
     #[test]

@@ -17,7 +17,7 @@
 //!   bucket of the session's actual deadline. The stale entries of closed or moved sessions are dropped when
 //!   their bucket becomes due.
 
-use super::{LearnerReport, LearnerReports, Outages, SessionSilence};
+use super::{LearnerReport, LearnerReports, Outages};
 use crate::types::{Instant, Rule, ServerId, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
@@ -28,10 +28,6 @@ use std::time::Duration;
 /// The timeout stored for a session whose removal has started. Such a session cannot be renewed, and expires
 /// at the next tick. Only leaders of earlier Oxkeeper releases log this value.
 pub const EXPIRED_TIMEOUT: i32 = 0;
-
-/// How often a session is checked if its silence began in an earlier term. On a flapping network, this term too may
-/// end before the next tick.
-const HANDED_OVER_CHECK_MS: u64 = 250;
 
 /// A live session. It is shared between the tracker and the client's connection.
 #[derive(Debug)]
@@ -128,14 +124,6 @@ pub struct SessionStatus {
 /// The timeout in milliseconds of each committed session, by session id.
 type Timeouts = std::collections::HashMap<i64, i32>;
 
-/// The sessions that a new leader has inherited and has not yet inserted into the tracker's tables.
-#[derive(Debug, Default)]
-struct InheritedSessions {
-    timeouts: Timeouts,
-    /// How long the sessions had already been silent, if this member also led the previous epoch.
-    silence: Option<Box<SessionSilence>>,
-}
-
 /// Session ids, grouped by the time at which their bucket is due, in milliseconds on the monotonic clock.
 pub(crate) type ExpirySets = Vec<(u64, Vec<SessionId>)>;
 
@@ -149,7 +137,8 @@ pub struct SessionTracker {
     locals: HashSet<SessionId>,
     /// Session ids by the time at which their bucket is due, in milliseconds.
     buckets: BTreeMap<u64, Vec<SessionId>>,
-    inherited: InheritedSessions,
+    /// The sessions that a new leader has inherited and has not yet inserted into `sessions`.
+    inherited: Timeouts,
     reports: LearnerReports,
     outages: Outages,
     /// When this leader took over the sessions.
@@ -171,7 +160,7 @@ impl SessionTracker {
             sessions: HashMap::new(),
             locals: HashSet::new(),
             buckets: BTreeMap::new(),
-            inherited: InheritedSessions::default(),
+            inherited: Timeouts::new(),
             reports: LearnerReports::default(),
             outages: Outages::default(),
             term_start: now,
@@ -182,8 +171,8 @@ impl SessionTracker {
     }
 
     /// Takes over the committed sessions when this server becomes the leader. Each session gets a full
-    /// timeout from `now`, minus the time for which `silence` shows that it has already been silent.
-    pub(crate) fn inherit(&mut self, timeouts: Timeouts, silence: Option<SessionSilence>, now: Instant) {
+    /// timeout from `now`, as in ZooKeeper.
+    pub(crate) fn inherit(&mut self, timeouts: Timeouts, now: Instant) {
         assert!(self.is_empty(), "sessions are inherited at the start of a role");
         self.sessions.reserve(timeouts.len());
         // All sessions go into a bucket that is due immediately. `expire` then moves them to their real
@@ -192,28 +181,18 @@ impl SessionTracker {
             self.buckets.insert(now.millis(), timeouts.keys().copied().map(SessionId).collect());
         }
         self.term_start = now;
-        self.inherited = InheritedSessions { timeouts, silence: silence.map(Box::new) };
-    }
-
-    /// Returns the `silence` that was passed to [`SessionTracker::inherit`], once all inherited sessions have
-    /// been inserted. It can be large, so the caller frees it outside the tracker.
-    pub(crate) fn take_unused_silence(&mut self) -> Option<SessionSilence> {
-        let inherited = self.inherited.timeouts.is_empty().then(|| std::mem::take(&mut self.inherited))?;
-        inherited.silence.map(|silence| *silence)
+        self.inherited = timeouts;
     }
 
     fn inherited_status(&self, id: SessionId) -> Option<SessionStatus> {
-        let InheritedSessions { timeouts, silence } = &self.inherited;
-        let timeout_ms = u32::try_from(*timeouts.get(&id.0)?).unwrap_or(0);
-        let silent = silence.as_ref().map_or(0, |silence| silence.silent_for(id).as_millis() as u64);
-        // Backdating the last activity makes the silence from the previous term count towards the timeout.
-        let heard = Instant::from_millis(self.term_start.millis().saturating_sub(silent)).max(self.resumed);
+        let timeout_ms = u32::try_from(*self.inherited.get(&id.0)?).unwrap_or(0);
+        let heard = self.term_start.max(self.resumed);
         Some(SessionStatus { timeout_ms, heard, is_closing: false, is_local: false })
     }
 
     fn insert_if_inherited(&mut self, id: SessionId) {
         if let Some(status) = self.inherited_status(id) {
-            self.inherited.timeouts.remove(&id.0);
+            self.inherited.remove(&id.0);
             let session = Session::new(id, status.timeout_ms, false, status.heard);
             self.insert(Session { unheard: AtomicBool::new(true), ..session });
         }
@@ -251,11 +230,8 @@ impl SessionTracker {
     /// Tracks the session of a connection that stayed open through an election. The connection records
     /// activity on this particular `Session` object, so the object replaces the inherited entry.
     pub(crate) fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
-        // The connection of a dead client stays open for a while after its timeout.
-        let is_abandoned = now.millis().saturating_sub(session.heard_ms()) >= u64::from(session.timeout_ms());
-        session.unheard.store(is_abandoned, Ordering::Relaxed);
-        session.touch(self.inherited_status(session.id).map_or(now, |status| status.heard));
-        self.inherited.timeouts.remove(&session.id.0);
+        session.touch(now);
+        self.inherited.remove(&session.id.0);
         if session.is_local() {
             self.locals.insert(session.id);
         }
@@ -302,26 +278,7 @@ impl SessionTracker {
 
     /// Returns whether this leader has inherited the session, and has had no sign of its client since.
     pub(crate) fn is_unheard(&self, id: SessionId) -> bool {
-        self.sessions.get(&id).is_none_or(|session| {
-            session.unheard.load(Ordering::Relaxed)
-                && session.heard_ms() <= self.term_start.max(self.resumed).millis()
-        })
-    }
-
-    pub(super) fn ids(&self) -> impl Iterator<Item = SessionId> {
-        self.sessions.keys().copied().chain(self.inherited.timeouts.keys().copied().map(SessionId))
-    }
-
-    /// Counts the silence that the previous leader has measured towards the session's timeout, unless its client
-    /// has been active since.
-    pub(crate) fn inherit_silence(&mut self, id: SessionId, silent_ms: u32) {
-        self.insert_if_inherited(id);
-        let Some(session) = self.sessions.get(&id).filter(|_| self.is_unheard(id)).cloned() else { return };
-        Rule::SilenceHandedOver.mark();
-        session
-            .heard_ms
-            .fetch_min(self.term_start.millis().saturating_sub(silent_ms.into()), Ordering::Relaxed);
-        self.move_to_bucket(&session, self.expiry_bucket(self.status(&session)));
+        self.sessions.get(&id).is_none_or(|session| session.unheard.load(Ordering::Relaxed))
     }
 
     /// On a leader, records a reply from a learner.
@@ -341,7 +298,7 @@ impl SessionTracker {
 
     /// Returns the time at which the session's timeout starts, as seen at `now`. This is later than its last known
     /// activity if later activity might not have reached the leader.
-    pub(super) fn timeout_start(&self, id: SessionId, session: SessionStatus, now: Instant) -> Instant {
+    fn timeout_start(&self, id: SessionId, session: SessionStatus, now: Instant) -> Instant {
         // The client of a local session can only be connected to this server, so the other members do not matter.
         if session.is_local {
             return session.heard;
@@ -352,14 +309,10 @@ impl SessionTracker {
             self.sessions.get(&id).map_or(session.heard, |session| Instant::from_millis(session.heard_ms()));
         let mut start = self.outages.timeout_start(session.heard, session.heard.max(active + timeout), now);
         Rule::OutageExtendsSession.mark_if(start > session.heard);
-        let is_unheard = self.is_unheard(id);
         if !mutant::on("silent-learner-unawaited") {
-            // A learner's first report lists the clients that it has kept connected through the election.
-            let conclusive_at = if is_unheard { self.term_start } else { session.heard + timeout / 2 };
-            start = start.max(self.reports.timeout_start(session.heard, timeout, conclusive_at));
+            start = start.max(self.reports.timeout_start(session.heard, timeout));
         }
-        // If the previous leader has passed on the session's silence, none of its learners has the client.
-        let may_be_stranded = is_unheard && session.heard.millis() >= self.term_start.millis();
+        let may_be_stranded = self.is_unheard(id);
         Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);
         if may_be_stranded { start.max(self.stranded_until) } else { start }
     }
@@ -395,7 +348,7 @@ impl SessionTracker {
 
     /// Returns the number of sessions, including the inherited ones.
     pub(crate) fn len(&self) -> usize {
-        self.sessions.len() + self.inherited.timeouts.len()
+        self.sessions.len() + self.inherited.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -408,12 +361,6 @@ impl SessionTracker {
         let tick = self.last_check.millis().saturating_add(self.tick_ms);
         let bucket = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
         Instant::from_millis(tick.min(bucket.max(self.last_check.millis())))
-    }
-
-    /// Returns when [`SessionTracker::expire`] was last called. The server is known to have been running at
-    /// that time.
-    pub(crate) fn last_check(&self) -> Instant {
-        self.last_check
     }
 
     /// Returns the time one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot
@@ -483,8 +430,7 @@ impl SessionTracker {
             // tick.
             let extended =
                 self.expiry_bucket(SessionStatus { heard: self.timeout_start(id, status, now), ..status });
-            let step = self.bucket_width(status);
-            bucket = extended.min((now.millis() / step + 1) * step);
+            bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
         }
         if bucket > now.millis() {
             let session = session.clone();
@@ -507,7 +453,7 @@ impl SessionTracker {
     pub(crate) fn expiry_sets(&self) -> ExpirySets {
         let mut sets: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
         let entered = self.sessions.values().map(|session| (session.id, self.status(session)));
-        let inherited = self.inherited.timeouts.keys().copied().map(SessionId);
+        let inherited = self.inherited.keys().copied().map(SessionId);
         let inherited = inherited.filter_map(|id| Some((id, self.inherited_status(id)?)));
         for (id, status) in entered.chain(inherited).filter(|(_, status)| !status.is_closing) {
             sets.entry(self.expiry_bucket(status)).or_default().push(id);
@@ -520,17 +466,11 @@ impl SessionTracker {
             .collect()
     }
 
-    /// Returns the bucket for the session's deadline, which is the first multiple of its width after that
+    /// Returns the bucket for the session's deadline, which is the first multiple of the tick after that
     /// deadline.
     fn expiry_bucket(&self, session: SessionStatus) -> u64 {
         let deadline_ms = session.heard.millis().saturating_add(session.timeout_ms.into());
-        let width = self.bucket_width(session);
-        (deadline_ms / width + 1).saturating_mul(width)
-    }
-
-    fn bucket_width(&self, session: SessionStatus) -> u64 {
-        let is_handed_over = session.heard.millis() < self.term_start.millis();
-        if is_handed_over { self.tick_ms.min(HANDED_OVER_CHECK_MS) } else { self.tick_ms }
+        (deadline_ms / self.tick_ms + 1).saturating_mul(self.tick_ms)
     }
 }
 

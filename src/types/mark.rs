@@ -57,7 +57,6 @@ rules! {
     RefusedClientCountsAsActive,
     ClientFromLaterZxidRefused,
     MovedSessionDisconnected,
-    SilenceHandedOver,
     OutageExtendsSession,
     SilentLearnerExtendsSession,
     StrandedLearnerExtendsSession,

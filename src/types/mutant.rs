@@ -55,8 +55,6 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("cut-off-clients-kept", "a member that is cut off keeps its clients until their sessions are at risk"),
     ("outage-counts-against-sessions", "a leader that is cut off keeps counting session timeouts"),
-    ("short-terms-keep-sessions", "a session's silence in a short term does not count in the next one"),
-    ("silence-ends-with-leader", "a former leader does not pass the silent sessions to its successor"),
     ("flapping-keeps-sessions", "repeated outages postpone the expiry of a session without limit"),
     ("refused-client-is-silent", "a reconnection that a cut-off member refuses does not count as activity"),
     ("stranded-learner-unawaited", "sessions expire while a ZooKeeper learner of the old leader serves them"),

@@ -174,7 +174,7 @@ fn a_winner_does_not_wait_for_a_follower_that_cannot_count() {
 
 /// Each leader in a series loses its link, and leaves a ZooKeeper observer stranded for a moment.
 #[test]
-fn a_stranded_learner_does_not_restart_the_timeout_of_a_client_that_is_known_to_be_gone() {
+fn a_dead_session_ends_after_a_series_of_leaders_has_stranded_a_learner() {
     run(&Plan::searched(7906)).unwrap_or_else(|what| panic!("{what}"));
 }
 

@@ -557,10 +557,6 @@ pub const ALL: &[Scenario] = &[
     row("several failed leaders all withhold their votes", "failed-leaders-all-abstain", &["I15"], 6)
         .shaped(minority_with_longer_log),
     // Sessions, clients, watches.
-    row("a series of elections keeps a dead client's locks", "silence-ends-with-leader", &["I20"], 0)
-        .shaped(outages::flapping_leaders),
-    row("a series of short terms keeps a dead client's locks", "short-terms-keep-sessions", &["I20"], 0)
-        .shaped(outages::flapping_leaders),
     row("an outage between members expires live sessions", "outage-counts-against-sessions", &["I19"], 0)
         .shaped(outages::pause_during_maintenance),
     row(

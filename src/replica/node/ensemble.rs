@@ -12,7 +12,7 @@ use crate::replica::lease::Contact;
 use crate::replica::observe::Event;
 use crate::replica::propose::Deferred;
 use crate::replica::request::{PendingTxn, TxnSource};
-use crate::replica::role::{LearnerLink, RoleState, ToLeader};
+use crate::replica::role::{LeaderState, LearnerLink, RoleState, ToLeader};
 use crate::replica::session::connect;
 use crate::session::LearnerReport;
 use crate::txn::{self, Txn, TxnError};
@@ -131,23 +131,15 @@ impl Node {
         }
     }
 
-    /// Continues the timeouts of the sessions in a [report](crate::peer::SILENCE_REPORT) of the previous leader.
-    pub(crate) fn inherit_silence(&mut self, report: &[Touch]) {
-        let mut sessions = self.shared.sessions.lock();
-        for entry in report {
-            sessions.inherit_silence(entry.session, entry.timeout.max(0).unsigned_abs());
-        }
-    }
-
     /// See [`SessionTracker::set_stranded_until`](crate::session::SessionTracker::set_stranded_until).
     pub(crate) fn set_stranded_until(&mut self, until: Instant) {
         self.shared.sessions.lock().set_stranded_until(until);
     }
 
-    /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub(crate) fn handle_touches(&mut self, server: ServerId, touches: &[Touch], now: Now) {
-        if let Some(leader) = self.role.leader_mut() {
-            leader.touch(&mut self.shared.sessions.lock(), server, touches, now.mono);
+    /// Restarts the timeouts of the sessions that a learner reports as active.
+    pub(crate) fn handle_touches(&mut self, touches: &[Touch], now: Now) {
+        if self.role.leader().is_some() {
+            LeaderState::touch(&mut self.shared.sessions.lock(), touches, now.mono);
         }
     }
 

@@ -51,7 +51,7 @@ use super::work::{Rotation, Task, WorkMeter};
 use crate::disk::Durable;
 use crate::error::Code;
 use crate::proto::OpCode;
-use crate::session::{SessionIdGenerator, SessionSilence, SessionTracker};
+use crate::session::{SessionIdGenerator, SessionTracker};
 use crate::types::{Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
 use hold_state::HoldState;
@@ -71,8 +71,6 @@ pub struct Node {
     storage: StorageState,
     /// The order in which the tasks that propose transactions get to use the next zxid.
     proposers: Rotation<3>,
-    /// How long each session had been silent when this node last stopped leading.
-    silence: Option<SessionSilence>,
     /// Set while clients stay connected between two roles.
     hold: Option<HoldState>,
 }
@@ -139,7 +137,6 @@ impl Node {
             wakeups: Wakeups::default(),
             storage: StorageState::Good,
             proposers: Rotation::new([Task::SessionExpiry, Task::NodeExpiry, Task::Admission]),
-            silence: None,
             hold: None,
             shared: Arc::new(shared),
         }

@@ -18,12 +18,11 @@ use crate::replica::role::{LeaderState, LearnerState, RoleState};
 use crate::replica::session::Expirer;
 use crate::replica::store::Store;
 use crate::replica::work::Budget;
-use crate::session::{SessionSilence, SessionTracker};
+use crate::session::SessionTracker;
 use crate::tree::{CONFIG_PATH, Tree};
 use crate::types::{Now, SessionId, Zxid};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 /// The reason why a leader must step down even though it still has a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -39,8 +38,6 @@ impl Node {
     /// immediately.
     ///
     /// Every session gets a full timeout, because its client had no server to talk to during the election.
-    /// The exception is a session that this node already knew to be inactive when it led the previous epoch
-    /// ([`SessionSilence`]).
     pub(crate) fn lead(&mut self, epoch: u32, now: Now) {
         self.assert_has_tree();
         let held = self.take_held(epoch, now);
@@ -49,13 +46,9 @@ impl Node {
         }
         // The counter 0 marks the start of the epoch. The first proposal gets the counter 1.
         let first = Zxid::new(epoch, 0);
-        // What this node knew about inactive sessions is valid only in the epoch directly after the one that
-        // it led. After a gap, another leader may have heard from their clients.
-        let silence = self.silence.take_if(|silence| silence.directly_precedes(epoch));
-        self.forget_silence();
         let store = self.shared.store();
         assert!(store.tree.last_zxid() < first, "a new leader's history has transactions of its own epoch");
-        self.shared.sessions.lock().inherit(store.sessions.clone(), silence, now.mono);
+        self.shared.sessions.lock().inherit(store.sessions.clone(), now.mono);
         self.proposer.restart(&store.tree, first);
         self.applier.restart(first);
         // A leader's tree is complete even if it came from a fuzzy snapshot, so digests are checked from here
@@ -94,13 +87,6 @@ impl Node {
         self.role = RoleState::Learning(Box::new(LearnerState::new(now.mono)));
     }
 
-    /// Returns the sessions that were silent when this node led the epoch before `epoch`, if it did so. This must be
-    /// called before [`Node::serve`].
-    pub(crate) fn silent_sessions_before(&self, epoch: u32) -> Vec<(SessionId, Duration)> {
-        let silence = self.silence.as_ref().filter(|silence| silence.directly_precedes(epoch));
-        silence.map(SessionSilence::silent_sessions).unwrap_or_default()
-    }
-
     /// Starts to serve clients, after the leader of `epoch` has declared this learner up to date.
     pub(crate) fn serve(&mut self, epoch: u32, now: Now) {
         self.assert_has_tree();
@@ -108,9 +94,6 @@ impl Node {
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve(epoch);
         self.shared.lease.limit_local_sessions(Some(self.shared.config.max_lag));
-        // This member has now followed another leader, which may have heard from the sessions that were
-        // inactive.
-        self.forget_silence();
         // A snapshot from the leader may be fuzzy up to this zxid. Digests are checked for the transactions
         // after it.
         let committed = self.applier.committed();
@@ -170,13 +153,8 @@ impl Node {
         self.expiry = Expirer::new(&self.shared, now.mono);
         let empty = SessionTracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
-        // A leader keeps its tracker for the leader of the next epoch. Any other tracker is freed on another
-        // thread, because freeing a large one here would delay the election.
-        if let Some(leader) = self.role.leader() {
-            self.silence = Some(leader.silence(sessions, self.confirmed()));
-        } else {
-            self.shared.discard(sessions.len(), sessions);
-        }
+        // Freeing a large tracker on this thread would delay the election.
+        self.shared.discard(sessions.len(), sessions);
         std::mem::replace(&mut self.role, RoleState::Looking)
     }
 
@@ -338,12 +316,5 @@ impl Node {
         // Freeing a large tree takes seconds, so that is left to another thread.
         let pages = (previous.tree.footprint() >> 12) as usize;
         self.shared.discard(previous.tree.node_count().max(pages), previous);
-    }
-
-    /// Drops what this node knew about inactive sessions when it last stopped leading.
-    fn forget_silence(&mut self) {
-        if let Some(silence) = self.silence.take() {
-            self.shared.discard(silence.session_count(), silence);
-        }
     }
 }

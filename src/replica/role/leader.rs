@@ -7,7 +7,7 @@
 
 use crate::peer::{Revalidation, Touch};
 use crate::replica::admit::ReconfigState;
-use crate::session::{SessionSilence, SessionTracker};
+use crate::session::SessionTracker;
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -55,8 +55,6 @@ pub(crate) struct LeaderState {
     ended: HashSet<SessionId>,
     /// The sessions in `ended`, oldest first, so that the oldest can be evicted.
     ended_in_order: VecDeque<SessionId>,
-    /// The time at which each learner last reported its active sessions.
-    reported: HashMap<ServerId, Instant>,
     /// Syncs that need a response, in order, each with the last zxid that was proposed before it.
     syncs: Vec<(SyncOrigin, Zxid)>,
     /// Responses to learners that asked to resume a session, in order, each with the zxid whose commit it
@@ -76,12 +74,6 @@ impl LeaderState {
 
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch
-    }
-
-    /// Converts the tracker into a record of how long each session has been inactive. The leader of the
-    /// next epoch uses that record.
-    pub(crate) fn silence(&self, sessions: SessionTracker, confirmed: Instant) -> SessionSilence {
-        SessionSilence::new(self.epoch, sessions, self.reported.values().copied(), confirmed)
     }
 
     pub(crate) fn membership_mut(&mut self) -> Option<&mut ReconfigState> {
@@ -145,18 +137,11 @@ impl LeaderState {
         self.ended.contains(&session) && !mutant::on("ended-session-writes")
     }
 
-    /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub(crate) fn touch(
-        &mut self,
-        sessions: &mut SessionTracker,
-        server: ServerId,
-        touches: &[Touch],
-        now: Instant,
-    ) {
+    /// Restarts the timeouts of the sessions that a learner reports as active.
+    pub(crate) fn touch(sessions: &mut SessionTracker, touches: &[Touch], now: Instant) {
         if mutant::on("touches-unheard") {
             return;
         }
-        self.reported.insert(server, now);
         for touch in touches {
             // A touch never shortens the timeout. It may describe an earlier connection of a client that has
             // since resumed its session with a longer timeout, and now relies on the longer one.

@@ -119,13 +119,6 @@ impl Expirer {
         // Take more expired sessions only when the previous batch has been proposed. The tracker is polled in
         // either case, for the reason given at `poll_tracker`.
         let expired = take_expired(cx, if self.sessions.is_empty() { SESSIONS_AT_ONCE } else { 0 });
-        // The tracker may have a record of how long each session had been silent when the previous epoch
-        // ended. The record is no longer needed once the tracker has inserted all inherited sessions. It can
-        // be large, so it is freed on another thread.
-        let unused = cx.shared.sessions.lock().take_unused_silence();
-        if let Some(silence) = unused {
-            cx.shared.discard(silence.session_count(), silence);
-        }
         cx.meter.charge(expired.len() as u64);
         // The tracker has marked these sessions as closing. Their clients can no longer use or resume them,
         // even if the close is proposed only in a later step.

@@ -211,10 +211,8 @@ fn ticks_until_expiry(w: &mut NodeHarness) -> usize {
 }
 
 #[test]
-fn a_reelected_leader_remembers_which_sessions_were_inactive() {
-    // The node first leads epoch 3. In epoch 4 the session keeps only the rest of its timeout. In epoch 5
-    // another leader may have come in between, so the session gets a full timeout.
-    for (next, ticks) in [(4, 2), (5, 5)] {
+fn a_reelected_leader_gives_inactive_sessions_a_full_timeout() {
+    for next in [4, 5] {
         let mut w = NodeHarness::member(1, |_| {});
         let sessions = HashMap::from([(5, 4000)]);
         w.node
@@ -230,7 +228,7 @@ fn a_reelected_leader_remembers_which_sessions_were_inactive() {
         assert!(w.node.fast_forward(&durable(Zxid::ZERO)));
         w.now.mono = Instant::from_millis(90_000);
         w.node.lead(next, w.now);
-        assert_eq!(ticks_until_expiry(&mut w), ticks, "epoch {next}");
+        assert_eq!(ticks_until_expiry(&mut w), 5, "epoch {next}");
         assert!(w.shared.with_sessions(|s| s.get(SessionId(5)).is_some_and(|s| s.is_closing)));
     }
 }

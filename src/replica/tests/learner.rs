@@ -323,7 +323,7 @@ fn touches_keep_a_session_alive_and_silence_ends_it() {
             e.leader().now.mono = e.leader().now.mono + Duration::from_millis(700);
             e.leader().now
         };
-        e.leader().node.handle_touches(ServerId(2), &[Touch { session: a.session_id(), timeout: 4000 }], now);
+        e.leader().node.handle_touches(&[Touch { session: a.session_id(), timeout: 4000 }], now);
         e.leader().node.handle_timeout(now);
         e.members[1].node.handle_timeout(now);
         e.settle();

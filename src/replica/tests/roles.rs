@@ -474,7 +474,7 @@ fn a_leader_uses_the_session_timeouts_that_its_learners_report() {
         w.now,
     );
     let touch = Touch { session: SessionId(77), timeout: 9000 };
-    w.node.handle_touches(ServerId(2), &[touch, Touch { session: SessionId(1), timeout: 5 }], w.now);
+    w.node.handle_touches(&[touch, Touch { session: SessionId(1), timeout: 5 }], w.now);
     w.shared.with_sessions(|s| {
         assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms, 9000);
         assert_eq!(s.len(), 1);

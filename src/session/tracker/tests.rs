@@ -103,52 +103,20 @@ fn a_session_expires_in_the_tick_after_the_missing_report() {
     assert_eq!(run_to(&mut t, 60_000), vec![(8000, SessionId(1))]);
 }
 
-#[test]
-fn the_next_term_counts_silence_from_the_last_answer_of_a_silent_learner() {
-    let mut t = with_a_silent_learner();
-    run_to(&mut t, 6000);
-    assert_eq!(
-        SessionSilence::new(1, t, std::iter::empty(), at(6000)).silent_for(SessionId(1)),
-        Duration::from_secs(4)
-    );
-}
-
-#[test]
-fn the_time_after_the_last_quorum_is_not_carried_over() {
-    let mut t = inheriting(2, None, at(0));
-    t.renew(SessionId(2), 6000, at(0));
-    run_to(&mut t, 5000);
-    let silence = SessionSilence::new(1, t, std::iter::once(at(5000)), at(2000));
-    assert_eq!(silence.silent_sessions(), [(SessionId(1), Duration::from_secs(2))]);
-}
-
-fn inheriting(sessions: i64, silence: Option<SessionSilence>, now: Instant) -> SessionTracker {
+fn inheriting(sessions: i64, now: Instant) -> SessionTracker {
     let mut t = SessionTracker::new(Duration::from_millis(TICK), now);
-    t.inherit((1..=sessions).map(|id| (id, 6000)).collect(), silence, now);
+    t.inherit((1..=sessions).map(|id| (id, 6000)).collect(), now);
     t
 }
 
 #[test]
 fn inherited_sessions_are_counted_immediately_and_inserted_in_batches() {
-    let mut t = inheriting(10, None, at(500));
+    let mut t = inheriting(10, at(500));
     for entered in [0, 4, 8] {
         assert_eq!((t.sessions.len(), t.len(), t.next_check()), (entered, 10, at(500)));
         assert_eq!(t.expire(at(500), 4), vec![]);
     }
     assert_eq!((t.sessions.len(), t.next_check()), (10, at(1500)));
-}
-
-#[test]
-fn silence_is_carried_through_a_term_that_ended_before_its_sessions_were_inserted() {
-    let mut first = inheriting(1, None, at(0));
-    run_to(&mut first, 5000);
-    let mut second =
-        inheriting(1, Some(SessionSilence::new(1, first, std::iter::empty(), at(5000))), at(20_000));
-    assert!(second.take_unused_silence().is_none());
-    let mut third =
-        inheriting(1, Some(SessionSilence::new(2, second, std::iter::empty(), at(20_000))), at(30_000));
-    assert_eq!(run_to(&mut third, 60_000), vec![(31_250, SessionId(1))]);
-    assert!(third.take_unused_silence().is_some());
 }
 
 proptest! {
@@ -157,7 +125,7 @@ proptest! {
         steps in proptest::collection::vec((0u8..5, 1i64..10, 1000u32..9000), 0..12),
         pause in prop_oneof![Just(0), Just(50_000u64)],
     ) {
-        let mut lazy = inheriting(8, None, at(0));
+        let mut lazy = inheriting(8, at(0));
         let mut eager = tracker();
         (1..=8).for_each(|id| _ = eager.track(SessionId(id), 6000, at(0)));
         for (step, id, timeout) in steps {

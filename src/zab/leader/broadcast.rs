@@ -107,11 +107,9 @@ impl Leader {
                 self.recheck_commits = true;
                 self.hand_over_acked(link, packet.zxid);
             }
+            PacketKind::Ping if packet.zxid == SILENCE_REPORT => {}
             // The answer to a ping lists the sessions that were active on the learner, which keeps them from
             // expiring.
-            PacketKind::Ping if packet.zxid == SILENCE_REPORT => {
-                self.silence_reports.push(Touch::decode_list(&data)?)
-            }
             PacketKind::Ping => {
                 let mut touches = Touch::decode_list(&data)?;
                 let round = Pong::from_zxid(packet.zxid).round;

@@ -55,7 +55,7 @@ use super::responses::Responses;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind, Revalidation, Touch};
+use crate::peer::{Packet, PacketKind, Revalidation};
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
 use flow_control::FlowControl;
 use handover::HandOver;
@@ -153,8 +153,6 @@ pub struct Leader {
     /// The `sync` requests that have not been answered, in the order in which they were admitted.
     syncs: VecDeque<PendingSync>,
     responses: Responses,
-    /// The parts of the previous leader's [report](crate::peer::SILENCE_REPORT) that have not been processed yet.
-    silence_reports: Vec<Vec<Touch>>,
     revalidations: Revalidations,
     /// The voters whose accepted epoch is known, including the leader.
     reported_by: BTreeSet<ServerId>,
@@ -214,7 +212,6 @@ impl Leader {
             syncs: VecDeque::new(),
             revalidations: Revalidations::default(),
             responses: Responses::default(),
-            silence_reports: Vec::new(),
             reported_by: BTreeSet::from([config.me]),
             accepted_by: BTreeSet::new(),
             supporters: BTreeSet::new(),
@@ -375,10 +372,6 @@ impl Leader {
     /// relay, and the time at which the ping was sent, if known.
     pub(crate) fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
         self.responses.pop()
-    }
-
-    pub(crate) fn pop_silence_report(&mut self) -> Option<Vec<Touch>> {
-        self.silence_reports.pop()
     }
 
     /// The number of `sync` requests that are waiting for a commit or for a round of pings.

@@ -4,11 +4,9 @@
 
 use super::{Learner, LearnerOutput};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
-use crate::peer::{
-    KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, SILENCE_REPORT, Touch,
-};
+use crate::peer::{KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::capacity::DataCapacity;
-use crate::types::{Instant, ServerId, SessionId, Zxid, mutant};
+use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -32,8 +30,6 @@ pub(super) struct Pings {
     is_lagging: bool,
     /// What the last ping reported about the leader.
     leader: LeaderReport,
-    /// See [`Learner::report_silence`].
-    silent_sessions: Vec<Touch>,
 }
 
 impl Pings {
@@ -139,27 +135,7 @@ impl Learner {
         } else {
             self.pong(zxid, &[]);
         }
-        self.send_silence_report();
         self.relay_ping(ping, now);
-    }
-
-    /// Sets the sessions that were silent while this member led the previous epoch. They are sent once a ping has
-    /// shown that the leader understands the report.
-    pub(crate) fn report_silence(&mut self, sessions: Vec<(SessionId, Duration)>) {
-        let entry = |(session, silence): (SessionId, Duration)| Touch {
-            session,
-            timeout: i32::try_from(silence.as_millis()).unwrap_or(i32::MAX),
-        };
-        self.pings.silent_sessions = sessions.into_iter().map(entry).collect();
-    }
-
-    fn send_silence_report(&mut self) {
-        let sessions = std::mem::take(&mut self.pings.silent_sessions);
-        if self.zookeeper_learners().is_some() && !mutant::on("silence-ends-with-leader") {
-            for chunk in sessions.chunks(TOUCHES_PER_STEP) {
-                self.send(Packet::with(PacketKind::Ping, SILENCE_REPORT, Touch::encode_list(chunk)));
-            }
-        }
     }
 
     /// Like [`Learner::pong`], and also reports this member's capacity for znodes to an Oxkeeper leader.

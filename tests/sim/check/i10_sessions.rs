@@ -6,8 +6,7 @@
 //! * A learner lists the session in its reply to a ping.
 //! * A learner forwards the request that creates the session.
 //! * A learner asks it to revalidate the session.
-//! * It has just become the leader. If the leader of the previous epoch is still running, the timeouts may
-//!   continue instead, but the time between the two epochs is not counted.
+//! * It has just become the leader.
 //!
 //! Other forwarded requests do not restart the timeout. The learner reports that activity in its next reply
 //! to a ping.
@@ -24,17 +23,12 @@ use oxkeeper::txn::{Txn, decode};
 use oxkeeper::types::ServerRole;
 use std::collections::HashMap;
 
-/// The zxid of the pong in which a former leader lists the silent sessions instead of the active ones.
-const SILENCE_REPORT: i64 = 0x400f_ffff_ffff_ffff;
-
 #[derive(Default)]
 pub struct Sessions {
     /// For each member and session, the time of the last activity that the member has seen.
     heard: HashMap<(MemberIndex, i64), Time>,
     /// For each member, the time at which it became leader and restarted all session timeouts.
     leader_since: HashMap<MemberIndex, Time>,
-    /// For each member, the last epoch that it led, and the time at which that role ended, if it has.
-    last_led: HashMap<MemberIndex, (u32, Option<Time>)>,
     /// The sessions that the history has created so far, with their first timeouts.
     opened: HashMap<i64, i32>,
     /// The number of transactions of the history that have been examined.
@@ -52,12 +46,7 @@ impl Check for Sessions {
                 self.heard.insert((*who, *session), view.now);
             }
             Observation::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
-                self.became_leader(view, *who, change.epoch);
-            }
-            Observation::Role { who, change } if change.role != ServerRole::Leader => {
-                if let Some((_, over @ None)) = self.last_led.get_mut(who) {
-                    *over = Some(view.now);
-                }
+                self.leader_since.insert(*who, view.now);
             }
             Observation::Appended { who, zxid, .. } if view.book.members[*who].role == ServerRole::Leader => {
                 return self.check_expiry(view, *who, *zxid);
@@ -84,26 +73,6 @@ impl Check for Sessions {
 }
 
 impl Sessions {
-    /// Records that `who` has become the leader of `epoch`.
-    fn became_leader(&mut self, view: &View<'_>, who: MemberIndex, epoch: u32) {
-        let now = view.now;
-        let is_running = |member: &MemberIndex| view.book.members[*member].up;
-        let previous = self.last_led.iter().find(|(member, (led, _))| led + 1 == epoch && is_running(member));
-        let mut since = now;
-        if let Some((&previous, &(_, over))) = previous {
-            // The timestamps of the previous leader move forward by the time between the two epochs. They are
-            // capped at `now`, because a client that stayed connected may have been active after `over`.
-            let shifted = |at: Time| (at + now - over.unwrap_or(now)).min(now);
-            let known = self.heard.iter().filter(|((member, _), _)| *member == previous);
-            let inherited: Vec<_> = known.map(|((_, session), at)| ((who, *session), shifted(*at))).collect();
-            self.heard.retain(|(member, _), _| *member != who);
-            self.heard.extend(inherited);
-            since = shifted(self.leader_since[&previous]);
-        }
-        self.leader_since.insert(who, since);
-        self.last_led.insert(who, (epoch, None));
-    }
-
     /// If the transaction that the leader has just logged expires a session, checks that the session was
     /// inactive for its whole timeout.
     fn check_expiry(&self, view: &View<'_>, who: MemberIndex, zxid: i64) -> Result<(), String> {
@@ -174,7 +143,7 @@ pub fn sessions_in(packet: &Packet) -> Vec<i64> {
             (Ok(session), Ok(_), Ok(op)) if op == OpCode::CreateSession.number() => vec![session],
             _ => Vec::new(),
         },
-        PacketKind::Ping if packet.zxid.0 != SILENCE_REPORT => {
+        PacketKind::Ping => {
             let mut out = Vec::new();
             while let (Ok(session), Ok(_)) = (r.i64(), r.i32()) {
                 out.push(session);

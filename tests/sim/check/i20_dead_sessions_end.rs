@@ -3,8 +3,6 @@
 //! ZooKeeper's leader expires a session at the first tick after its timeout, and commits that as soon as it hears a
 //! quorum. A new leader starts the timeout again. The checker follows that clock, with these refinements:
 //!
-//! * ZooKeeper sits out a flapping link, so only the first election during one starts the timeout again. So does one
-//!   after `syncLimit` without a quorum, which TCP's back-off can cause although the link was up in between.
 //! * ZooKeeper replaces a silent leader only after `syncLimit`. An ensemble is granted that time if one of its
 //!   ZooKeeper members was running when the leader fell silent.
 //! * The extra timeout starts again after an outage that was long enough to disconnect a live client (I19).
@@ -30,9 +28,6 @@ pub struct DeadSessionsEnd {
     term: Option<(u32, MemberIndex)>,
     /// When ZooKeeper would have established that leader.
     elected_at: Time,
-    has_flap_elected: bool,
-    /// When that leader last heard from a quorum.
-    quorum_heard_at: Time,
     /// When a ZooKeeper member was last running.
     mixed_at: Option<Time>,
     /// The end of the history at the previous sample.
@@ -77,14 +72,8 @@ impl Check for DeadSessionsEnd {
 
 impl DeadSessionsEnd {
     fn follow_elections(&mut self, view: &View<'_>, survey: &Survey<'_>, leader: MemberIndex) {
-        self.has_flap_elected &= survey.is_flapping;
         let term = (view.book.members[leader].epoch, leader);
         let Some((_, old)) = self.term.replace(term).filter(|before| *before != term) else { return };
-        let would_sit_out =
-            survey.healthy[old] && view.now < self.quorum_heard_at + view.shape.ticks.sync_time();
-        if std::mem::replace(&mut self.has_flap_elected, survey.is_flapping) && would_sit_out {
-            return;
-        }
         let were_links_closed = !view.book.members[old].up && survey.net.connects(old, leader, Port::Quorum);
         let fell_silent = view.book.members[leader].last_packet[old];
         let was_mixed = self.mixed_at.is_some_and(|at| at + 2 * view.shape.ticks.tick >= fell_silent);
@@ -98,7 +87,6 @@ impl DeadSessionsEnd {
         let page = &view.book.members[leader];
         let commits = std::mem::replace(&mut self.committed, view.history.last()) < self.committed;
         let outage = view.book.quorum_silences(leader, now).max().unwrap_or(0);
-        self.quorum_heard_at = now - outage;
         for (session, state) in &mut self.dead {
             // The leader's clock may be 5% slow.
             let timeout = view.history.sessions[session] as Time * MS * 17 / 16;

@@ -183,7 +183,6 @@ pub struct Survey<'a> {
     pub healthy: Vec<bool>,
     /// For each member, whether it is alone and turns read-only clients away in spite of `readonlymode.enabled`.
     pub denies_readers: Vec<bool>,
-    pub is_flapping: bool,
     /// `Plan::leader_within`, or `None` while a disk or a link is slow or a disk is failing.
     pub leader_within: Option<Time>,
 }

@@ -106,8 +106,6 @@ impl World {
             clients: &self.clients,
             healthy: (0..self.machines.len()).map(|who| self.is_healthy(who)).collect(),
             denies_readers,
-            is_flapping: active()
-                .any(|what| matches!(what, FaultKind::Flap { .. } | FaultKind::FlapLeader { .. })),
             leader_within: self.plan.leader_within.filter(|_| !is_slow),
         };
         let view =

@@ -405,14 +405,9 @@ impl Leading {
         }
     }
 
-    /// Processes a limited number of the sessions that learners have reported as active or as silent.
+    /// Processes a limited number of the sessions that learners have reported as active.
     pub(crate) fn renew_sessions(&mut self, cx: &mut MemberContext, now: Now) {
         self.touches.step(&mut cx.node, now);
-        if matches!(self.stage, LeadingStage::Serving)
-            && let Some(report) = self.leader.pop_silence_report()
-        {
-            cx.node.inherit_silence(&report);
-        }
     }
 
     /// Reports the set of synchronized followers to the node if it has changed. The node accepts a
@@ -504,7 +499,7 @@ impl Leading {
                 cx.node.revalidate(LearnerLink { server, link }, touch, now);
                 self.forward_node_outputs(cx, now);
             }
-            LeaderOutput::Touched { server, touches } => self.touches.push(server, touches),
+            LeaderOutput::Touched { touches, .. } => self.touches.push(touches),
             LeaderOutput::NewConfig { ensemble, active: false, .. } => {
                 cx.propose_config(&ensemble);
             }

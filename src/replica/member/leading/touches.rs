@@ -5,17 +5,17 @@
 use crate::limits::TOUCHES_PER_STEP;
 use crate::peer::Touch;
 use crate::replica::Node;
-use crate::types::{Now, ServerId};
+use crate::types::Now;
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(super) struct TouchBacklog {
-    reports: VecDeque<(ServerId, Vec<Touch>)>,
+    reports: VecDeque<Vec<Touch>>,
 }
 
 impl TouchBacklog {
-    pub(crate) fn push(&mut self, learner: ServerId, touches: Vec<Touch>) {
-        self.reports.push_back((learner, touches));
+    pub(crate) fn push(&mut self, touches: Vec<Touch>) {
+        self.reports.push_back(touches);
     }
 
     pub(crate) fn has_work(&self) -> bool {
@@ -24,11 +24,11 @@ impl TouchBacklog {
 
     /// Renews up to [`TOUCHES_PER_STEP`] sessions from the oldest report.
     pub(crate) fn step(&mut self, node: &mut Node, now: Now) {
-        let Some((learner, touches)) = self.reports.front_mut() else { return };
+        let Some(touches) = self.reports.front_mut() else { return };
         // The order within a report does not matter, and taking entries from the end avoids moving the
         // others.
         let remaining = touches.len().saturating_sub(TOUCHES_PER_STEP);
-        node.handle_touches(*learner, &touches[remaining..], now);
+        node.handle_touches(&touches[remaining..], now);
         touches.truncate(remaining);
         if touches.is_empty() {
             self.reports.pop_front();

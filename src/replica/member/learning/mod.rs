@@ -602,7 +602,6 @@ impl Learning {
 
     fn serve(&mut self, cx: &mut MemberContext, now: Now) {
         let epoch = self.learner.epoch();
-        self.learner.report_silence(cx.node.silent_sessions_before(epoch));
         cx.node.serve(epoch, now);
         self.stage = LearningStage::Serving;
         // From now on, notifications contain the leader's new epoch. A member that starts later joins the
