@@ -37,27 +37,35 @@ use std::time::Duration;
 pub(crate) struct Contact {
     /// The confirmed time: see the module documentation.
     confirmed: Instant,
-    /// The age that `confirmed` can reach in a healthy ensemble. Output is always allowed for this long,
-    /// because a session with a very short timeout could otherwise not be served at all.
-    usual_age: Duration,
+    /// Output is allowed until this time, whatever the session timeout. It covers the age that `confirmed` can
+    /// reach in a healthy ensemble, because a session with a very short timeout could otherwise not be served.
+    open_until: Instant,
 }
 
 impl Contact {
     /// Returns the contact with a leader that is known to have had a quorum, and to have heard from this
     /// member, at `confirmed`.
     pub(crate) fn confirmed_at(confirmed: Instant) -> Contact {
-        Contact { confirmed, usual_age: Duration::from_millis(SHORTEST_LEASE_MS) }
+        Contact::heard_at(confirmed, Duration::ZERO)
     }
 
-    /// Returns the contact with a leader that does not send confirmations, such as a ZooKeeper leader. A
-    /// packet from such a leader shows only that it is running, and it pings only twice per tick.
+    /// Returns the contact with a leader that has not sent a confirmation. A packet shows only that the leader is
+    /// running, and the next one is expected within `usual_age`.
     pub(crate) fn heard_at(heard: Instant, usual_age: Duration) -> Contact {
-        Contact { confirmed: heard, usual_age: usual_age.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
+        Contact {
+            confirmed: heard,
+            open_until: heard + usual_age.max(Duration::from_millis(SHORTEST_LEASE_MS)),
+        }
     }
 
-    /// Returns whether the contact is older than it would be in a healthy ensemble.
+    /// Returns the same contact for a member that answers its clients for as long as it has a role, as in ZooKeeper.
+    pub(crate) fn without_lease(self) -> Contact {
+        Contact { open_until: Instant(u64::MAX), ..self }
+    }
+
+    /// Returns whether a lease applies, and the contact is older than it would be in a healthy ensemble.
     pub(crate) fn is_overdue(&self, now: Instant) -> bool {
-        now > self.confirmed + self.usual_age
+        now > self.open_until
     }
 }
 
@@ -79,8 +87,8 @@ pub(crate) enum Connectivity {
 pub(super) struct Lease {
     /// The value of [`Contact::confirmed`] from the last renewal.
     confirmed: AtomicU64,
-    /// Until this instant, output is allowed regardless of the session timeout. On a standalone server it is
-    /// always `u64::MAX`.
+    /// Until this instant, output is allowed regardless of the session timeout. It is `u64::MAX` if
+    /// no lease applies.
     open_until: AtomicU64,
     /// How long after the confirmed time a local session is served, in milliseconds.
     local_ms: AtomicU64,
@@ -106,12 +114,11 @@ impl Lease {
         if self.contact() == contact {
             return BTreeMap::new();
         }
-        let open_until = contact.confirmed + contact.usual_age;
         // The new times are stored under the lock, so `wait` either sees them or has already added its
         // connection to the list.
         let mut waiting = self.waiting.lock();
         self.confirmed.store(contact.confirmed.0, Ordering::Relaxed);
-        self.open_until.store(open_until.0, Ordering::Relaxed);
+        self.open_until.store(contact.open_until.0, Ordering::Relaxed);
         std::mem::take(&mut waiting)
     }
 
@@ -122,8 +129,7 @@ impl Lease {
     }
 
     pub(crate) fn contact(&self) -> Contact {
-        let confirmed = self.confirmed();
-        Contact { confirmed, usual_age: Instant(self.open_until.load(Ordering::Relaxed)).since(confirmed) }
+        Contact { confirmed: self.confirmed(), open_until: Instant(self.open_until.load(Ordering::Relaxed)) }
     }
 
     pub(crate) fn confirmed(&self) -> Instant {

@@ -49,7 +49,6 @@ rules! {
     LogSearchAbandoned,
     CutOff,
     ReadOnlyWhileCutOff,
-    ReadsOutliveZooKeeperLeader,
     OutputHeld,
     WaitingClientsReleased,
     ClientHeld,

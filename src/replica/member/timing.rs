@@ -36,8 +36,6 @@ pub(super) struct Timing {
     pub init_timeout: Duration,
     /// The time between two pings of a ZooKeeper leader, and between two session reports of any learner.
     pub half_tick: Duration,
-    /// The age that the contact with a ZooKeeper leader can reach in a healthy ensemble.
-    pub zookeeper_contact_age: Duration,
 }
 
 impl Timing {
@@ -52,15 +50,7 @@ impl Timing {
         // ZooKeeper's learners expect at least two pings per tick.
         let ping_interval = ping_interval.min(half_tick);
         let silence_limit = peer_silence.map(|silence| peer_limit(silence, ping_interval));
-        // The other voters need the silence limit to notice a missing ping, and some more time to report that.
-        let reported_after = half_tick + silence_limit.unwrap_or_default() * 3 / 2;
-        let timing = Timing {
-            ping_interval,
-            silence_limit,
-            init_timeout: tick * init_limit,
-            half_tick,
-            zookeeper_contact_age: tick.max(reported_after),
-        };
+        let timing = Timing { ping_interval, silence_limit, init_timeout: tick * init_limit, half_tick };
         timing.assert_order();
         timing
     }
@@ -70,10 +60,6 @@ impl Timing {
         assert!(self.ping_interval <= self.half_tick, "{self:?}: pings are rarer than ZooKeeper's");
         if let Some(limit) = self.silence_limit {
             assert!(self.ping_interval * MISSED_PINGS <= limit, "{self:?}: a late ping counts as silence");
-            assert!(
-                self.half_tick + limit <= self.zookeeper_contact_age,
-                "{self:?}: a lease ends before the voters can have noticed that ZooKeeper's leader is silent"
-            );
         }
     }
 }
@@ -99,13 +85,13 @@ mod tests {
     #[test]
     fn short_ticks_shorten_the_pings_and_the_pings_bound_the_silence() {
         let millis = |timing: Timing| {
-            let Timing { ping_interval, silence_limit, zookeeper_contact_age, .. } = timing;
-            [ping_interval, silence_limit.unwrap_or_default(), zookeeper_contact_age].map(|d| d.as_millis())
+            let Timing { ping_interval, silence_limit, .. } = timing;
+            [ping_interval, silence_limit.unwrap_or_default()].map(|d| d.as_millis())
         };
-        assert_eq!(millis(timing(2000, Some(1000))), [100, 1000, 2500]);
-        assert_eq!(millis(timing(2000, Some(1))), [100, 400, 2000]);
-        assert_eq!(millis(timing(100, Some(1))), [50, 200, 350]);
-        assert_eq!(millis(timing(2000, None)), [100, 0, 2000]);
+        assert_eq!(millis(timing(2000, Some(1000))), [100, 1000]);
+        assert_eq!(millis(timing(2000, Some(1))), [100, 400]);
+        assert_eq!(millis(timing(100, Some(1))), [50, 200]);
+        assert_eq!(millis(timing(2000, None)), [100, 0]);
     }
 
     proptest! {

@@ -35,8 +35,6 @@ pub(crate) enum ToLeader {
     Request(ForwardedRequest, Identities),
     /// A request to resume a client's session on this server. Sent as a REVALIDATE packet.
     Revalidate(Touch),
-    /// A client has tried to resume its session, and was refused because this member is cut off.
-    Refused(Touch),
 }
 
 /// A request in the queue of its session.
@@ -119,9 +117,6 @@ pub(crate) struct LearnerState {
     /// Sessions that were active since the last report to the leader but whose connection has closed, with
     /// their timeouts.
     disconnected: BTreeMap<SessionId, i32>,
-    /// For each session whose client has been refused since the last report, when the next attempt may be passed
-    /// on, in milliseconds of the monotonic clock.
-    next_refusal_ms: HashMap<SessionId, u64>,
     /// The time of the last report of active sessions to the leader, in milliseconds of the monotonic clock.
     /// `None` after the leader was lost, because that report may not have arrived.
     reported_ms: Option<u64>,
@@ -368,16 +363,8 @@ impl LearnerState {
     }
 
     /// Includes the session of a refused client in the next report to the leader.
-    pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32, now: Instant) {
-        let timeout = wire_timeout(timeout_ms);
-        self.disconnected.insert(session, timeout);
-        // Passing on every attempt would fill the link's queue during an outage. A leader that still hears this
-        // member needs one as often as a connected client pings.
-        let next_ms = self.next_refusal_ms.entry(session).or_default();
-        if now.millis() >= *next_ms {
-            *next_ms = now.millis() + u64::from(timeout_ms / 3);
-            self.to_leader.push(ToLeader::Refused(Touch { session, timeout }));
-        }
+    pub(crate) fn report_refusal(&mut self, session: SessionId, timeout_ms: u32) {
+        self.disconnected.insert(session, wire_timeout(timeout_ms));
     }
 
     /// Returns the global sessions that have been active since the last call, sorted by id.
@@ -397,7 +384,6 @@ impl LearnerState {
             .filter(|session| !session.is_local() && session.heard_ms() >= since(session))
             .map(|session| Touch { session: session.id, timeout: wire_timeout(session.timeout_ms()) })
             .collect();
-        self.next_refusal_ms.clear();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
         heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
         // The sort is stable and open connections come first, so a session that has reconnected is reported

@@ -86,7 +86,7 @@ fn record_refused_resume(cx: &mut Context<'_>, request: &ConnectRequest, timeout
     }
     Rule::RefusedClientCountsAsActive.mark();
     if let Some(learner) = cx.role.learner_mut() {
-        return learner.report_refusal(id, timeout_ms, cx.now.mono);
+        return learner.report_refusal(id, timeout_ms);
     }
     let mut tracker = cx.shared.sessions.lock();
     if let Some(session) = tracker.get(id) {

@@ -106,7 +106,6 @@ impl TestEnsemble {
                 leader.handle_forwarded(link, request, identities.to_vec(), now)
             }
             ToLeader::Revalidate(touch) => leader.revalidate(link, touch, now),
-            ToLeader::Refused(_) => {}
         }
         self.collect();
         true

@@ -11,12 +11,12 @@
 
 use super::ballot::Candidate;
 use super::claim::ABSTAINS;
-use super::{Election, ElectionClaim, ElectionOutput, ElectionState};
+use super::{Election, ElectionOutput, ElectionState};
 use crate::config::quorum::Ensemble;
 use crate::limits::ELECTION_NON_VOTERS_REMEMBERED;
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, mutant};
-use crate::zab::{DurableState, Vote};
+use crate::zab::Vote;
 
 impl Election {
     /// Handles a notification from a voter.
@@ -109,12 +109,6 @@ impl Election {
         let theirs = Ensemble::parse(text, self.config.multi_address).ok()?;
         let newer = i64::try_from(theirs.version).is_ok_and(|v| v > self.quorums.active().version());
         newer.then_some(theirs)
-    }
-
-    /// Returns a vote for a round before the first one. A ZooKeeper server never counts such a vote, but replies to
-    /// it in every state, which shows whether that server can be reached.
-    pub(crate) fn outdated_vote(&self, durable: &DurableState) -> Notification {
-        self.notification(PeerState::Looking, self.initial_candidate(ElectionClaim::Own, durable).vote(0))
     }
 
     fn notify(&mut self, to: ServerId, state: PeerState, vote: Vote) {

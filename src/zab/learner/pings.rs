@@ -144,12 +144,6 @@ impl Learner {
         self.pong(zxid, touches);
     }
 
-    /// Reports active sessions without waiting for a ping. The packet answers no round.
-    pub(crate) fn report_early(&mut self, touches: &[Touch]) {
-        let zxid = Pong { round: PingRound::NEWLEADER, is_native: self.has_native_leader() }.to_zxid();
-        self.send(Packet::with(PacketKind::Ping, zxid, Touch::encode_list(touches)));
-    }
-
     /// Sets whether the following answers ask an Oxkeeper leader not to count this learner as synchronized.
     pub(crate) fn set_lagging(&mut self, is_lagging: bool) {
         self.pings.is_lagging = is_lagging;

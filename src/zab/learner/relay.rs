@@ -384,10 +384,6 @@ impl Learner {
                     peer.answers.record(pong, needs);
                     peer.record_lag(packet.zxid);
                 }
-                // An observer's early report cannot wait for the next ping of a ZooKeeper leader.
-                if pong.round == PingRound::NEWLEADER && !touches.is_empty() && !self.has_native_leader() {
-                    self.report_early(&touches);
-                }
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(ObserverViolation::Malformed)?;

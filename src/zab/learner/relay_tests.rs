@@ -208,15 +208,6 @@ fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
 }
 
 #[test]
-fn a_report_that_answers_no_ping_is_forwarded_to_a_zookeeper_leader_at_once() {
-    let mut rig = rig();
-    rig.add_observer(A, 9);
-    let report = |touches: &[Touch]| Packet::with(PacketKind::Ping, Zxid::ZERO, Touch::encode_list(touches));
-    assert_eq!(rig.from(A, report(&[])), NOTHING);
-    assert_eq!(rig.from(A, report(&[Touch { session: SessionId(3), timeout: 30 }])), ["> Ping 0x0"]);
-}
-
-#[test]
 fn observers_are_not_pinged_while_a_zookeeper_leader_is_silent() {
     let mut rig = rig();
     rig.add_observer(A, 9);

@@ -60,8 +60,6 @@ struct Respondent {
     opinion: Option<(Opinion, Instant)>,
     /// When the voter last sent a vote, if it is a server that answers no probes.
     voted_at: Option<Instant>,
-    /// When such a server last reported that it follows this member's ZooKeeper leader.
-    followed_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -246,19 +244,6 @@ impl PreVote {
         }
     }
 
-    /// Returns whether [`PreVote::record_vote`] was called for `voter` during this inquiry.
-    pub(crate) fn has_voted(&self, voter: ServerId) -> bool {
-        self.respondents().any(|(id, respondent)| id == voter && respondent.voted_at.is_some())
-    }
-
-    /// Records that a ZooKeeper server follows this member's silent ZooKeeper leader. It does not report whether it
-    /// hears that leader, but this member is not isolated, so the leader has probably failed.
-    pub(crate) fn record_fellow_follower(&mut self, from: ServerId, now: Instant) {
-        if let Some(inquiry) = &mut self.inquiry {
-            inquiry.voters.entry(from).or_default().followed_at = Some(now);
-        }
-    }
-
     fn respondents(&self) -> impl Iterator<Item = (ServerId, &Respondent)> {
         self.inquiry.iter().flat_map(|inquiry| &inquiry.voters).map(|(id, respondent)| (*id, respondent))
     }
@@ -280,20 +265,11 @@ impl PreVote {
         self.timer.strikes() >= self.tolerated_strikes()
     }
 
-    /// Whether the voters that this member reaches leave room for a quorum that still serves clients. The `absent`
-    /// voters count only if they report that they serve.
-    pub(crate) fn may_others_serve(&self, absent: &BTreeSet<ServerId>, view: &Viewpoint) -> bool {
+    /// Whether the voters that this member reaches leave room for a quorum that still serves clients.
+    pub(crate) fn may_others_serve(&self, view: &Viewpoint) -> bool {
         let mut voters = view.quorums.voters();
         voters.remove(&self.me);
-        voters.retain(|voter| match self.opinion_of(*voter, view.now) {
-            Some(opinion) => serves(&opinion),
-            None => !absent.contains(voter),
-        });
-        for (voter, respondent) in self.respondents() {
-            if respondent.followed_at.is_some_and(|at| view.now.since(at) < self.limit) {
-                voters.remove(&voter);
-            }
-        }
+        voters.retain(|voter| self.opinion_of(*voter, view.now).as_ref().is_none_or(serves));
         view.quorums.contains_quorum(&voters)
     }
 

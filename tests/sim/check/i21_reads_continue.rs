@@ -1,7 +1,7 @@
 //! I21: a member that cannot reach a leader does not deny the reads that ZooKeeper would answer.
 //!
 //! * With `readonlymode.enabled`, a member that reaches no other member admits read-only clients within a bound that
-//!   does not depend on `syncLimit`.
+//!   does not depend on `syncLimit`. Under a ZooKeeper leader, that bound starts when the member leaves it.
 //! * A learner of a ZooKeeper leader that has lost power does not both keep its role and let its clients time out,
 //!   unless they could move to another leader.
 
@@ -50,7 +50,8 @@ impl ReadsContinue {
     fn check_read_only_mode(&mut self, view: &View<'_>, survey: &Survey<'_>) -> Result<(), String> {
         self.excused_at.resize(view.book.members.len(), view.now);
         for (who, excused_at) in self.excused_at.iter_mut().enumerate() {
-            if !survey.denies_readers[who] || survey.leader_within.is_none() {
+            let follows_zookeeper = zookeeper_master(view, who).is_some();
+            if !survey.denies_readers[who] || follows_zookeeper || survey.leader_within.is_none() {
                 *excused_at = view.now;
             } else if view.now > *excused_at + READ_ONLY_WITHIN + 2 * view.shape.ticks.tick {
                 return Err(format!(

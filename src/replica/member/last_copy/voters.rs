@@ -333,10 +333,6 @@ impl VoterHistories {
         self.reports.contains_key(&voter)
     }
 
-    pub(crate) fn is_connected(&self, voter: ServerId) -> bool {
-        self.reports.get(&voter).is_some_and(|report| report.is_connected)
-    }
-
     /// Returns whether `voter` sends a summary of its history.
     pub(crate) fn is_native(&self, voter: ServerId) -> bool {
         self.reports.get(&voter).is_some_and(|report| report.history.is_some())

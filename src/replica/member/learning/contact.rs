@@ -1,29 +1,26 @@
 //! Judges a learner's contact with its master, for the lease and for the pre-vote.
 //!
 //! An Oxkeeper leader pings often and confirms that it has a quorum, and its followers replace it if it is silent.
-//! A ZooKeeper leader confirms nothing, and is replaced only after `syncLimit`. If its learners stopped serving
-//! whenever it is silent, its failure would stop all reads for that long. Such a learner therefore asks the other
-//! voters, and keeps serving, as ZooKeeper does, unless a quorum may be carrying on without it.
+//! A ZooKeeper leader confirms nothing, and is replaced only after `syncLimit`. Its learners therefore have no
+//! lease and do not watch its silence: they serve for as long as a ZooKeeper learner would.
 
 use super::{Learning, LearningStage};
-use crate::peer::Trust;
 use crate::replica::Contact;
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::role_end::RoleEnd;
-use crate::types::{Instant, Now, Rule, ServerId, mutant};
-use crate::zab::pre_vote::{Fallback, Viewpoint};
+use crate::types::{Instant, Now, ServerId, mutant};
+use crate::zab::pre_vote::Fallback;
 use std::time::Duration;
-
-/// A voter that does not answer within this time counts as down. It allows for a new connection with TLS and Kerberos.
-const ABSENT_AFTER: Duration = Duration::from_secs(2);
 
 impl Learning {
     /// Returns whether the synchronized learner's leader or relay sends only ZooKeeper's plain pings.
-    pub(crate) fn follows_zookeeper(&self, cx: &MemberContext) -> bool {
+    fn follows_zookeeper(&self, cx: &MemberContext) -> bool {
+        // A relay in the standby site is not a voter, but only Oxkeeper supports two sites.
+        let is_master_native = || cx.voters.is_native(self.master()) || cx.second_site.is_standby();
         // The first ping of an Oxkeeper leader may still be in flight.
         self.stage != LearningStage::Synchronizing
             && !self.learner.has_native_leader()
-            && !(cx.voters.is_native(self.leader()) && cx.voters.is_native(self.master()))
+            && !(cx.voters.is_native(self.leader()) && is_master_native())
     }
 
     /// Returns `None` if the master's silence is not watched.
@@ -32,6 +29,7 @@ impl Learning {
             LearningStage::Synchronizing => {
                 cx.timing.silence_limit.filter(|_| cx.voters.is_native(self.master()))
             }
+            _ if self.follows_zookeeper(cx) => None,
             LearningStage::CatchingUp | LearningStage::Serving => {
                 self.learner.silence_limit().or(cx.timing.silence_limit)
             }
@@ -47,22 +45,13 @@ impl Learning {
             // The link is legitimately quiet while either end waits for a disk or the KDC, or the leader for a
             // quorum. The master's answers on the election connection show that it is still at work.
             cx.pre_vote.last_support(self.master(), self.leader()).map_or(on_link, |at| at.max(on_link))
-        } else if self.stage != LearningStage::Synchronizing && !self.learner.has_native_leader() {
-            // ZooKeeper's next ping is due half a tick after the last one.
-            now.mono.min(on_link + cx.timing.half_tick)
         } else {
             on_link
         }
     }
 
-    /// Returns the most that this learner may conclude from silence. A ZooKeeper leader may just be collecting
-    /// garbage, and replacing it would disconnect every client.
-    pub(crate) fn trust_after_silence(&self, cx: &MemberContext) -> Trust {
-        if self.follows_zookeeper(cx) { Trust::Waiting } else { Trust::GivenUp }
-    }
-
-    pub(crate) fn fallback(&self, cx: &MemberContext) -> Fallback {
-        if self.uplink.is_relayed() && !self.follows_zookeeper(cx) {
+    pub(crate) fn fallback(&self) -> Fallback {
+        if self.uplink.is_relayed() {
             Fallback::OtherRelay(self.master())
         } else if self.uplink.has_reached_master() {
             Fallback::KeepLink
@@ -71,46 +60,10 @@ impl Learning {
         }
     }
 
-    /// Takes note of what the leader's pings and the voters' answers show about the other members.
-    pub(crate) fn review_ensemble(&mut self, cx: &mut MemberContext, view: &Viewpoint) {
+    /// Records that the ZooKeeper learners which the leader lists in its pings are no longer stranded.
+    pub(crate) fn record_rejoined_learners(&self, cx: &mut MemberContext, now: Instant) {
         for learner in self.learner.zookeeper_learners().unwrap_or_default() {
-            cx.stranded.rejoined(*learner, view.now);
-        }
-        if !self.follows_zookeeper(cx) || mutant::on("zookeeper-leader-stops-reads") {
-            return;
-        }
-        if !cx.pre_vote.is_inquiring() {
-            return self.find_absent_voters(cx, view);
-        }
-        self.evidence
-            .absent
-            .extend(view.quorums.voters().into_iter().filter(|voter| cx.pre_vote.has_voted(*voter)));
-        if !cx.pre_vote.may_others_serve(&self.evidence.absent, view) {
-            Rule::ReadsOutliveZooKeeperLeader.mark();
-            self.evidence.no_quorum_at = view.now;
-        }
-    }
-
-    /// Finds the voters that are down while the master is still in contact. A missing election connection does not show
-    /// that, because members open one only when they have something to send.
-    fn find_absent_voters(&mut self, cx: &mut MemberContext, view: &Viewpoint) {
-        let mut unconnected = view.quorums.voters();
-        unconnected.retain(|voter| {
-            ![cx.config.me, self.leader()].contains(voter) && !cx.voters.is_connected(*voter)
-        });
-        let evidence = &mut self.evidence;
-        evidence.asked.retain(|voter| unconnected.contains(voter));
-        evidence.absent.retain(|voter| unconnected.contains(voter));
-        // Only a packet from the master shows that the answers were not lost to this member's own isolation.
-        if self.last_packet < evidence.answers_due {
-            return;
-        }
-        for voter in &unconnected {
-            cx.notify(*voter, cx.election.outdated_vote(&cx.promises));
-        }
-        evidence.absent = std::mem::replace(&mut evidence.asked, unconnected);
-        if !evidence.asked.is_empty() {
-            evidence.answers_due = view.now + ABSENT_AFTER;
+            cx.stranded.rejoined(*learner, now);
         }
     }
 
@@ -120,9 +73,12 @@ impl Learning {
         if self.learner.has_native_leader() {
             return self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at);
         }
-        let usual_age =
-            if self.follows_zookeeper(cx) { cx.timing.zookeeper_contact_age } else { cx.config.tick };
-        Contact::heard_at(self.last_packet.max(self.evidence.no_quorum_at), usual_age)
+        let contact = Contact::heard_at(self.last_packet, cx.config.tick);
+        if self.follows_zookeeper(cx) && !mutant::on("zookeeper-leader-stops-reads") {
+            contact.without_lease()
+        } else {
+            contact
+        }
     }
 
     /// Called when the role ends. Records the learners that may not have noticed the loss of the leader.

@@ -42,7 +42,6 @@ use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, R
 use crate::zab::{CommitWindow, Proposal, Vote};
 use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use uplink::{Uplink, UplinkAction};
 
@@ -55,18 +54,6 @@ enum LearningStage {
     /// clients connected through the election.
     CatchingUp,
     Serving,
-}
-
-/// What a learner of a ZooKeeper server knows about the rest of the ensemble.
-#[derive(Debug, Default)]
-struct EnsembleEvidence {
-    /// The voters that were already down before the master fell silent, or have left it since.
-    absent: BTreeSet<ServerId>,
-    /// The voters without an election connection, which count as down unless they answer by `answers_due`.
-    asked: BTreeSet<ServerId>,
-    answers_due: Instant,
-    /// When the voters' answers last left no room for a quorum that serves without this member.
-    no_quorum_at: Instant,
 }
 
 /// One attempt to follow a leader, from the first connection attempt to the end of the role.
@@ -91,7 +78,6 @@ pub(super) struct Learning {
     epoch_served_elsewhere: Option<u32>,
     /// When the last packet from the master arrived.
     last_packet: Instant,
-    evidence: EnsembleEvidence,
     /// The last transactions of the log when the role started. If the leader makes this member discard any of
     /// them, this copy is used to save them to a file. It is freed as soon as that is decided.
     initial_window: CommitWindow,
@@ -140,10 +126,9 @@ impl Learning {
             leader_check: LeaderCheck::Inconclusive,
             master_lineage: None,
             offered_epoch: 0,
-            earlier_contact: cx.node.contact(),
+            earlier_contact: Contact::confirmed_at(cx.node.confirmed()),
             epoch_served_elsewhere: masters.epoch_served_elsewhere(choice.master),
             last_packet: now.mono,
-            evidence: EnsembleEvidence::default(),
             initial_window: window,
             designated: None,
             to_leader: Vec::new(),
@@ -464,15 +449,10 @@ impl Learning {
     fn forward_requests(&mut self, cx: &mut MemberContext) -> bool {
         cx.node.take_to_leader(&mut self.to_leader);
         let progressed = !self.to_leader.is_empty();
-        let follows_zookeeper = progressed && self.follows_zookeeper(cx);
         for message in self.to_leader.drain(..) {
             match message {
                 ToLeader::Request(request, identities) => self.learner.request(&request, identities.to_vec()),
                 ToLeader::Revalidate(touch) => self.learner.revalidate(touch),
-                // A ZooKeeper leader that wakes from a pause expires sessions before its next ping is answered.
-                // Only packets that are already waiting in its socket can save them.
-                ToLeader::Refused(touch) if follows_zookeeper => self.learner.report_early(&[touch]),
-                ToLeader::Refused(_) => {}
             }
         }
         progressed

@@ -10,7 +10,6 @@ use crate::replica::Connectivity;
 use crate::replica::member::electing::{may_serve_reads, read_only_delay};
 use crate::types::{Instant, Rule, mutant};
 use crate::zab::pre_vote::Viewpoint;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 impl Member {
@@ -28,7 +27,7 @@ impl Member {
             return;
         }
         self.lease_watch.timer.check(limit, view.now);
-        // The pings of a ZooKeeper leader can be further apart than the limit.
+        // The limit can be shorter than the shortest lease.
         if !self.lease_watch.timer.has_lasted(1) || !self.cx.node.contact().is_overdue(view.now) {
             return;
         }
@@ -42,7 +41,7 @@ impl Member {
         Rule::CutOff.mark();
         Rule::ReadOnlyWhileCutOff.mark_if(is_read_only);
         cx.node.set_connectivity(self.lease_watch.connectivity, view.now);
-        if cx.pre_vote.may_others_serve(&BTreeSet::new(), view) && !mutant::on("cut-off-clients-kept") {
+        if cx.pre_vote.may_others_serve(view) && !mutant::on("cut-off-clients-kept") {
             cx.node.release_waiting_clients(view.now);
         }
     }

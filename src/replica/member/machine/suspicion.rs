@@ -62,8 +62,8 @@ impl Member {
             }
             MemberPhase::Learning(learning) => {
                 cx.pre_vote.advance(&view, Some(learning.master_heard(cx, now)), limit);
-                learning.review_ensemble(cx, &view);
-                let verdict = cx.pre_vote.learner_verdict(learning.leader(), learning.fallback(cx), &view);
+                learning.record_rejoined_learners(cx, now.mono);
+                let verdict = cx.pre_vote.learner_verdict(learning.leader(), learning.fallback(), &view);
                 let master = learning.master();
                 verdict.map(|verdict| (learning.leader(), verdict, RoleEnd::MasterSilent { master, verdict }))
             }
@@ -88,36 +88,18 @@ impl Member {
             return;
         }
         let view = self.viewpoint(now);
-        let zookeeper_leader = self.zookeeper_leader();
         let cx = &mut self.cx;
         let has_role = matches!(view.stance, Stance::InRole { .. });
         for to in view.quorums.voters() {
             // A voter that a reconfiguration has added may not have voted yet. ZooKeeper ignores the question.
             let may_answer = cx.voters.is_native(to) || (has_role && !cx.voters.has_report(to));
-            // ZooKeeper repeats its own vote only when it receives none, so it must be left alone in an election.
-            let needs_vote = !may_answer
-                && zookeeper_leader.is_some_and(|leader| leader != to)
-                && !cx.pre_vote.has_voted(to);
             if to != cx.config.me
-                && (may_answer || needs_vote)
+                && may_answer
                 && let Some(probe) = cx.pre_vote.poll_question(to, &view)
             {
                 // Even a question that is ignored has its use: it renews a connection on which nothing comes back.
                 cx.outbox.push(MemberOutput::Probe { to, probe });
-                if needs_vote {
-                    cx.notify(to, cx.election.outdated_vote(&cx.promises));
-                }
             }
-        }
-    }
-
-    /// Returns this learner's leader, if it follows that leader by ZooKeeper's rules.
-    pub(super) fn zookeeper_leader(&self) -> Option<ServerId> {
-        match &self.phase {
-            MemberPhase::Learning(learning) if learning.follows_zookeeper(&self.cx) => {
-                Some(learning.leader())
-            }
-            _ => None,
         }
     }
 
@@ -137,7 +119,7 @@ impl Member {
                     && cx.membership.quorums().is_voter(cx.config.me)
                     && !cx.history.abstains()
                     && cx.situation().check_conflicts().is_ok();
-                let trust = if may_vote { learning.trust_after_silence(cx) } else { Trust::Waiting };
+                let trust = if may_vote { Trust::GivenUp } else { Trust::Waiting };
                 Stance::InRole { leader: learning.leader(), epoch: learning.synchronized_epoch(), trust }
             }
         };

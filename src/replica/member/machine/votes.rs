@@ -111,11 +111,6 @@ impl Member {
             // sees the vote, so that the vote counts in the next round.
             self.cx.pre_vote.record_vote(from, now.mono);
             self.watch_peers(now);
-        } else if note.state == PeerState::Following
-            && note.history.is_none()
-            && self.zookeeper_leader() == Some(note.leader)
-        {
-            self.cx.pre_vote.record_fellow_follower(from, now.mono);
         }
         if note.abstains() || matches!(verdict, Err(Ignored::Rival | Ignored::LacksChanges)) {
             self.cx.election.retract_vote(from, now.mono);

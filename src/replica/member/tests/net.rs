@@ -229,16 +229,6 @@ impl Cluster {
         self.settle();
     }
 
-    /// Returns the quorum packets that a member has been sent but has not received.
-    pub(crate) fn packets_in_transit(&self, to: i64) -> Vec<Packet> {
-        let mut packets = Vec::new();
-        for end in self.servers[&to].ends.values() {
-            let mut bytes = end.bytes.clone();
-            packets.extend(std::iter::from_fn(|| Packet::decode(&mut bytes, 1 << 20).unwrap()));
-        }
-        packets
-    }
-
     /// Returns the header of every transaction in a member's log.
     pub(crate) fn logged(&self, id: i64) -> Vec<crate::txn::TxnHeader> {
         let end = *self.servers[&id].member.promises().last_zxid.get();

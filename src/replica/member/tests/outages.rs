@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::error::Code;
-use crate::peer::{PacketKind, PingRound, Pong, Touch};
 use crate::replica::{ConnPhase, Input};
 
 const TIMEOUT_MS: u64 = 10_000;
@@ -34,16 +33,6 @@ impl Cluster {
         self.deliver(server, MemberInput::Client(Input::Disconnected { conn }));
         self.advance(1000);
         id
-    }
-
-    /// Counts the reports of `session` that are on their way to `leader` and answer no ping.
-    fn early_reports(&self, leader: i64, session: SessionId) -> usize {
-        (self.packets_in_transit(leader).into_iter())
-            .filter(|packet| packet.kind == PacketKind::Ping)
-            .filter(|packet| Pong::from_zxid(packet.zxid).round == PingRound::NEWLEADER)
-            .flat_map(|packet| Touch::decode_list(&packet.data.unwrap_or_default()).unwrap())
-            .filter(|touch| touch.session == session)
-            .count()
     }
 
     /// Returns for how many more seconds the session exists on `server`.
@@ -96,36 +85,6 @@ fn a_client_that_is_always_refused_keeps_its_session_while_a_link_flaps() {
             assert!(cluster.has_session(3, live));
         }
     });
-}
-
-#[test]
-fn a_zookeeper_leader_is_sent_the_session_of_a_refused_client_three_times_per_timeout() {
-    for (zookeepers, expected) in [(&[3][..], 3), (&[], 0)] {
-        let mut cluster = mixed(3, 1, zookeepers);
-        let session = cluster.abandoned_session(4);
-        cluster.silence(&[4]);
-        cluster.advance(4000);
-        for _ in 0..10 {
-            assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
-            cluster.advance(TIMEOUT_MS / 10);
-        }
-        assert_eq!(cluster.early_reports(3, session), expected);
-    }
-}
-
-#[test]
-fn a_relay_passes_the_session_of_a_refused_client_to_a_zookeeper_leader_at_once() {
-    let mut cluster = settled(Cluster::mixed(3, 1, &[3], |config| {
-        long_sync_limit(config);
-        config.relays = true;
-    }));
-    let session = cluster.abandoned_session(4);
-    let relay = cluster.servers[&4].member.status().master.unwrap().0;
-    assert_ne!(relay, 3);
-    cluster.delay_packets_of(Some(relay));
-    cluster.advance(5000);
-    assert!(cluster.try_open(4, session, TIMEOUT_MS as i32, false).is_none());
-    assert_eq!(cluster.early_reports(3, session), 1);
 }
 
 #[test]
@@ -230,19 +189,39 @@ fn the_learners_of_a_failed_zookeeper_leader_keep_answering() {
     });
 }
 
+/// Cuts off `server`, which must then accept and answer clients until `syncLimit`, and no longer.
+fn assert_serves_until_sync_limit(cluster: &mut Cluster, server: i64) {
+    cluster.advance(1000);
+    let mut client = cluster.open(server, SessionId::NONE, TIMEOUT_MS as i32);
+    cluster.silence(&[server]);
+    for second in 0..58 {
+        cluster.advance(1000);
+        let read = Asked::Exists { path: "/".into(), watch: false };
+        assert_eq!(cluster.request(&mut client, OpCode::Exists, &read), Some(0));
+        assert!(cluster.answers(&client), "after {second} s");
+        assert!(!cluster.servers[&server].member.is_cut_off());
+    }
+    cluster.advance(4000);
+    assert_eq!(client.conn.phase(), ConnPhase::Closed);
+}
+
 #[test]
-fn an_isolated_learner_of_a_zookeeper_leader_lets_its_clients_go() {
-    for zookeepers in [&[3][..], &[2, 3]] {
-        let mut cluster = mixed(3, 0, zookeepers);
-        // An idle election connection has been reset, although the voter is running.
-        cluster.deliver(1, MemberInput::PeerLost(ServerId(2)));
-        cluster.advance(5000);
-        let client = cluster.open(1, SessionId::NONE, TIMEOUT_MS as i32);
-        cluster.silence(&[1]);
+fn an_isolated_learner_of_a_zookeeper_leader_serves_until_sync_limit() {
+    for (zookeepers, server) in [(&[3][..], 1), (&[2, 3], 1), (&[3], 4)] {
+        assert_serves_until_sync_limit(&mut mixed(3, 1, zookeepers), server);
+    }
+}
+
+#[test]
+fn leases_apply_once_the_zookeeper_leader_has_been_replaced() {
+    for server in [1, 2] {
+        let mut cluster = mixed(3, 0, &[3]);
+        cluster.kill(3);
+        cluster.elect();
+        let client = cluster.open(server, SessionId::NONE, TIMEOUT_MS as i32);
+        cluster.silence(&[server]);
         cluster.advance(3000);
         assert!(!cluster.answers(&client));
-        cluster.advance(4000);
-        assert_eq!(client.conn.phase(), ConnPhase::Closed);
     }
 }
 
