@@ -277,7 +277,7 @@ impl SessionTracker {
     }
 
     /// Returns whether this leader has inherited the session, and has had no sign of its client since.
-    pub(crate) fn is_unheard(&self, id: SessionId) -> bool {
+    fn is_unheard(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_none_or(|session| session.unheard.load(Ordering::Relaxed))
     }
 

@@ -128,14 +128,8 @@ fn the_last_copy_survives_the_loss_of_all_other_disks() {
 }
 
 #[test]
-fn a_new_ensemble_gives_way_to_the_last_copy() {
+fn a_late_last_copy_keeps_its_data_and_leaves_the_new_ensemble_alone() {
     run_each(&[abandoned_last_copy]);
-}
-
-/// With this seed, the leader steps down before its follower has heard the member with the data.
-#[test]
-fn a_leader_that_made_room_is_not_elected_again() {
-    run_seeds([64], &[abandoned_last_copy]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::holding::{
     changes_of_leader, clients_leave_delayed_writes, clients_move_before_an_election, followers_rejoin,
     minority_with_longer_log,
 };
-use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
+use crate::last_copy::{emptied_majority, growth, lost_log_disk, old_damage};
 use crate::mistakes::{self, Mistake};
 use crate::outages;
 use crate::plan::Plan;
@@ -389,8 +389,6 @@ pub const ALL: &[Scenario] = &[
         .shaped(last_copy_sleeps_unawaited),
     row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2", "I8"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
-    row("a new ensemble without znodes keeps the last copy out", "late-voter-left-out", &["I15"], 0)
-        .shaped(abandoned_last_copy),
     row("a standalone server's transactions look like the ensemble's", "standalone-unmarked", &["I14"], 0)
         .shaped(|plan| mistakes::with(plan, Mistake::Standalone)),
     row("histories are compared only by zxid", "spans-ignored", &["I1", "I2", "I6", "I8", "I14"], 6)

@@ -87,7 +87,7 @@ pub enum RoleEnd {
          been promoted"
     )]
     SiteUnconfirmed,
-    #[error("{0} has started with newer data or a later epoch, and can join only after an election")]
+    #[error("{0} has a later epoch, and can join only after an election")]
     VoterAhead(ServerId),
 }
 

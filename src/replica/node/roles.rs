@@ -64,13 +64,6 @@ impl Node {
         }
     }
 
-    /// Returns whether this leader has heard from a client that owns ephemeral znodes.
-    pub(crate) fn has_ephemerals_in_use(&self) -> bool {
-        let store = self.shared.store();
-        let sessions = self.shared.sessions.lock();
-        store.tree.ephemeral_sessions().any(|id| !sessions.is_unheard(SessionId(id)))
-    }
-
     /// Starts to accept proposals and commits from a leader. The node serves clients only after
     /// [`Node::serve`].
     pub(crate) fn start_learning(&mut self, now: Now) {

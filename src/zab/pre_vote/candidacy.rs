@@ -38,15 +38,9 @@ impl PreVote {
         // The other members stop reporting an election as soon as they have finished it. Standing again at that
         // moment would overturn its result.
         if let Some(claim) = self.make_way(own, unprobed, view) {
-            self.concede(claim, view.now);
+            self.concession = Some((claim, view.now + self.limit));
         }
         self.concession.map_or(ElectionClaim::Own, |(claim, _)| claim)
-    }
-
-    /// Makes the member use `claim` instead of standing. A vote must be for a history that is at least as recent as
-    /// the member's own.
-    pub(crate) fn concede(&mut self, claim: ElectionClaim, now: Instant) {
-        self.concession = Some((claim, now + self.limit));
     }
 
     /// Lets the member stand again if it has made way for the whole limit since it last had a reason to.

@@ -107,7 +107,7 @@ impl World {
     pub(super) fn handle_warning(&mut self, who: MemberIndex, warning: &LastCopyWarning) {
         self.trace(|| format!("{} warns: {warning}", id(who)));
         let is_unfounded = match warning {
-            LastCopyWarning::Refused(_) => !self.note_stray_refusal(who),
+            LastCopyWarning::Refused(_) => self.last_copy.is_none() && !self.note_stray_refusal(who),
             LastCopyWarning::Rival(_) | LastCopyWarning::GivesWay(_) => {
                 self.last_copy.is_none() && self.disk_copy.is_none() && self.summary.flips == 0
             }

@@ -316,7 +316,7 @@ impl World {
         self.finish_promotion();
         // A run in which the last copy was abandoned has had two histories, so the liveness phase is skipped.
         match self.last_copy {
-            Some(copy) => self.report_stuck(self.missing_takeover(copy)),
+            Some(copy) => self.report_stuck(self.missing_refusal(copy)),
             None => self.run_liveness_phase(),
         }
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);

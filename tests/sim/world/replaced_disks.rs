@@ -3,7 +3,7 @@
 //!
 //! If it starts much later, the empty members are right to form a new ensemble. From then on there are two
 //! histories, so the run continues without clients and has no liveness phase. It checks only that the member
-//! keeps the last copy of the old history, and that the new ensemble, which has no znodes, gives way to it.
+//! keeps the last copy of the old history, and that the new ensemble keeps serving without it.
 
 use super::{Event, World};
 use crate::book::id;
@@ -70,9 +70,10 @@ impl World {
         );
     }
 
-    /// Returns a failure message unless all members serve under the member with the last copy.
-    pub(super) fn missing_takeover(&self, copy: LastCopy) -> Option<String> {
-        let leads = self.book.leader() == Some(copy.who) && self.book.members.iter().all(|page| page.serving);
-        (!leads).then(|| format!("the new ensemble does not give way to {}", id(copy.who)))
+    /// Returns a failure message unless all members have a leader, except for the one with the last copy.
+    pub(super) fn missing_refusal(&self, copy: LastCopy) -> Option<String> {
+        let mut pages = self.book.members.iter().enumerate();
+        let stays_out = pages.all(|(who, page)| page.serving == (who != copy.who));
+        (!stays_out).then(|| format!("the new ensemble does not serve without {}", id(copy.who)))
     }
 }

@@ -357,14 +357,6 @@ impl Electing {
         cx.history.election_begins(&cx.promises, now.mono + cx.timing.init_timeout);
         update_survey(cx, now);
         cx.review_voters(now.mono);
-        // The voter for which this member has stepped down is still in an earlier round, so its own vote does not
-        // count yet. Followers that have not heard it would elect this member again before it does.
-        if let RoleEnd::VoterAhead(voter) = self.cause
-            && cx.membership.active().weight(voter) > 0
-            && let Some(vote) = cx.voters.vote_for_longer_history(voter, position(&cx.promises))
-        {
-            cx.pre_vote.concede(ElectionClaim::For(vote), now.mono);
-        }
         self.begin_round(cx, now);
     }
 

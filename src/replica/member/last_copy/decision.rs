@@ -9,7 +9,8 @@
 //!    votes for the best history, which cannot lose anything that still exists.
 //! 3. **Only znodes are worth a refusal.** A member whose branch has not changed any votes for a branch that has,
 //!    even if its own ranks higher. Every change that it has acknowledged is in that branch too, so ZAB's argument
-//!    from overlapping quorums still holds for changes.
+//!    from overlapping quorums still holds for changes. This does not apply to a quorum that has served, or while
+//!    a conflict is recorded.
 
 use super::history::HistoryState;
 use super::voters::{VoterHistories, VoterReport};
@@ -76,7 +77,7 @@ impl Situation<'_> {
         Ok(())
     }
 
-    /// Returns whether a quorum now has this member's data, or no voter has any that it would have to give up.
+    /// Returns whether a quorum now has this member's data, or no voter has any other data.
     fn is_refusal_resolved(&self) -> bool {
         let has_own_data = |report: &VoterReport| {
             report
@@ -84,8 +85,7 @@ impl Situation<'_> {
                 .as_ref()
                 .is_some_and(|theirs| theirs.has_commits_of(self.voters.own()) == Some(true))
         };
-        let would_follow =
-            |report: &VoterReport| report.is_empty || has_own_data(report) || report.offers_no_changes();
+        let would_follow = |report: &VoterReport| report.is_empty || has_own_data(report);
         self.quorums.contains_quorum(&self.allies(has_own_data))
             || self.allies(would_follow).is_superset(&self.quorums.voters())
             || mutant::on("refusing-member-votes")

@@ -8,8 +8,8 @@
 //! * Its files come from ZooKeeper, and begin too late to show that they continue those of the other voters.
 
 use crate::lineage::{Comparison, Conflict, ConflictKind, HistorySummary, LineageTracker, Relation};
-use crate::peer::{HistoryPosition, Notification, PeerState};
-use crate::types::{Instant, ServerId, Zxid};
+use crate::peer::{Notification, PeerState};
+use crate::types::{Instant, ServerId, Zxid, mutant};
 use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
@@ -63,8 +63,6 @@ pub(super) struct VoterReport {
     pub relation: Relation,
     has_other_changes: bool,
     is_connected: bool,
-    /// Whether the voter has been known without a branch while this member had a leader.
-    was_in_ensemble: bool,
 }
 
 impl VoterReport {
@@ -88,12 +86,6 @@ impl VoterReport {
         let is_blank =
             |history: &Arc<HistorySummary>| history.doubt.is_none() && history.rank() == (0, Zxid::ZERO);
         self.claim == ElectionClaim::Withheld && self.history.as_ref().is_none_or(is_blank)
-    }
-
-    /// Returns whether the local history has all of the voter's changes. The summary of a voter that has a role may
-    /// be outdated.
-    pub(super) fn offers_no_changes(&self) -> bool {
-        self.state == PeerState::Looking && !self.has_other_changes && !self.is_unreadable()
     }
 
     /// Returns the vote with which this voter stands for election or leads. Its current vote would not do:
@@ -166,7 +158,6 @@ impl VoterHistories {
                 && note.history.as_ref().is_some_and(|history| history.doubt.is_none()),
             relation: Relation::Compatible,
             has_other_changes: true,
-            was_in_ensemble: self.reports.get(&from).is_some_and(|previous| previous.was_in_ensemble),
         };
         self.reports.insert(from, report).is_none_or(|previous| !previous.is_connected)
     }
@@ -212,7 +203,6 @@ impl VoterHistories {
                 report.has_other_changes = comparison.has_other_changes();
                 is_unidentified |= comparison.is_unidentified();
             }
-            report.was_in_ensemble |= self.has_had_leader && report.relation == Relation::Compatible;
         }
         self.own = own;
         self.protect_quorum(me, quorums, now);
@@ -225,21 +215,26 @@ impl VoterHistories {
         self.gives_head_start = may_mislead || (is_unproven && can_others_elect);
     }
 
-    /// Keeps a quorum from giving way to a voter that has strayed while that quorum was serving. An ensemble that only
-    /// holds locks can run for weeks without changing a znode, and would lose its sessions. Nor does a quorum wait
-    /// for long for a branch that fails to take over.
+    /// Limits the cases in which a branch without changes gives way in an election.
+    ///
+    /// A quorum that has served keeps its history: it may be the result of a deliberate rollback, and its clients may
+    /// hold locks. The record of the conflict carries that decision across restarts. Nor does a quorum wait for long
+    /// for a branch that fails to take over.
     fn protect_quorum(&mut self, me: ServerId, quorums: &Quorums, now: Instant) {
         let shares_history = |report: &VoterReport| {
             // The last notification of a serving voter can date from the time when all were empty.
-            let has_data = report.was_in_ensemble || !report.is_empty;
+            let has_data = self.has_had_leader || !report.is_empty;
             report.relation == Relation::Compatible && has_data && !report.is_unreadable()
         };
         let has_quorum = quorums.contains_quorum(&self.allies(me, shares_history));
         let may_take_over = self.for_other_branch.advance(has_quorum && self.gives_way(), now);
-        for report in self.reports.values_mut().filter(|_| has_quorum) {
+        let has_served = has_quorum && self.has_had_leader && !mutant::on("served-majority-gives-way");
+        let is_recorded = self.conflict.is_some() && !mutant::on("recorded-conflict-gives-way");
+        let stays = has_served || is_recorded || (has_quorum && !may_take_over);
+        for report in self.reports.values_mut() {
             report.relation = match report.relation {
-                Relation::GivesWay if report.was_in_ensemble || !may_take_over => Relation::Conflicts,
-                Relation::Interchangeable if report.was_in_ensemble => Relation::Prevails,
+                Relation::GivesWay if stays => Relation::Conflicts,
+                Relation::Interchangeable if has_served => Relation::Prevails,
                 unchanged => unchanged,
             };
         }
@@ -317,16 +312,9 @@ impl VoterHistories {
         self.relation(voter) == Relation::Conflicts
     }
 
-    /// Returns the vote of `voter` for itself, if it stands for election with a history that extends `own`.
-    pub(crate) fn vote_for_longer_history(&self, voter: ServerId, own: HistoryPosition) -> Option<Vote> {
-        let report = self.reports.get(&voter).filter(|report| {
-            report.is_connected
-                && report.state == PeerState::Looking
-                && report.relation == Relation::Compatible
-        })?;
-        let vote = report.vote_for(voter)?;
-        (vote.peer_epoch >= own.epoch.into() && vote.zxid > own.last)
-            .then_some(Vote { election_epoch: 0, ..vote })
+    /// Returns whether `voter` could follow this member without giving up a change to a znode.
+    pub(crate) fn has_nothing_to_lose(&self, voter: ServerId) -> bool {
+        self.reports.get(&voter).is_some_and(|report| !report.is_rival() && !report.has_other_changes)
     }
 
     pub(crate) fn has_report(&self, voter: ServerId) -> bool {

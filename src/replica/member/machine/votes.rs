@@ -1,7 +1,7 @@
 //! Passes the notifications of other members through the rules of `last_copy`, and then to the election.
 
 use super::{Member, MemberPhase};
-use crate::lineage::{Comparison, Conflict, ConflictKind, Relation};
+use crate::lineage::{Conflict, ConflictKind, Relation};
 use crate::peer::{Notification, PeerState};
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
@@ -31,8 +31,10 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
         cx.voters.record_standalone_run(cx.timing.init_timeout);
     }
     let Some(conflict) = recorded else { return };
-    // A refusal no longer applies if another program has changed the history since. A rival will be noticed
-    // again if it still exists.
+    if conflict.kind == ConflictKind::Voter && has_side_of(&conflict, cx) {
+        return cx.voters.set_conflict(Some(conflict));
+    }
+    // A refusal no longer applies if another program has changed the history since.
     let is_refusal = conflict.kind == ConflictKind::RefusedLeader && !mutant::on("refusal-forgotten");
     if !is_refusal || conflict.local.rank() != cx.summary().rank() {
         return cx.record_conflict(None);
@@ -47,6 +49,11 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
     cx.committed = CommittedBound::new(conflict.local.committed, cx.lineage.lineage());
     Rule::RefusalResumed.mark();
     cx.voters.set_conflict(Some(conflict));
+}
+
+/// Returns whether the local history still continues the one that was part of `conflict`.
+fn has_side_of(conflict: &Conflict, cx: &MemberContext) -> bool {
+    cx.summary().has_commits_of(&conflict.local) != Some(false) && !cx.lineage.contradicts(&conflict.local)
 }
 
 impl Member {
@@ -71,7 +78,12 @@ impl Member {
         cx.voters.history_adopted();
         cx.review_voters(now.mono);
         let Some(conflict) = cx.voters.conflict() else { return };
-        if conflict.kind == ConflictKind::RefusedLeader || !cx.voters.is_rival(conflict.server) {
+        let other = conflict.server;
+        // A rival that is down may return with the same files.
+        let may_return = !cx.voters.has_report(other)
+            && cx.membership.quorums().is_voter(other)
+            && has_side_of(conflict, cx);
+        if conflict.kind == ConflictKind::RefusedLeader || !(cx.voters.is_rival(other) || may_return) {
             cx.record_conflict(None);
         }
     }
@@ -91,9 +103,8 @@ impl Member {
         }
         let is_voter = self.cx.membership.quorums().is_voter(from);
         let was_elected = self.is_elected_rival(note.leader);
-        let is_newcomer = !self.cx.voters.has_report(from);
         let is_first = is_voter && self.record_vote(from, note, now);
-        if is_voter && self.must_make_room(from, note, is_newcomer) {
+        if is_voter && self.needs_higher_epoch(from, note) {
             self.end_role(RoleEnd::VoterAhead(from), now);
         }
         if self.has_withdrawn() {
@@ -142,34 +153,22 @@ impl Member {
         }
     }
 
-    /// Returns whether this leader has to step down, because the sender cannot join it without an election.
-    /// `is_newcomer` means that the sender has been absent ever since this member started.
-    fn must_make_room(&self, from: ServerId, note: &Notification, is_newcomer: bool) -> bool {
+    /// Returns whether this leader has to step down, because the sender may not accept its epoch. The next leader
+    /// chooses one above the sender's.
+    ///
+    /// A leader never steps down for a voter with other changes to znodes. Lost disks and a deliberate rollback
+    /// leave the same files, so only an operator can decide whether those changes are wanted.
+    fn needs_higher_epoch(&self, from: ServerId, note: &Notification) -> bool {
         let cx = &self.cx;
         let (MemberPhase::Leading(leading), PeerState::Looking, Some(theirs)) =
             (&self.phase, note.state, &note.history)
         else {
             return false;
         };
-        let relation = cx.voters.relation(from);
-        if relation == Relation::Conflicts
-            || !cx.must_keep_commits(theirs.epoch)
-            || mutant::on("late-voter-left-out")
-        {
-            return false;
-        }
-        let own = cx.summary();
-        let comparison = Comparison { log: &cx.lineage, own: &own, theirs };
-        let extends_history =
-            relation == Relation::Compatible && comparison.shared_up_to() < theirs.lineage.last();
-        if relation == Relation::GivesWay || extends_history {
-            // The other branch has probably expired the sessions that hold locks on this one.
-            return is_newcomer
-                && (relation == Relation::GivesWay || own.has_commits_of(theirs) == Some(false))
-                && !cx.node.has_ephemerals_in_use();
-        }
-        // The sender may not accept a lower epoch. The next leader chooses one above the sender's.
         leading.is_superseded_by(theirs.epoch)
+            && cx.must_keep_commits(theirs.epoch)
+            && cx.voters.has_nothing_to_lose(from)
+            && !mutant::on("late-voter-left-out")
     }
 
     fn is_elected_rival(&self, leader: ServerId) -> bool {
@@ -185,9 +184,10 @@ impl Member {
         if let Some(survey) = cx.history.survey() {
             survey.record_notification(from, note, cx.config.me, *cx.promises.last_zxid.get());
         }
+        let is_new = !cx.voters.has_report(from);
         let is_first = cx.voters.record_notification(from, note, cx.config.me);
         cx.review_voters(now.mono);
-        self.update_conflict(from, note);
+        self.update_conflict(from, note, is_new);
         self.share_ensemble_id(from, note);
         self.reconsider_vote(now);
         // This member may have adopted a vote for the sender before it knew better. Only a new round takes
@@ -268,14 +268,19 @@ impl Member {
     }
 
     /// Keeps the record for `oxkeeper resolve` up to date. It describes one rival, unless it holds a refusal.
-    fn update_conflict(&mut self, from: ServerId, note: &Notification) {
+    /// `is_new` means that the sender has not been heard since this member started.
+    fn update_conflict(&mut self, from: ServerId, note: &Notification, is_new: bool) {
         let cx = &mut self.cx;
         let recorded = cx.voters.conflict();
         if recorded.is_some_and(|known| known.kind == ConflictKind::RefusedLeader || known.server != from) {
             return;
         }
         let rival = note.history.as_deref().filter(|_| cx.voters.is_rival(from));
-        if rival.map(|theirs| theirs.epoch) == recorded.map(|known| known.other.epoch) {
+        let is_recorded = rival.map(|theirs| theirs.epoch) == recorded.map(|known| known.other.epoch);
+        if rival.is_some() && (is_new || !is_recorded) {
+            cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Rival(from)));
+        }
+        if is_recorded {
             return;
         }
         let conflict = rival.map(|other| Conflict {
@@ -284,9 +289,6 @@ impl Member {
             local: cx.summary(),
             other: other.clone(),
         });
-        if conflict.is_some() {
-            cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Rival(from)));
-        }
         cx.record_conflict(conflict);
     }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::disk::Disk as _;
 use crate::disk::mem::MemDisk;
 use crate::lineage::Lineage;
-use crate::storage::side_files::replace_lineage;
+use crate::storage::side_files::{read_conflict, replace_lineage};
 
 const WAIT_MS: u64 = 10_000;
 
@@ -333,27 +333,102 @@ fn run_alone(cluster: &mut Cluster, changes_znodes: bool) {
     cluster.disks.insert(1, MemDisk::with(alone.disks[&1].state()));
 }
 
+/// Returns an ensemble whose members 2 and 3 serve from copies that were made before `/mistake` was created. Member 1
+/// has that znode and is down. It has seen `elections` elections since the copies were made.
+fn rolled_back(elections: usize) -> Cluster {
+    let mut cluster = Cluster::new(3, as_in_production);
+    cluster.elect();
+    let mut client = cluster.connect(1);
+    assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+    let copies = [2, 3].map(|id| (id, MemDisk::with(cluster.disks[&id].state())));
+    for _ in 0..elections {
+        restart(&mut cluster, &[1, 2, 3]);
+    }
+    let mut client = cluster.connect(1);
+    assert_eq!(cluster.create(&mut client, "/mistake"), Some(0));
+    cluster.advance(2000);
+    stop_all(&mut cluster);
+    cluster.disks.extend(copies);
+    restart(&mut cluster, &[2, 3]);
+    cluster
+}
+
+/// Stops all members without a loss of power.
+fn stop_all(cluster: &mut Cluster) {
+    let disks = cluster.disks.iter().map(|(id, disk)| (*id, MemDisk::with(disk.state()))).collect();
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.disks = disks;
+}
+
+fn restart(cluster: &mut Cluster, members: &[i64]) {
+    stop_all(cluster);
+    members.iter().for_each(|id| cluster.start(*id));
+    cluster.advance(5000);
+}
+
 #[test]
-fn a_restarted_majority_gives_way_unless_a_lock_is_in_use() {
-    for is_in_use in [false, true] {
+fn a_late_member_does_not_undo_a_rollback_at_once_or_after_restarts() {
+    for (elections, has_client) in [0, 1, 4].into_iter().flat_map(|n| [(n, false), (n, true)]) {
+        let mut cluster = rolled_back(elections);
+        if has_client {
+            cluster.connect(2);
+        }
+        let roles = cluster.servers[&3].roles.len();
+        cluster.start(1);
+        cluster.advance(15_000);
+        assert_eq!(cluster.servers[&3].roles.len(), roles, "{elections} {has_client}: the leader stays");
+        assert!(cluster.servers[&1].member.refuses_leader());
+        for members in [&[1, 2, 3][..], &[2, 3], &[1, 2], &[3, 2, 1]] {
+            restart(&mut cluster, members);
+            assert_eq!(cluster.leader().is_some(), members.contains(&3));
+            assert!(!cluster.exists(2, "/mistake"), "{elections} {has_client} {members:?}");
+        }
+        assert!(cluster.exists(1, "/mistake"));
+    }
+}
+
+/// The late member's own record is missing if it crashed early, and does not last if it runs release 0.3.0.
+#[test]
+fn the_majority_remembers_a_conflict_until_it_no_longer_exists() {
+    mutant::assert_detects(&["served-majority-gives-way", "recorded-conflict-gives-way"], || {
+        let mut cluster = rolled_back(0);
+        let without_record = MemDisk::with(cluster.disks[&1].state());
+        cluster.start(1);
+        cluster.advance(1000);
+        restart(&mut cluster, &[2, 3]);
+        cluster.disks.insert(1, without_record);
+        for members in [&[1, 2][..], &[1, 2, 3]] {
+            restart(&mut cluster, members);
+            assert!(!cluster.exists(2, "/mistake"));
+        }
+
+        stop_all(&mut cluster);
+        cluster.disks.remove(&1);
+        restart(&mut cluster, &[1, 2, 3]);
+        cluster.assert_converged();
+        assert!(cluster.disks.values().all(|disk| read_conflict(disk, "/data/version-2".as_ref()).is_none()));
+    });
+}
+
+#[test]
+fn a_branch_without_changes_gives_way_in_an_election_without_a_recorded_conflict() {
+    let mut cluster = rolled_back(0);
+    restart(&mut cluster, &[1, 2]);
+    assert!(cluster.leader() == Some(1) && cluster.exists(2, "/mistake"));
+}
+
+#[test]
+fn a_leader_steps_down_for_a_voter_that_only_has_a_higher_epoch() {
+    mutant::assert_detects(&["late-voter-left-out"], || {
         let mut cluster = Cluster::new(3, as_in_production);
         cluster.elect();
-        let (mut holder, response) = cluster.try_open(2, SessionId::NONE, 20_000, false).unwrap();
-        let acl = vec![Acl::open()];
-        let lock =
-            Asked::Create { kind: CreateKind::Create, path: "/lock".into(), data: None, acl, flags: 1 };
-        assert_eq!(cluster.request(&mut holder, OpCode::Create, &lock), Some(0));
-        run_alone(&mut cluster, true);
-        (2..=3).for_each(|id| cluster.kill(id));
-        (2..=3).for_each(|id| cluster.start(id));
-        cluster.elect();
-        if is_in_use {
-            cluster.open(2, SessionId(response.session_id), 20_000);
-        }
+        (0..3).for_each(|_| run_alone(&mut cluster, false));
+        let mut client = cluster.connect(2);
         cluster.start(1);
-        cluster.advance(5000);
-        assert_eq!(cluster.exists(2, "/stray"), !is_in_use);
-    }
+        cluster.advance(3000);
+        assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+        assert!(cluster.exists(1, "/kept"));
+    });
 }
 
 #[test]
@@ -369,15 +444,4 @@ fn a_serving_ensemble_keeps_its_sessions_against_a_member_that_has_strayed() {
         assert!(!cluster.exists(2, "/stray"));
         assert_eq!(cluster.exists(1, "/kept"), !changes_znodes);
     }
-}
-
-#[test]
-fn a_new_ensemble_without_znodes_gives_way_to_the_last_copy() {
-    let mut cluster = only_one_disk_left(3);
-    (2..=3).for_each(|id| cluster.start(id));
-    cluster.elect();
-    cluster.connect(2);
-    cluster.start(1);
-    assert_eq!(cluster.elect(), 1);
-    assert!(cluster.exists(2, "/kept") && cluster.exists(3, "/kept"));
 }

@@ -29,6 +29,17 @@ enum Files {
 
 use Files::{Copied, Damaged, Emptied, IdleStray, Intact, Lagging, Restored, Stray};
 
+impl Files {
+    fn newest_znode(self) -> Option<&'static str> {
+        match self {
+            Intact => Some("/new"),
+            Stray => Some("/stray"),
+            Lagging | Copied | IdleStray | Restored => Some("/old"),
+            Emptied | Damaged => None,
+        }
+    }
+}
+
 type Images = BTreeMap<Files, MemDisk>;
 
 fn copy(disk: &MemDisk) -> MemDisk {
@@ -129,14 +140,18 @@ impl Case {
         cluster.now.wall_ms += 1000;
         cluster.disks = (1..).zip(self.files.map(|files| copy(&images[&files]))).collect();
         (1..=3).filter(|id| Some(*id) != self.late).for_each(|id| cluster.start(id));
+        let mut must_all_serve = self.must_all_serve();
         if let Some(late) = self.late {
-            self.run(&mut cluster, 2);
+            let early = self.run(&mut cluster, 2);
+            // A serving majority does not give way to the znodes of a late member.
+            let is_missing = |path| early.iter().any(|id| !cluster.exists(*id, path));
+            must_all_serve &= !self.files[late as usize - 1].newest_znode().is_some_and(is_missing);
             cluster.start(late);
         }
         let has_majority = self.count(&[Intact, Lagging]) >= 2 || self.count(&[Restored]) >= 2;
         let mut serving = self.run(&mut cluster, 4);
         // After a split election, a follower waits for `initLimit` ticks here, because no port is ever closed.
-        if (has_majority && serving.len() < 2) || self.must_all_serve() {
+        if (has_majority && serving.len() < 2) || must_all_serve {
             serving = self.run(&mut cluster, 12);
         }
         let roles: Vec<Vec<_>> = cluster
@@ -145,7 +160,7 @@ impl Case {
             .map(|server| server.roles.iter().map(|role| role.why.to_string()).collect())
             .collect();
         assert!(!has_majority || serving.len() >= 2, "{self:?}: the majority has no leader: {roles:#?}");
-        if self.must_all_serve() {
+        if must_all_serve {
             assert_eq!(serving, [1, 2, 3], "{self:?}: {roles:#?}");
             for (holder, path) in [(Intact, "/new"), (Stray, "/stray"), (Copied, "/old"), (Lagging, "/old")] {
                 let is_served = serving.iter().all(|id| cluster.exists(*id, path));
@@ -201,7 +216,6 @@ fn no_combination_of_files_loses_a_commit_or_stops_an_intact_majority() {
         "changes-count-as-sessions",
         "absent-voter-unawaited",
         "doubt-never-ends",
-        "late-voter-left-out",
         "commits-uncompared",
         "minority-restore-wins",
         "empty-members-elect",
