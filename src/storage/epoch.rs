@@ -71,6 +71,11 @@ impl<D: Disk> Epochs<D> {
         EpochFiles { disk: disk.clone(), dirs: dirs.clone() }.examine(last).map(drop)
     }
 
+    /// Returns the epoch in `currentEpoch`, or `None` if that file is missing or unreadable.
+    pub(crate) fn read_current(disk: &D, dirs: &Dirs) -> Option<u32> {
+        EpochFiles { disk: disk.clone(), dirs: dirs.clone() }.read(names::CURRENT_EPOCH).ok().flatten()
+    }
+
     /// Replaces files that [`Epochs::load`] rejects. The member then claims only the history that it has, but keeps
     /// any promise that can still be read.
     pub(crate) fn repair(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {

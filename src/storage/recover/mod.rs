@@ -26,6 +26,7 @@ pub(crate) use older::{
 };
 pub use open::{RecoveredStorage, recover};
 
+use super::epoch::Epochs;
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::log::index::LogIndex;
 use super::log::read::SegmentReader;
@@ -221,14 +222,26 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
     let replayed = replay.delivered;
     // ZooKeeper may have truncated the history legitimately since the marks were written, but not its committed part.
     let floor = marks.as_ref().filter(|m| replay.marks_apply || m.doubtful).map(|m| m.floor);
-    let is_emptied = found.info.is_none() && logs.is_empty();
-    let previous_last =
-        floor.max(committed).filter(|zxid| *zxid > last && !is_emptied && !mutant::on("damage-cut"));
+    let mut recorded = floor.max(committed);
+    if found.info.is_none() && logs.is_empty() {
+        recorded = extent_of_removed_history(disk, dirs, recorded);
+    }
+    let previous_last = recorded.filter(|zxid| *zxid > last && !mutant::on("damage-cut"));
     notices.extend(previous_last.map(|previous| {
         Notice(format!("history was durable up to {previous}, but the snapshots and logs only reach {last}"))
     }));
     let SnapshotSearch { info: snapshot, file, .. } = found;
     Ok(Examined { snapshot, last, replayed, previous_last, notices, file, replay, marks, installed, fresh })
+}
+
+/// Returns how far the history of a server without any snapshot or log once reached.
+///
+/// If the epoch files are gone too, the server starts as a new one. Otherwise `currentEpoch` would let it vote as if
+/// it still had the history of that epoch's leader. Without a `recorded` zxid, the start of that epoch is returned.
+fn extent_of_removed_history<D: Disk>(disk: &D, dirs: &Dirs, recorded: Option<Zxid>) -> Option<Zxid> {
+    let epoch =
+        Epochs::read_current(disk, dirs).filter(|epoch| *epoch > 0 && !mutant::on("bare-epoch-trusted"))?;
+    Some(recorded.filter(|zxid| *zxid > Zxid::ZERO).unwrap_or(Zxid::new(epoch, 0)))
 }
 
 /// Returns the zxid of a snapshot whose installation was interrupted after its commit point, which is the

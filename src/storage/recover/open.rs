@@ -90,8 +90,9 @@ fn finish_recovery<D: Disk>(
     let is_emptied = x.fresh.is_some() && x.replay.segments.is_empty();
     let doubtful = previous_last.is_some() || (set.doubtful && !is_emptied);
     set.doubtful = doubtful;
-    // With `forceSync=no`, the operator has accepted that a power failure shortens the log.
-    set.floor = previous_last.filter(|_| rules.log.force_sync).unwrap_or(last);
+    // With `forceSync=no`, the operator has accepted that a power failure shortens the log, but not that it
+    // leaves nothing.
+    set.floor = previous_last.filter(|_| rules.log.force_sync || last == Zxid::ZERO).unwrap_or(last);
     // Move the old history while the marks on disk still record the installation, so that after a crash
     // here the next recovery repeats the move.
     if let Some(z) = x.installed {

@@ -91,7 +91,9 @@ impl HistoryState {
             (Integrity::Doubtful, _) => HistoryState::Suspect { doubt, trust_at: None },
             (Integrity::Diverged, _) if mutant::on("wrong-tree-trusted") => HistoryState::Trusted,
             (Integrity::Diverged, _) => HistoryState::Diverged,
-            (Integrity::Intact, Some(until)) if is_empty => HistoryState::Empty(VoterSurvey::new(until)),
+            (Integrity::Intact, Some(until)) if is_empty => {
+                HistoryState::Empty(VoterSurvey::new(until, *promises.accepted_epoch.get()))
+            }
             (Integrity::Intact, _) => HistoryState::Trusted,
         }
     }

@@ -5,7 +5,8 @@
 //!
 //! 1. If every voter has answered and none has data, the member votes normally. This creates a new ensemble.
 //! 2. If no voter with data has answered within `emptyMemberWait`, the member also votes normally, and logs a
-//!    warning that lists the voters that did not answer.
+//!    warning that lists the voters that did not answer. This rule does not apply once the member has seen data or
+//!    a nonzero epoch, in its own files or at any other member.
 //! 3. If every voter has answered and those with data do not form a quorum, the member votes for the most
 //!    recent copy, and logs a warning.
 //! 4. Otherwise, the member keeps abstaining, and joins the leader that the others elect.
@@ -47,17 +48,17 @@ pub(crate) struct VoterSurvey {
     founders: BTreeSet<ServerId>,
     /// The end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
-    /// Whether any voter has ever been seen with data. This stays set when that voter disconnects, so that
+    /// Whether any member has been seen with data or an epoch. This stays set when it disconnects, so that
     /// the end of the wait cannot create a new, empty ensemble.
     knows_of_data: bool,
     outcome: SurveyOutcome,
 }
 
 impl VoterSurvey {
-    pub(crate) fn new(wait_until: Instant) -> VoterSurvey {
+    pub(crate) fn new(wait_until: Instant, accepted_epoch: u32) -> VoterSurvey {
         VoterSurvey {
             wait_until: Some(wait_until),
-            knows_of_data: false,
+            knows_of_data: accepted_epoch > 0,
             ..VoterSurvey::for_existing_ensemble()
         }
     }
@@ -83,6 +84,11 @@ impl VoterSurvey {
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.wait_until
+    }
+
+    /// Records the `currentEpoch` of another member.
+    pub(crate) fn record_epoch(&mut self, epoch: u32) {
+        self.knows_of_data |= epoch > 0;
     }
 
     /// Records a voter's notification. `me` is this member's id, and `last` is the last zxid in its log.
@@ -131,7 +137,7 @@ impl VoterSurvey {
     }
 
     /// Applies the rules to the collected claims. Returns a warning if the operator should know about the
-    /// outcome. `is_wait_waived` makes rule 3 apply without the voters that are absent or abstain.
+    /// outcome. `is_wait_waived` makes rules 2 and 3 apply without the voters that are absent or abstain.
     pub(crate) fn decide(
         &mut self,
         me: ServerId,
@@ -191,7 +197,7 @@ impl VoterSurvey {
             let has_waited = self.wait_until.is_none()
                 || self.outcome == SurveyOutcome::Founding
                 || mutant::on("empty-members-elect");
-            let is_new = heard_all || (has_waited && !self.knows_of_data);
+            let is_new = heard_all || (has_waited && (!self.knows_of_data || is_wait_waived));
             Rule::EmptyMemberWaits.mark_if(!is_new);
             return if is_new { SurveyOutcome::Founding } else { SurveyOutcome::Waiting };
         }

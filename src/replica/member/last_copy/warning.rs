@@ -79,9 +79,9 @@ impl fmt::Display for LastCopyWarning {
             ),
             LastCopyWarning::WaitsForVoters(silent) => write!(
                 f,
-                "this member has no data, but other members do. It will not vote until the others have \
+                "this member has no data, but the ensemble is not new. It will not vote until the others have \
                  elected a leader or every voter has answered. Start {}, with an empty data directory \
-                 if the disk was lost",
+                 if the disk was lost. If you cannot, run oxkeeper resolve on this host",
                 list(silent)
             ),
             LastCopyWarning::BestCopy(vote) => write!(

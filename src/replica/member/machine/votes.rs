@@ -66,7 +66,12 @@ impl Member {
             cx.announce_history();
         }
         let lineage = cx.lineage.lineage();
-        if let Some(lost) = cx.lineage.previous_last().filter(|zxid| lineage.contains(*zxid) == Some(false)) {
+        // The start of an epoch is not a transaction, so only an empty history is known to fall short of it.
+        let is_lost = |zxid: &Zxid| match zxid.counter() {
+            0 => lineage.last() == Zxid::ZERO,
+            _ => lineage.contains(*zxid) == Some(false),
+        };
+        if let Some(lost) = cx.lineage.previous_last().filter(is_lost) {
             cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Incomplete(lost)));
         }
         let was_wait_waived = lineage.is_wait_waived();
@@ -100,6 +105,10 @@ impl Member {
                 }
             }
             _ => {}
+        }
+        // An observer's epoch also shows that the ensemble is not new.
+        if let Some((survey, theirs)) = self.cx.history.survey().zip(note.history.as_ref()) {
+            survey.record_epoch(theirs.epoch);
         }
         let is_voter = self.cx.membership.quorums().is_voter(from);
         let was_elected = self.is_elected_rival(note.leader);

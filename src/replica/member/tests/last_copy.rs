@@ -445,3 +445,60 @@ fn a_serving_ensemble_keeps_its_sessions_against_a_member_that_has_strayed() {
         assert_eq!(cluster.exists(1, "/kept"), !changes_znodes);
     }
 }
+
+/// Returns a disk that has only the given epoch files.
+fn bare_epochs(accepted: u32, current: u32) -> MemDisk {
+    let disk = MemDisk::new();
+    let dir = std::path::Path::new("/data/version-2");
+    disk.create_dir_all(dir).unwrap();
+    for (name, epoch) in [("acceptedEpoch", accepted), ("currentEpoch", current)] {
+        let _written = disk.replace(&dir.join(name), epoch.to_string().as_bytes()).unwrap();
+    }
+    disk
+}
+
+#[test]
+fn members_that_know_of_an_epoch_wait_for_the_last_copy() {
+    mutant::assert_detects(&["bare-epoch-trusted"], || {
+        for epochs in [[(1, 1), (1, 1)], [(3, 3), (0, 0)], [(1, 0), (0, 0)]] {
+            let mut cluster = only_one_disk_left(3);
+            cluster.disks.extend((2..).zip(epochs.map(|(accepted, current)| bare_epochs(accepted, current))));
+            for _ in 0..2 {
+                restart(&mut cluster, &[2, 3]);
+                cluster.advance(3 * WAIT_MS);
+                assert_eq!(cluster.leader(), None, "{epochs:?}");
+            }
+            cluster.start(1);
+            assert_eq!(cluster.elect(), 1);
+            assert!(cluster.exists(2, "/kept") && cluster.exists(3, "/kept"));
+            assert!(!warned(&cluster, |warning| matches!(warning, LastCopyWarning::Incomplete(_))));
+        }
+    });
+}
+
+#[test]
+fn an_empty_tree_is_served_and_reported_if_no_voter_has_more_than_epochs() {
+    for epochs in [[2, 2, 2], [3, 2, 1], [2, 0, 0], [0, 0, 2], [2, 2, 0]] {
+        let mut cluster = Cluster::stopped(3, 0, &[], as_in_production);
+        cluster.disks.extend((1..).zip(epochs.map(|epoch| bare_epochs(epoch, epoch))));
+        restart(&mut cluster, &[1, 2, 3]);
+        assert!(cluster.leader().is_some(), "{epochs:?}");
+        cluster.elect();
+        assert!(warned(&cluster, |warning| matches!(warning, LastCopyWarning::Incomplete(_))));
+    }
+}
+
+#[test]
+fn empty_voters_that_hear_an_observers_epoch_need_an_operator_to_start_afresh() {
+    let mut cluster = Cluster::with_observers(3, 1, as_in_production);
+    cluster.elect();
+    stop_all(&mut cluster);
+    cluster.disks.retain(|id, _| *id == 4);
+    restart(&mut cluster, &[2, 3]);
+    cluster.advance(3 * WAIT_MS);
+    assert_eq!(cluster.leader(), None);
+    (2..=3).for_each(|id| relabel(&mut cluster, id, 0, Lineage::waive_wait));
+    restart(&mut cluster, &[2, 3]);
+    cluster.advance(WAIT_MS);
+    assert_eq!(cluster.leader(), Some(3));
+}
