@@ -11,10 +11,11 @@ use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase, TreeCheck};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
+use crate::storage::recover::recover_with_warning;
 use crate::storage::side_files::{SideFiles, sync_lineage, write_lineage};
 use crate::storage::{
     Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
-    Storage, StorageError, StorageRules, recover,
+    Storage, StorageError, StorageRules,
 };
 use crate::tree::{Spawn, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -46,6 +47,8 @@ pub struct LoadedDatabase<D: Disk> {
     pub replayed: u64,
     /// Findings of the recovery that should be logged for the operator.
     pub notices: Vec<Notice>,
+    /// Describes a log that was loaded although the beginning of the history may be missing.
+    pub(crate) partial_log: Option<Notice>,
     /// The places where a recorded digest does not match the rebuilt tree.
     pub differences: Vec<DigestDifference>,
     /// Set if the tree still differs from the last digest in the log, and Oxkeeper has computed that digest.
@@ -260,7 +263,8 @@ pub(crate) fn start_with_progress<D: Disk>(
     notify: &mut dyn FnMut(LoadProgress),
 ) -> Result<LoadedDatabase<D>> {
     let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0, D::spawn_loader) };
-    let mut start = load_database(disk, dirs, rules, load)?.start;
+    let rules = StorageRules { self_repair: false, ..rules.clone() };
+    let mut start = load_database(disk, dirs, &rules, load)?.start;
     // No other server can have what a standalone server lacks.
     if start.storage.previous_last().is_some() {
         start.storage.clear_doubtful()?;
@@ -327,6 +331,7 @@ fn start_damaged_member<D: Disk>(
         snapshot: None,
         replayed: 0,
         notices: Vec::new(),
+        partial_log: None,
         differences: Vec::new(),
         divergence: None,
         tree_check: TreeCheck::Undecided,
@@ -370,7 +375,7 @@ fn load_database<D: Disk>(
     let is_outdated = stored != Lineage::default() && side_files.is_lineage_outdated(&stored);
     load.is_lineage_outdated = is_outdated;
     load.stored_lineage = stored.clone();
-    let found = recover(disk, dirs, rules, &mut load)?;
+    let (found, partial_log) = recover_with_warning(disk, dirs, rules, &mut load)?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
     let mut lineage = if side_files.lineage() == stored {
         std::mem::take(&mut load.lineage)
@@ -397,6 +402,7 @@ fn load_database<D: Disk>(
         snapshot: found.snapshot,
         replayed: found.replayed,
         notices: found.notices,
+        partial_log,
         differences,
         divergence,
         tree_check,

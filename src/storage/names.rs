@@ -187,6 +187,13 @@ pub struct SegmentFile {
     pub path: PathBuf,
 }
 
+impl SegmentFile {
+    /// Returns whether this log begins with the first transaction of a standalone server or of an ensemble.
+    pub(crate) fn begins_history(&self) -> bool {
+        self.first.epoch() <= 1 && self.first.counter() == 1
+    }
+}
+
 /// Lists the snapshots in `dir`, newest first. If two have the same zxid, the uncompressed one comes first.
 pub fn snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>> {
     let mut found: Vec<SnapshotFile> = file_names(disk, dir)?

@@ -136,9 +136,8 @@ fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> 
 
 /// Replaces missing snapshots with the empty one, if the logs reach back to the first transaction.
 fn restore_first_snapshot(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
-    let is_first = |log: &SegmentFile| log.first.epoch() <= 1 && log.first.counter() == 1;
     if names::snapshots(disk, &dirs.snap())?.is_empty()
-        && names::logs(disk, &dirs.log())?.first().is_some_and(is_first)
+        && names::logs(disk, &dirs.log())?.first().is_some_and(SegmentFile::begins_history)
     {
         let (head, nodes, _) = Rebuild::new(TreeConfig::default()).fresh();
         let mut writer = SnapshotWriter::begin(disk, &dirs.snap(), Zxid::ZERO, &head, Compression::None)?;

@@ -367,7 +367,17 @@ impl Starting {
         }
     }
 
+    fn report_partial_log(&self, start: &LoadedDatabase<RealDisk>) {
+        if let Some(notice) = &start.partial_log {
+            error!(
+                "{notice}; loading it because of snapshot.trust.empty; restore a snapshot unless the tree is complete"
+            );
+            self.metrics.own.history_incomplete.set(1);
+        }
+    }
+
     fn serve_standalone(self, start: LoadedDatabase<RealDisk>) -> Result<RunningServer, ServerFailure> {
+        self.report_partial_log(&start);
         let settings = &self.settings;
         let replica = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
@@ -403,6 +413,7 @@ impl Starting {
     }
 
     fn serve_member(mut self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
+        self.report_partial_log(&files.start);
         let integrity = files.integrity();
         let MemberFiles { start, epochs, durable_state, window, damage: _ } = files;
         let committed = start.storage.committed();

@@ -24,6 +24,7 @@ pub(crate) use older::{
     Extent, OlderState, find_older_state, forget_longer_history, history_metadata_files, measure_history,
     record_longer_history, recorded_last,
 };
+pub(crate) use open::recover_with_warning;
 pub use open::{RecoveredStorage, recover};
 
 use super::epoch::Epochs;
@@ -126,6 +127,8 @@ pub(crate) struct Examined {
     pub replayed: u64,
     /// The highest zxid that the server is known to have had, if that is after `last`.
     pub previous_last: Option<Zxid>,
+    /// Describes a log that was loaded although the beginning of the history may be missing.
+    pub partial_log: Option<Notice>,
     /// Messages for the server log.
     pub notices: Vec<Notice>,
     file: Option<SnapshotFile>,
@@ -195,15 +198,11 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
         let (number, doubtful) = marks.map_or((0, false), |m| (m.number, m.doubtful));
         marks = Some(MarkSet { number, floor: z, doubtful, ..MarkSet::default() });
     }
-    let mut fresh = None;
-    if found.info.is_none() {
-        // A server writes `snapshot.0` before its first log, so logs without a snapshot normally mean that
-        // snapshots were lost. Only ZooKeeper 3.4 and older leave such a directory legitimately.
-        if !logs.is_empty() && !rules.trust_empty_snapshot {
-            return Err(no_snapshot(dirs));
-        }
-        fresh = Some(loader.fresh());
-    }
+    let partial_log = match found.info {
+        Some(_) => None,
+        None => check_logs_without_snapshot(dirs, rules, &logs)?,
+    };
+    let fresh = found.info.is_none().then(|| loader.fresh());
     let base = found.info.map(|i| i.zxid);
     let expected = replay::SegmentExpectations {
         marks: marks.as_ref(),
@@ -231,7 +230,19 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
         Notice(format!("history was durable up to {previous}, but the snapshots and logs only reach {last}"))
     }));
     let SnapshotSearch { info: snapshot, file, .. } = found;
-    Ok(Examined { snapshot, last, replayed, previous_last, notices, file, replay, marks, installed, fresh })
+    Ok(Examined {
+        snapshot,
+        last,
+        replayed,
+        previous_last,
+        partial_log,
+        notices,
+        file,
+        replay,
+        marks,
+        installed,
+        fresh,
+    })
 }
 
 /// Returns how far the history of a server without any snapshot or log once reached.
@@ -253,6 +264,35 @@ fn interrupted_install<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) 
     let Some(zxid) = marks.and_then(|m| m.installing) else { return Ok(None) };
     let there = names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == zxid);
     Ok(there.then_some(zxid))
+}
+
+/// Decides whether `logs` may be replayed onto an empty tree. Returns a warning if that may not yield the whole history.
+///
+/// A server writes `snapshot.0` before its first log, so logs without a snapshot normally mean that snapshots were
+/// lost. Only ZooKeeper 3.4 and older leave such a directory legitimately. Their log may begin in a later epoch if
+/// the earlier ones had no transactions, but a log whose predecessors were deleted looks the same.
+fn check_logs_without_snapshot(
+    dirs: &Dirs,
+    rules: &StorageRules,
+    logs: &[SegmentFile],
+) -> Result<Option<Notice>> {
+    let Some(oldest) = logs.first() else { return Ok(None) };
+    if !rules.trust_empty_snapshot {
+        return Err(no_snapshot(dirs));
+    }
+    if oldest.begins_history() {
+        return Ok(None);
+    }
+    let message = format!(
+        "there is no snapshot, and the oldest log {} does not begin with the first transaction, so znodes may be missing",
+        oldest.path.display()
+    );
+    if !rules.self_repair {
+        return Ok(Some(Notice(message)));
+    }
+    let remedy = "let the other members elect a leader, or restore a snapshot; if no member has more data, set \
+        selfRepair=false for one start to serve what the log contains; nothing was changed";
+    Err(StorageError { message, remedy: remedy.into(), ..no_snapshot(dirs) })
 }
 
 fn no_snapshot(dirs: &Dirs) -> StorageError {

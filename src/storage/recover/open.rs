@@ -42,6 +42,18 @@ pub fn recover<D: Disk, L: DatabaseLoader>(
     rules: &StorageRules,
     loader: &mut L,
 ) -> Result<RecoveredStorage<D>> {
+    let (mut recovered, partial_log) = recover_with_warning(disk, dirs, rules, loader)?;
+    recovered.notices.extend(partial_log);
+    Ok(recovered)
+}
+
+/// Like [`recover`], but returns [`Examined::partial_log`] apart from the ordinary notices.
+pub(crate) fn recover_with_warning<D: Disk, L: DatabaseLoader>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    loader: &mut L,
+) -> Result<(RecoveredStorage<D>, Option<Notice>)> {
     check_dirs(disk, dirs, rules)?;
     lock_dirs(disk, dirs)?;
     // Finish any interrupted move of damaged files first, because a half-moved directory could look like a
@@ -52,13 +64,14 @@ pub fn recover<D: Disk, L: DatabaseLoader>(
     log_witness::check(disk, dirs)?;
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
+    let partial_log = examined.partial_log.clone();
     let recovered = finish_recovery(disk, dirs, &rules, examined, index)?;
     // The previous run installed the leader's snapshot, but crashed before it removed the `relearn` marker
     // (see `set_aside`).
     if relearns && recovered.storage.database() == Database::Present {
         set_aside::remove_marker(disk, dirs)?;
     }
-    Ok(recovered)
+    Ok((recovered, partial_log))
 }
 
 /// Runs the second phase of recovery: applies the repairs that the first phase identified, syncs the files,

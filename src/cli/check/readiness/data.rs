@@ -8,15 +8,17 @@ use super::action::{Readiness, Urgency};
 use crate::config::{Settings, keys};
 use crate::os::disk::RealDisk;
 use crate::os::memory;
+use crate::replica::member::MemberConfig;
 use crate::replica::{Rebuild, RebuildError};
 use crate::storage::error::WithoutRemedy;
-use crate::storage::recover::examine_live;
+use crate::storage::recover::{Examined, examine_live};
 use crate::storage::{
     DatabaseLoader, Dirs, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor, StorageRules,
 };
 use crate::tree::{Tree, TreeConfig, znode_bytes};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
+use crate::types::ServerId;
 
 /// ZooKeeper may purge a file or write a snapshot during the load, so one failure does not show damage.
 const ATTEMPTS: usize = 3;
@@ -41,13 +43,17 @@ pub(super) fn load(settings: &Settings, report: &mut Readiness) -> Option<LocalD
         return None;
     }
     let _ = rustix::process::setpriority_process(None, NICENESS);
-    let rules = StorageRules { trust_empty_snapshot: true, ..StorageRules::of(storage) };
+    let rules = StorageRules { trust_empty_snapshot: true, self_repair: false, ..StorageRules::of(storage) };
     let mut loader = BoundedLoader::new(settings, memory::available() / 2);
     let mut outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
     for _ in 1..ATTEMPTS {
         outcome = outcome.or_else(|_| examine_live(&RealDisk::new(), &dirs, &rules, &mut loader));
     }
     match outcome {
+        Ok(Examined { partial_log: Some(problem), .. }) => {
+            report_partial_log(&problem.0, settings, report);
+            return None;
+        }
         Ok(found) if found.snapshot.is_none() && found.replayed > 0 && !storage.snapshot_trust_empty => {
             let problem = "the data has logs but no snapshot, as is usual for ZooKeeper 3.4; Oxkeeper takes that for damage";
             let remedy = "add this line, and remove it after Oxkeeper's first start";
@@ -72,6 +78,18 @@ pub(super) fn load(settings: &Settings, report: &mut Readiness) -> Option<LocalD
         }
     }
     Some(loader.finish())
+}
+
+fn report_partial_log(problem: &str, settings: &Settings, report: &mut Readiness) {
+    let me = settings.quorum.my_id.map(|id| ServerId(id.cast_signed()));
+    if me.is_some_and(|me| MemberConfig::can_self_repair(settings, me)) {
+        report
+            .skip(format!("the data and its ACLs: {problem}; Oxkeeper will fetch the tree from the leader"));
+    } else {
+        let remedy =
+            "keep ZooKeeper running until it has written a snapshot, which takes at most snapCount writes";
+        report.add("missing-snapshot", Urgency::Required, problem, remedy);
+    }
 }
 
 /// Builds the tree until it exceeds a limit, and from then on only adds up the sizes of the snapshot's znodes.

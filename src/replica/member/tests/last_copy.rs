@@ -3,8 +3,10 @@
 use super::*;
 use crate::disk::Disk as _;
 use crate::disk::mem::MemDisk;
+use crate::driver::start_member;
 use crate::lineage::Lineage;
 use crate::storage::side_files::{read_conflict, replace_lineage};
+use crate::storage::{Dirs, StorageRules};
 
 const WAIT_MS: u64 = 10_000;
 
@@ -501,4 +503,21 @@ fn empty_voters_that_hear_an_observers_epoch_need_an_operator_to_start_afresh() 
     restart(&mut cluster, &[2, 3]);
     cluster.advance(WAIT_MS);
     assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn a_log_without_its_beginning_is_repaired_or_reported_despite_snapshot_trust_empty() {
+    let mut cluster = rolled_back(1);
+    let disk = cluster.disks.remove(&1).unwrap();
+    let dirs = Dirs::new("/data".as_ref(), "/log".as_ref());
+    let load = |self_repair| {
+        let rules = StorageRules { trust_empty_snapshot: true, self_repair, ..StorageRules::default() };
+        let files = start_member(&MemDisk::with(disk.state()), &dirs, &rules, Default::default(), 0).unwrap();
+        (files.integrity(), files.start.partial_log.is_some())
+    };
+    disk.remove("/data/version-2/snapshot.0".as_ref()).unwrap();
+    assert_eq!(load(true), (Integrity::Intact, false));
+    disk.remove("/log/version-2/log.100000001".as_ref()).unwrap();
+    assert_eq!(load(true), (Integrity::Damaged, false));
+    assert!(load(false).1);
 }
