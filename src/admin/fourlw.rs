@@ -196,6 +196,8 @@ fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
     let mut problems = problem::report(&source.problems(), disclosure);
     problems.extend(source.abstention().map(|reason| format!("{}{reason}\n", problem::ABSTENTION_LABEL)));
     problems.extend(source.headroom().map(|headroom| format!("{headroom}\n")));
+    problems
+        .extend(source.leases_without_fast_failover().map(|on| format!("{}{on}\n", problem::LEASES_LABEL)));
     if let Some(fingerprints) = source.secret_fingerprints() {
         let words: Vec<String> =
             fingerprints.iter().map(|fingerprint| format!("{fingerprint:08x}")).collect();

@@ -272,6 +272,10 @@ pub(crate) trait StatusSource {
     fn secret_fingerprints(&self) -> Option<Vec<u32>> {
         None
     }
+    /// Returns `sessionLeases` if this member has `peerSilenceMs=0`, for `hlth`.
+    fn leases_without_fast_failover(&self) -> Option<bool> {
+        None
+    }
     /// Returns what this member could take over from another one, for `hlth`.
     fn headroom(&self) -> Option<Headroom>;
     /// Returns the configuration, for `conf`.

@@ -26,6 +26,7 @@ pub(crate) fn check_all(given: &ParsedValues, settings: &mut Settings, findings:
     check_audit(given, settings, findings);
     check_four_letter_words(given, findings);
     check_members(given, settings, findings);
+    check_leases(given, settings, findings);
     super::fair_share::check(given, findings);
     super::access::check(given, findings);
     super::second_site::check(given, &settings.quorum, findings);
@@ -269,6 +270,15 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
             let what = format!("no authentication provider is registered for the scheme {}", clip(scheme));
             findings.error_for(given, key, what, "register one with authProvider.<n>, or remove the scheme");
         }
+    }
+}
+
+fn check_leases(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
+    if !settings.quorum.session_leases && settings.quorum.peer_silence.is_some() {
+        let what = "without leases, a leader that is replaced early lets two clients hold the same lock";
+        let remedy =
+            "first set peerSilenceMs=0 on all members and restart them, then set sessionLeases=false";
+        findings.error_for(given, keys::SESSION_LEASES, what, remedy);
     }
 }
 

@@ -40,6 +40,7 @@ pub(crate) struct Serving {
 pub(crate) struct ServerState {
     /// Whether the server is configured as a member of an ensemble.
     is_member: bool,
+    leases_without_fast_failover: Option<bool>,
     serving: OnceLock<Serving>,
     stopped: AtomicBool,
     /// Set when the server is about to stop. It then keeps serving existing connections, but refuses new
@@ -56,6 +57,11 @@ impl ServerState {
     /// Creates the state of a server that rejects clients until [`ServerState::start_serving`] is called.
     pub(crate) fn new(settings: &Settings) -> ServerState {
         ServerState {
+            leases_without_fast_failover: settings
+                .quorum
+                .peer_silence
+                .is_none()
+                .then_some(settings.quorum.session_leases),
             is_member: settings.quorum.is_distributed(),
             serving: OnceLock::new(),
             stopped: AtomicBool::new(false),
@@ -64,6 +70,11 @@ impl ServerState {
             restoring: AtomicBool::new(false),
             listeners: ClientListeners::new(settings),
         }
+    }
+
+    /// Returns `sessionLeases` if the server was started with `peerSilenceMs=0`.
+    pub(crate) fn leases_without_fast_failover(&self) -> Option<bool> {
+        self.leases_without_fast_failover
     }
 
     /// Returns the client listeners, through which the open connections are counted and closed.

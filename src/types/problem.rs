@@ -252,6 +252,8 @@ pub(crate) const REPORT_HEADING: &str = "Problems:\n";
 pub(crate) const ACCESS_RULES_LABEL: &str = "Access rules: ";
 /// Precedes the fingerprints of the session secrets, in a line after the [`report`] of a server that has a secret.
 pub(crate) const SESSION_SECRETS_LABEL: &str = "Session secrets: ";
+/// Precedes the value of `sessionLeases`, in a line after the [`report`] of a member with `peerSilenceMs=0`.
+pub(crate) const LEASES_LABEL: &str = "Fast failover is off; session leases: ";
 /// Precedes the reason why a member cannot help to elect a leader, in a line after the [`report`].
 pub(crate) const ABSTENTION_LABEL: &str = "Waiting: ";
 /// Replaces the name of a confidential problem in a public [`report`].

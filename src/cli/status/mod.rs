@@ -3,6 +3,7 @@
 //! For the ensemble, `survey` queries the members, `report` evaluates their responses without doing any I/O,
 //! and `table` prints the result.
 
+mod leases;
 mod member;
 mod problems;
 mod report;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
+use super::leases;
 use super::secrets;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, Prober};
 use crate::client::{HostPort, sanitize};
@@ -79,6 +80,7 @@ pub(super) fn query(
     let mut answers = prober.ask_all(&asked, "hlth").into_iter();
     let mut reports = Vec::new();
     let mut checksums: BTreeMap<usize, Option<u32>> = BTreeMap::new();
+    let mut timings = BTreeMap::new();
     let mut fingerprints = BTreeMap::new();
     for (index, (_, probe)) in servers.iter().enumerate() {
         let answer = may_know_word(probe).then(|| answers.next()).flatten();
@@ -93,6 +95,7 @@ pub(super) fn query(
             Some(Ok(text)) => checksums.extend([(index, access_checksum(text))]),
             _ => checksums.extend([(index, None)]),
         }
+        timings.extend(answer.iter().flatten().filter_map(|text| Some((index, leases::parse(text)?))));
         let headroom = answer.iter().flatten().find_map(|text| Headroom::parse(text));
         let problems = answer.map_or_else(|| from_metrics(probe), |answer| evaluate(answer, probe));
         reports.push(SelfReport { problems, headroom });
@@ -102,7 +105,9 @@ pub(super) fn query(
         let text = describe_other_rules(checksum, servers[index].1);
         reports[index].problems.push(MemberProblem::without_kind(Impact::Degraded, text.to_owned()));
     }
-    for (index, impact, text) in secrets::deviations(&fingerprints) {
+    for (index, impact, text) in
+        secrets::deviations(&fingerprints).into_iter().chain(leases::deviations(&timings))
+    {
         reports[index].problems.push(MemberProblem::without_kind(impact, text.to_owned()));
     }
     reports

@@ -58,6 +58,10 @@ table! {
             "peerSilenceMs" "zookeeper.peerSilenceMs" from(0), "1000" "ms" WORKS, oxkeeper_only, "A new election starts if \
                  a quorum of voters that can reach each other has heard nothing from an Oxkeeper leader for \
                  this long. 0 disables this. See failover.md.";
+        SESSION_LEASES: bool =
+            "sessionLeases" "zookeeper.sessionLeases" BOOL, "true" "" WORKS, oxkeeper_only, "A member that has lost contact with a quorum \
+                 stops answering before its clients' sessions can expire. With false, it answers until syncLimit, as \
+                 in ZooKeeper, which requires peerSilenceMs=0 on all members. See failover.md.";
         EMPTY_MEMBER_WAIT: i64 =
             "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, oxkeeper_only, "How long a member without data waits for unresponsive voters before it votes to form a \
                  new, empty ensemble. -1 means initLimit ticks.";

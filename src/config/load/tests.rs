@@ -66,6 +66,15 @@ fn a_required_audit_record_is_never_dropped() {
 }
 
 #[test]
+fn leases_can_be_turned_off_only_without_fast_failover() {
+    assert!(
+        errors(&with("sessionLeases=false")).concat().contains("first set peerSilenceMs=0 on all members")
+    );
+    let loaded = load_text(&with("sessionLeases=false\npeerSilenceMs=0"));
+    assert!(!loaded.settings.expect("it starts").quorum.session_leases);
+}
+
+#[test]
 fn a_second_site_is_made_of_observers() {
     let site = |lines: &str| {
         let members = "initLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2\nserver.4=d:1:2:observer\nserver.5=e:1:2:observer";

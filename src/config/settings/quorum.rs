@@ -59,6 +59,8 @@ pub struct QuorumSettings {
     pub election_hold_ms: u32,
     /// `peerSilenceMs`, or `None` if disabled.
     pub peer_silence: Option<u32>,
+    /// `sessionLeases`.
+    pub(crate) session_leases: bool,
     /// `emptyMemberWait` in milliseconds, or `None` to wait for `initLimit` ticks.
     pub empty_member_wait: Option<u32>,
     /// `shutdownDrainMs`.
@@ -171,6 +173,7 @@ impl QuorumSettings {
             max_time_to_wait_for_epoch: u32::try_from(given.int(keys::LEADER_MAX_TIME_TO_WAIT_FOR_EPOCH))
                 .ok(),
             election_hold_ms: u32::try_from(given.int(keys::ELECTION_HOLD_MS)).unwrap_or(0),
+            session_leases: given.flag(keys::SESSION_LEASES),
             peer_silence: u32::try_from(given.int(keys::PEER_SILENCE_MS)).ok().filter(|ms| *ms > 0),
             empty_member_wait: u32::try_from(given.int(keys::EMPTY_MEMBER_WAIT)).ok(),
             shutdown_drain: Duration::from_millis(given.number(keys::SHUTDOWN_DRAIN_MS).into()),

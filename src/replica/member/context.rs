@@ -17,7 +17,7 @@ use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Authorship, Conflict, Fingerprint, HistorySummary, LineageTracker};
 use crate::peer::{Notification, Stance};
-use crate::replica::{DiskOp, Node};
+use crate::replica::{Contact, DiskOp, Node};
 use crate::txn;
 use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
@@ -32,6 +32,8 @@ use std::sync::Arc;
 pub(super) struct MemberContext {
     pub config: MemberConfig,
     pub timing: Timing,
+    /// `sessionLeases`.
+    pub uses_leases: bool,
     pub node: Node,
     /// `acceptedEpoch`, `currentEpoch` and the last logged zxid, as last confirmed durable by the disk.
     pub promises: DurableState,
@@ -75,6 +77,11 @@ impl MemberContext {
 
     pub(crate) fn report(&mut self, change: RoleChange) {
         self.outbox.push(MemberOutput::Role(change));
+    }
+
+    #[inline]
+    pub(crate) fn renew_lease(&mut self, contact: Contact) {
+        self.node.renew_lease(if self.uses_leases { contact } else { contact.without_lease() });
     }
 
     pub(crate) fn viewpoint(&self, stance: Stance, now: Instant) -> Viewpoint {

@@ -217,6 +217,10 @@ impl StatusSource for LiveSource<'_> {
         self.plain.abstention()
     }
 
+    fn leases_without_fast_failover(&self) -> Option<bool> {
+        self.plain.leases_without_fast_failover()
+    }
+
     fn headroom(&self) -> Option<Headroom> {
         self.plain.headroom()
     }

@@ -159,8 +159,9 @@ pub(crate) fn member(
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
-    let member = Member::new(config, begin, clock::now(), starting.observer())
+    let mut member = Member::new(config, begin, clock::now(), starting.observer())
         .with_quorum_tls(settings.quorum.ssl_quorum);
+    member.set_leases(settings.quorum.session_leases);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 

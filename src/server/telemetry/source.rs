@@ -178,6 +178,10 @@ impl StatusSource for WordSource<'_> {
         Some(self.monitor.state().ensemble_status()?.abstention()?.to_string())
     }
 
+    fn leases_without_fast_failover(&self) -> Option<bool> {
+        self.monitor.state().leases_without_fast_failover()
+    }
+
     fn headroom(&self) -> Option<Headroom> {
         let state = self.monitor.state();
         state.ensemble_status()?;

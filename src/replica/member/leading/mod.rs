@@ -382,7 +382,7 @@ impl Leading {
         // The lease limits how long this member may keep sending to its clients after it was last known to
         // have a quorum.
         if let Some(confirmed) = self.leader.confirmed() {
-            cx.node.renew_lease(Contact::confirmed_at(confirmed));
+            cx.renew_lease(Contact::confirmed_at(confirmed));
         }
         while let Some((learner, asked)) = self.leader.pop_response() {
             // `asked` is when the answered ping was sent. A learner lists its active sessions only twice per

@@ -434,7 +434,7 @@ impl Learning {
             self.serve(cx, now);
         }
         if self.is_serving() {
-            cx.node.renew_lease(self.contact(cx));
+            cx.renew_lease(self.contact(cx));
             self.learner.set_lagging(cx.node.is_lagging());
         }
         // A divergence ends the role, unless the member is already abstaining. In that case it has asked for

@@ -131,6 +131,7 @@ impl Member {
             promises,
             membership,
             timing,
+            uses_leases: true,
             config,
         };
         // A node may send to its clients only while it has a *lease*. A new node's lease is unlimited, which
@@ -170,6 +171,12 @@ impl Member {
     pub(crate) fn with_quorum_tls(mut self, has_quorum_tls: bool) -> Member {
         self.cx.stranded = StrandedLearners::new(&self.cx.config, has_quorum_tls);
         self
+    }
+
+    /// Applies `sessionLeases`.
+    pub(crate) fn set_leases(&mut self, uses_leases: bool) {
+        assert!(uses_leases || self.cx.config.peer_silence.is_none(), "fast failover relies on leases");
+        self.cx.uses_leases = uses_leases;
     }
 
     /// Declares how the recovered tree compares with the last digest in the log.
