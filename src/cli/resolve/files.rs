@@ -72,6 +72,10 @@ impl Condition {
             Condition::Complete => {
                 return println!("To give up its data anyway, stop it and add --keep other --force.");
             }
+            Condition::Unconfirmed { last: Zxid::ZERO } | Condition::Shortened { last: Zxid::ZERO, .. } => {
+                "stops waiting for absent voters, and fetches the data of the running ones; the writes that only \
+                 the absent voters have are then lost"
+            }
             Condition::Unconfirmed { .. } | Condition::Shortened { .. } => {
                 "stops waiting for absent voters; the writes that only they have are then lost"
             }
@@ -95,7 +99,10 @@ impl Condition {
         let mut lineage = read_lineage(disk, &dirs.snap());
         lineage.waive_wait();
         replace_lineage(disk, &dirs.snap(), &lineage)?;
-        println!("Start this member. It votes for the best history among the voters that it can reach.");
+        println!(
+            "Start this member. It votes for the best history among the voters that it can reach. If other \
+             members are waiting too, run the same command on them."
+        );
         Ok(())
     }
 }
