@@ -221,7 +221,7 @@ impl MemberConfig {
     }
 
     pub(super) fn timing(&self) -> Timing {
-        Timing::new(self.tick, self.init_limit, self.ping_interval, self.peer_silence)
+        Timing::new(self)
     }
 
     pub(super) fn membership(&self) -> Membership {

@@ -9,7 +9,6 @@
 //! Any follower may become the next leader, so each leader lists its ZooKeeper learners in its pings. A member
 //! that was already down is not on that list, and delays nothing.
 
-use super::config::MemberConfig;
 use crate::types::{Instant, ServerId, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,16 +24,8 @@ pub(super) struct StrandedLearners {
 }
 
 impl StrandedLearners {
-    pub(crate) fn new(config: &MemberConfig, has_quorum_tls: bool) -> StrandedLearners {
-        // A ZooKeeper learner closes its link before its client connections, and closing a TLS socket waits for the
-        // read timeout a second time. The extra tick covers a leader that has lost its quorum and is still
-        // running, because it checks `syncLimit` only once per tick.
-        let timeouts = if has_quorum_tls { 2 } else { 1 };
-        StrandedLearners {
-            longest_stay: config.tick * config.sync_limit * timeouts + config.tick,
-            deadlines: BTreeMap::new(),
-            last_return: Instant::default(),
-        }
+    pub(crate) fn new(longest_stay: Duration) -> StrandedLearners {
+        StrandedLearners { longest_stay, deadlines: BTreeMap::new(), last_return: Instant::default() }
     }
 
     /// Records the ZooKeeper learners of a leader that has been silent since `last_packet`.

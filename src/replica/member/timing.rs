@@ -1,6 +1,7 @@
-//! The durations with which a member detects failures, and the order in which they must expire.
+//! The durations for which a member waits, and the order in which they must expire. The timers that measure them
+//! are listed in `machine/timers.rs`. The ZAB state machines derive their own limits from the tick and the silence limit.
 //!
-//! The detectors answer different questions, so each has a duration of its own:
+//! The failure detectors answer different questions, so each has a duration of its own:
 //!
 //! | duration | default | question |
 //! |---|---|---|
@@ -11,10 +12,50 @@
 //! | disk stall | 1 s | When does a disk that completes nothing count as stalled? |
 //! | `initLimit` | 10 ticks | For how long does a member wait for a peer that has to load or send its data? |
 
+use super::config::MemberConfig;
 use crate::config::Settings;
-use crate::limits::{DISK_STALL_TIMEOUT_MS, KEEP_ALIVE_TICK_MS, PING_INTERVAL_MS, SHORTEST_LEASE_MS};
+use crate::limits::{
+    DISK_STALL_TIMEOUT_MS, HEARTBEAT_MS, KEEP_ALIVE_TICK_MS, PING_INTERVAL_MS, SHORTEST_LEASE_MS,
+};
 use crate::zab::{MISSED_PINGS, peer_limit};
 use std::time::Duration;
+
+/// The minimum time without a leader before read-only mode starts. ZooKeeper uses the same value.
+const READ_ONLY_AFTER: Duration = Duration::from_secs(2);
+
+/// How long an election that could succeed waits for a running voter to connect, or to stand for election.
+pub(super) const ARRIVAL_WAIT: Duration = Duration::from_secs(3);
+
+/// Interval at which a member records its highest committed zxid on disk. After a restart,
+/// only transactions up to the recorded zxid are protected against truncation by a leader that lacks them.
+pub(super) const COMMIT_RECORD_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Interval at which a leader computes the capacity of its quorum.
+pub(super) const CAPACITY_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a learner's snapshot may be postponed while the new leader keeps its clients connected.
+///
+/// A snapshot needs the whole history in the tree. A node that has kept its clients through the election
+/// applies the end of its log only once the leader is established, so the snapshot has to wait. If the leader
+/// is not established within this time, it may be unable to reach a quorum without the learner that is
+/// waiting for the snapshot. The node then closes its client connections and applies the log.
+pub(super) const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
+
+/// If a leader keeps a connection open for this long and then closes it without having sent a
+/// packet, the learner does not dial that leader again. Such a leader was not merely late; it has resigned or
+/// lost the election.
+pub(super) const LEADER_RESIGNED_AFTER: Duration = Duration::from_millis(500);
+
+/// Half of the delay before the second attempt to connect to a leader. The delay doubles
+/// with each attempt, up to `leaderConnectDelayDuringRetryMs`. It starts short because a leader learns of its
+/// election at most a few messages after its followers.
+pub(super) const REDIAL_BASE_DELAY: Duration = Duration::from_millis(2);
+
+/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. A leader then steps
+/// down if a learner needs its log, and any member stops counting on taking part in an election.
+pub(super) const LONG_DISK_STALL_FACTOR: u32 = 5;
+
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS);
 
 /// The lowest silence limit with the usual ping interval, whatever `peerSilenceMs` is.
 const SHORTEST_SILENCE_MS: u64 = MISSED_PINGS as u64 * PING_INTERVAL_MS;
@@ -36,21 +77,30 @@ pub(super) struct Timing {
     pub init_timeout: Duration,
     /// The time between two pings of a ZooKeeper leader, and between two session reports of any learner.
     pub half_tick: Duration,
+    /// For how long a learner tries to connect to its master.
+    pub connect_timeout: Duration,
+    /// For how long a member must be without a working leader before it enters read-only mode.
+    pub read_only_delay: Duration,
+    /// The head start that a leader which has failed gives to the other members in the next election.
+    pub failed_term_pause: Duration,
 }
 
 impl Timing {
-    /// `ping_interval` and `peer_silence` are the configured values, which are adjusted to fit the tick.
-    pub(super) fn new(
-        tick: Duration,
-        init_limit: u32,
-        ping_interval: Duration,
-        peer_silence: Option<Duration>,
-    ) -> Timing {
+    pub(super) fn new(config: &MemberConfig) -> Timing {
+        let tick = config.tick;
         let half_tick = tick / 2;
         // ZooKeeper's learners expect at least two pings per tick.
-        let ping_interval = ping_interval.min(half_tick);
-        let silence_limit = peer_silence.map(|silence| peer_limit(silence, ping_interval));
-        let timing = Timing { ping_interval, silence_limit, init_timeout: tick * init_limit, half_tick };
+        let ping_interval = config.ping_interval.min(half_tick);
+        let connect_limit = if config.connect_limit == 0 { config.init_limit } else { config.connect_limit };
+        let timing = Timing {
+            ping_interval,
+            silence_limit: config.peer_silence.map(|silence| peer_limit(silence, ping_interval)),
+            init_timeout: tick * config.init_limit,
+            half_tick,
+            connect_timeout: tick * connect_limit,
+            read_only_delay: READ_ONLY_AFTER.max(tick),
+            failed_term_pause: 2 * config.finalize_wait,
+        };
         timing.assert_order();
         timing
     }
@@ -64,6 +114,15 @@ impl Timing {
     }
 }
 
+/// Returns for how long a ZooKeeper learner can serve clients after the last packet from its leader.
+pub(super) fn stranded_timeout(config: &MemberConfig, has_quorum_tls: bool) -> Duration {
+    // A ZooKeeper learner closes its link before its client connections, and closing a TLS socket waits for the
+    // read timeout a second time. The extra tick covers a leader that has lost its quorum and is still
+    // running, because it checks `syncLimit` only once per tick.
+    let timeouts = if has_quorum_tls { 2 } else { 1 };
+    config.tick * config.sync_limit * timeouts + config.tick
+}
+
 /// Returns how long a disk may complete nothing before it counts as stalled.
 pub(super) fn disk_stall_timeout(settings: &Settings) -> Duration {
     let silence = u64::from(settings.quorum.peer_silence.unwrap_or(0));
@@ -75,11 +134,13 @@ pub(super) fn disk_stall_timeout(settings: &Settings) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::ServerId;
     use proptest::prelude::*;
 
     fn timing(tick_ms: u32, silence_ms: Option<u32>) -> Timing {
         let millis = |ms: u32| Duration::from_millis(ms.into());
-        Timing::new(millis(tick_ms), 10, Duration::from_millis(PING_INTERVAL_MS), silence_ms.map(millis))
+        let defaults = MemberConfig::from_settings(&Settings::default(), ServerId(1), u64::MAX, 0);
+        Timing::new(&MemberConfig { tick: millis(tick_ms), peer_silence: silence_ms.map(millis), ..defaults })
     }
 
     #[test]

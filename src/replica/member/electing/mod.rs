@@ -23,25 +23,20 @@ mod early_learners;
 
 pub(super) use early_learners::EarlyLearners;
 
-use super::config::MemberConfig;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
 use super::last_copy::{HistoryState, LastCopyWarning};
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::{MustNotLead, position};
+use super::timing::HEARTBEAT;
 use crate::disk::Durable;
-use crate::limits::HEARTBEAT_MS;
 use crate::peer::Stance;
 use crate::replica::{DiskOp, TreeSource};
 use crate::types::{Instant, Now, Rule, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::Verdict;
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::time::Duration;
-
-/// The minimum time without a leader before read-only mode starts. ZooKeeper uses the same value.
-const READ_ONLY_AFTER: Duration = Duration::from_millis(2000);
-const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS);
 
 #[derive(Clone, Copy, Debug)]
 enum ElectingStage {
@@ -325,10 +320,10 @@ impl Electing {
             // This member was elected but had no quorum of followers. Its election port may be reachable
             // while its quorum port is not, and it may have the longest log. The delay gives the other members
             // time to elect a leader among themselves, even if they do not take part in the pre-vote.
-            RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_) => 2 * cx.config.finalize_wait,
+            RoleEnd::NoQuorum(_) | RoleEnd::QuorumSilent(_) => cx.timing.failed_term_pause,
             // Two members with that fault would otherwise take turns, each winning while the other one waits.
             RoleEnd::JoinFailed { .. } if !cx.pre_vote.offers_to_lead(now.mono) => {
-                2 * cx.config.finalize_wait
+                cx.timing.failed_term_pause
             }
             _ => spread,
         };
@@ -350,7 +345,7 @@ impl Electing {
             return;
         }
         self.stage = ElectingStage::Looking {
-            read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + read_only_delay(&cx.config)),
+            read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + cx.timing.read_only_delay),
         };
         // The history state and the survey determine the initial vote, so both are updated before the round
         // starts.
@@ -544,11 +539,6 @@ fn update_survey(cx: &mut MemberContext, now: Now) {
         Rule::BestCopyElected.mark_if(matches!(warning, LastCopyWarning::BestCopy(_)));
         cx.outbox.push(MemberOutput::Warning(warning));
     }
-}
-
-/// Returns for how long a member must be without a working leader before it enters read-only mode.
-pub(super) fn read_only_delay(config: &MemberConfig) -> Duration {
-    READ_ONLY_AFTER.max(config.tick)
 }
 
 /// Returns whether the member may enter read-only mode.

@@ -24,13 +24,10 @@
 use super::warning::LeaderRefusal;
 use crate::lineage::Lineage;
 use crate::peer::{HistoryPosition, Notification, PeerState};
+use crate::replica::member::timing::COMMIT_RECORD_INTERVAL;
 use crate::types::{Instant, ServerId, Zxid};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Interval at which a member records its highest committed zxid on disk, in milliseconds. After a restart,
-/// only transactions up to the recorded zxid are protected against truncation by a leader that lacks them.
-const COMMIT_RECORD_MS: u64 = 500;
 
 /// What a learner knows about the leader when synchronization starts.
 #[derive(Clone, Copy, Debug)]
@@ -99,12 +96,12 @@ impl CommittedBound {
     }
 
     /// Returns the bound if it should be written to disk now. It is written only if it has changed, and at
-    /// most once every `COMMIT_RECORD_MS`.
+    /// most once every `COMMIT_RECORD_INTERVAL`.
     pub(crate) fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
         if now < self.next_record {
             return None;
         }
-        self.take_record().inspect(|_| self.next_record = now + Duration::from_millis(COMMIT_RECORD_MS))
+        self.take_record().inspect(|_| self.next_record = now + COMMIT_RECORD_INTERVAL)
     }
 
     /// Returns the bound if it has changed since it was last submitted to the disk.

@@ -9,15 +9,13 @@
 
 use crate::lineage::{Comparison, Conflict, ConflictKind, HistorySummary, LineageTracker, Relation};
 use crate::peer::{Notification, PeerState};
+use crate::replica::member::timing::ARRIVAL_WAIT;
 use crate::types::{Instant, ServerId, Zxid, mutant};
 use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How long an election that could succeed waits for a running voter to connect, or to stand for election.
-const ARRIVAL_WAIT: Duration = Duration::from_secs(3);
 
 /// A period in which this member lets other voters go first. It is granted once per process.
 #[derive(Clone, Copy, Debug, Default)]

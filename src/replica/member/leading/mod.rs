@@ -27,6 +27,7 @@ use super::links::SyncSource;
 use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
+use super::timing::{CAPACITY_UPDATE_INTERVAL, SNAPSHOT_WAIT};
 use crate::disk::Durable;
 use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
 use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState, TreeCheck};
@@ -39,17 +40,6 @@ use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use touches::TouchBacklog;
-
-/// Interval at which a leader computes the capacity of its quorum, in milliseconds.
-const CAPACITY_UPDATE_MS: u64 = 100;
-
-/// How long a learner's snapshot may be postponed while the new leader keeps its clients connected.
-///
-/// A snapshot needs the whole history in the tree. A node that has kept its clients through the election
-/// applies the end of its log only once the leader is established, so the snapshot has to wait. If the leader
-/// is not established within this time, it may be unable to reach a quorum without the learner that is
-/// waiting for the snapshot. The node then closes its client connections and applies the log.
-const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
 
 /// The progress of a new leader towards serving clients.
 #[derive(Debug)]
@@ -398,7 +388,7 @@ impl Leading {
     /// Passes the quorum's capacity for znodes to admission. It changes seldom, so it is not computed each time.
     fn update_capacity(&mut self, cx: &MemberContext, now: Now) {
         if now.mono >= self.next_capacity_update {
-            self.next_capacity_update = now.mono + Duration::from_millis(CAPACITY_UPDATE_MS);
+            self.next_capacity_update = now.mono + CAPACITY_UPDATE_INTERVAL;
             let shared = cx.node.shared();
             let memory = &shared.config().memory;
             memory.set_of_quorum(self.leader.capacity_of_quorum(memory.own()));

@@ -9,18 +9,9 @@ use super::masters::MasterChoice;
 use crate::limits::{DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::MemberOutbox;
+use crate::replica::member::timing::{LEADER_RESIGNED_AFTER, REDIAL_BASE_DELAY};
 use crate::types::{Instant, LinkId, Rule, ServerId, mutant};
 use std::time::Duration;
-
-/// If a leader keeps a connection open for this many milliseconds and then closes it without having sent a
-/// packet, the learner does not dial that leader again. Such a leader was not merely late; it has resigned or
-/// lost the election.
-const LEADER_RESIGNED_MS: u64 = 500;
-
-/// Half of the delay before the second attempt to connect to a leader, in milliseconds. The delay doubles
-/// with each attempt, up to `leaderConnectDelayDuringRetryMs`. It starts short because a leader learns of its
-/// election at most a few messages after its followers.
-const DIAL_FIRST_MS: u64 = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum UplinkState {
@@ -70,7 +61,6 @@ impl Uplink {
         now: Instant,
     ) -> Uplink {
         let MasterChoice { master, pause } = choice;
-        let ticks = if config.connect_limit == 0 { config.init_limit } else { config.connect_limit };
         // Without a delay, this member would reconnect to a master that keeps rejecting it as fast as
         // elections can finish.
         let delay = if is_retry { config.dial_retry.max(pause) } else { pause };
@@ -81,7 +71,7 @@ impl Uplink {
             state: UplinkState::Waiting(now + delay),
             has_received: false,
             attempts: 0,
-            connect_deadline: now + pause + config.tick * ticks,
+            connect_deadline: now + pause + config.timing().connect_timeout,
             redial_deadline: now + pause + Duration::from_millis(REDIAL_LEADER_MS),
         };
         if !is_retry && pause.is_zero() {
@@ -143,7 +133,7 @@ impl Uplink {
     /// must end.
     pub(crate) fn schedule_retry(&mut self, longest_delay: Duration, now: Instant) -> bool {
         // The master is usually only slightly late, so the delay starts short and doubles with each attempt.
-        let delay = Duration::from_millis(DIAL_FIRST_MS << self.attempts.min(16));
+        let delay = REDIAL_BASE_DELAY * (1 << self.attempts.min(16));
         let at = now + delay.min(longest_delay);
         // A leader that still refuses connections at the redial deadline is probably not going to lead. A
         // relaying follower opens its observer port only after it has synchronized, which can take longer, so
@@ -153,7 +143,7 @@ impl Uplink {
         // If the leader kept the connection open for a while before closing it, it was not merely late. It
         // has stepped down, or has lost the election.
         let has_resigned = !self.is_relayed
-            && matches!(self.state, UplinkState::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
+            && matches!(self.state, UplinkState::Connected(since) if now.since(since) >= LEADER_RESIGNED_AFTER);
         Rule::WrongLeaderLeft.mark_if(is_wrong_leader && !self.has_received);
         let is_overdue = at >= self.connect_deadline || is_wrong_leader || has_resigned;
         // Once a packet has arrived, the ZAB handshake has started, and it cannot be resumed on a new

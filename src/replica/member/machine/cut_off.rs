@@ -7,7 +7,7 @@
 
 use super::{LeaseWatch, Member};
 use crate::replica::Connectivity;
-use crate::replica::member::electing::{may_serve_reads, read_only_delay};
+use crate::replica::member::electing::may_serve_reads;
 use crate::types::{Instant, Rule, mutant};
 use crate::zab::pre_vote::Viewpoint;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl Member {
         }
         let cx = &mut self.cx;
         let is_read_only = cx.config.replica.read_only_mode
-            && view.now >= cx.node.confirmed() + read_only_delay(&cx.config)
+            && view.now >= cx.node.confirmed() + cx.timing.read_only_delay
             && may_serve_reads(cx)
             && !mutant::on("read-only-awaits-election");
         self.lease_watch.connectivity =

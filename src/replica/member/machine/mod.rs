@@ -4,7 +4,7 @@
 //! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
 //! that has stopped responding, `suspicion` to peers that have, `cut_off` to a lease that is not renewed,
 //! `votes` handles notifications, and `sites` handles a second site. `check` verifies that they leave a consistent
-//! state.
+//! state, and `timers` lists the deadlines of all of them.
 
 mod check;
 mod cut_off;
@@ -12,6 +12,7 @@ mod disk;
 mod sites;
 mod stall;
 mod suspicion;
+mod timers;
 mod transitions;
 mod votes;
 
@@ -30,6 +31,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::stranded::StrandedLearners;
+use super::timing::stranded_timeout;
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
 use crate::peer::Packet;
@@ -123,7 +125,7 @@ impl Member {
             history: HistoryState::from_recovery(integrity, doubt, &promises, survey_until),
             committed: CommittedBound::new(committed, lineage.lineage()),
             voters: VoterHistories::new(timing.init_timeout),
-            stranded: StrandedLearners::new(&config, false),
+            stranded: StrandedLearners::new(stranded_timeout(&config, false)),
             lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
@@ -169,7 +171,7 @@ impl Member {
 
     /// Declares whether the links between the members use TLS, which affects the timing of ZooKeeper learners.
     pub(crate) fn with_quorum_tls(mut self, has_quorum_tls: bool) -> Member {
-        self.cx.stranded = StrandedLearners::new(&self.cx.config, has_quorum_tls);
+        self.cx.stranded = StrandedLearners::new(stranded_timeout(&self.cx.config, has_quorum_tls));
         self
     }
 
@@ -232,48 +234,6 @@ impl Member {
     #[deprecated(since = "0.3.0", note = "use `handle_batched`, which also takes proposals and ACKs")]
     pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
         self.handle_batched(link, packet, now);
-    }
-
-    /// Runs the timers that are due, and continues any unfinished work.
-    pub fn timeout(&mut self, now: Now) {
-        self.check_confirmation(now);
-        self.cx.node.close_overdue(now);
-        self.check_disk_stall(now);
-        if self.watch_due().is_some_and(|due| now.mono >= due) {
-            self.watch_peers(now);
-        }
-        match &mut self.phase {
-            MemberPhase::Electing(electing) => {
-                let readiness = electing.timeout(&mut self.cx, now);
-                self.start_election_if_ready(readiness, now);
-            }
-            MemberPhase::Leading(leading) => leading.timeout(&mut self.cx, now),
-            MemberPhase::Learning(learning) => {
-                if let Err(cause) = learning.timeout(&mut self.cx, now) {
-                    self.end_role(cause, now);
-                }
-                self.cx.node.handle_timeout(now);
-            }
-        }
-        self.process_outputs(now);
-        if self.cx.second_site.get().is_some_and(|sites| now.mono >= sites.poll_timeout()) {
-            self.refresh_sites(now);
-            self.process_outputs(now);
-        }
-    }
-
-    /// Returns the latest time at which [`Member::timeout`] must be called. A time in the past means that
-    /// there is unfinished work.
-    pub fn poll_timeout(&self) -> Instant {
-        let phase = match &self.phase {
-            MemberPhase::Electing(electing) => electing.poll_timeout(&self.cx).unwrap_or(Instant(u64::MAX)),
-            MemberPhase::Leading(leading) => leading.poll_timeout(&self.cx),
-            MemberPhase::Learning(learning) => learning.poll_timeout(&self.cx),
-        };
-        let phase = self.cx.node.hold_deadline().map_or(phase, |deadline| deadline.min(phase));
-        let phase = self.watch_due().map_or(phase, |due| phase.min(due));
-        let phase = self.disk_watchdog.poll_timeout().map_or(phase, |check| phase.min(check));
-        self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
 
     /// Returns the next output. Small packets come last, combined into one item per link.

@@ -7,11 +7,8 @@
 use super::{Member, MemberPhase};
 use crate::replica::member::leading::Leading;
 use crate::replica::member::role_end::RoleEnd;
+use crate::replica::member::timing::LONG_DISK_STALL_FACTOR;
 use crate::types::{Now, Rule, mutant};
-
-/// The multiple of the disk stall timeout after which a disk no longer counts as merely slow. A leader then steps
-/// down if a learner needs its log, and any member stops counting on taking part in an election.
-const LONG_DISK_STALL_FACTOR: u32 = 5;
 
 impl Member {
     /// Returns whether the disk has made no progress on a pending write for longer than the stall timeout,
