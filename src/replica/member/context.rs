@@ -5,7 +5,7 @@
 
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
-use super::last_copy::{CommittedBound, HistoryState, Situation, VoterHistories};
+use super::last_copy::{HistoryGuard, Situation};
 use super::links::MemberOutbox;
 use super::random::Random;
 use super::reasons::RoleChangeReason;
@@ -15,11 +15,10 @@ use super::stranded::StrandedLearners;
 use super::timing::Timing;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
-use crate::lineage::{Authorship, Conflict, Fingerprint, HistorySummary, LineageTracker};
+use crate::lineage::{Authorship, Conflict, HistorySummary};
 use crate::peer::{Notification, Stance};
 use crate::replica::{Contact, DiskOp, Node};
-use crate::txn;
-use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
+use crate::types::{Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
 use std::sync::Arc;
@@ -43,13 +42,7 @@ pub(super) struct MemberContext {
     /// notifications of LOOKING members.
     pub election: Election,
     pub pre_vote: PreVote,
-    /// Determines whether the data on disk may count in an election.
-    pub history: HistoryState,
-    /// Tracks the committed part of the log, which no leader may remove.
-    pub committed: CommittedBound,
-    /// Describes the log, including the appends that are not durable yet.
-    pub lineage: LineageTracker,
-    pub voters: VoterHistories,
+    pub history: HistoryGuard,
     pub stranded: StrandedLearners,
     pub transfer: TransferRequest,
     pub random: Random,
@@ -156,8 +149,7 @@ impl MemberContext {
 impl MemberContext {
     /// Submits a transaction to the local log.
     pub(crate) fn append(&mut self, proposal: Proposal) {
-        let kind = txn::kind::of_encoded(&proposal.bytes).unwrap_or_default();
-        if self.lineage.append(proposal.zxid, Fingerprint::of_encoded(&proposal.bytes), kind) {
+        if self.history.append(&proposal) {
             self.save_lineage();
         }
         self.outbox.disk(DiskOp::Append(proposal));
@@ -165,29 +157,30 @@ impl MemberContext {
 
     /// Records who creates the transactions at the end of the history.
     pub(crate) fn set_authorship(&mut self, authorship: Authorship) {
-        if authorship != self.lineage.lineage().authorship() {
-            self.lineage.set_authorship(authorship);
+        if authorship != self.history.lineage().authorship() {
+            self.history.set_authorship(authorship);
             self.save_lineage();
         }
     }
 
     /// Stores the lineage, and lets the node know which digests it can rely on.
     pub(crate) fn save_lineage(&mut self) {
-        self.node.set_authorship(self.lineage.lineage().authorship());
-        self.outbox.disk(DiskOp::SaveLineage(Box::new(self.lineage.lineage().clone())));
+        self.node.set_authorship(self.history.lineage().authorship());
+        self.outbox.disk(DiskOp::SaveLineage(Box::new(self.history.lineage().clone())));
     }
 
     /// On a leader, gives the history an ensemble id if it has none and the voters allow that. Returns whether
     /// it did so.
     pub(crate) fn assign_ensemble_id(&mut self) -> bool {
-        if self.lineage.lineage().ensemble_id().is_some() {
+        if self.history.lineage().ensemble_id().is_some() {
             return false;
         }
         let random = self.random.below(u64::MAX);
-        let Some(id) = self.voters.ensemble_id(self.config.me, &self.membership.quorums(), random) else {
+        let Some(id) = self.history.voters().ensemble_id(self.config.me, &self.membership.quorums(), random)
+        else {
             return false;
         };
-        self.lineage.set_ensemble_id(id);
+        self.history.set_ensemble_id(id);
         self.save_lineage();
         true
     }
@@ -206,54 +199,22 @@ impl MemberContext {
     }
 
     pub(crate) fn summary(&self) -> HistorySummary {
-        HistorySummary {
-            epoch: *self.promises.current_epoch.get(),
-            committed: self.committed.upto(),
-            last_hash: self.lineage.last_hash(),
-            change_hash: self.lineage.change_hash(),
-            has_diverged: matches!(self.history, HistoryState::Diverged),
-            doubt: self.history.doubt(),
-            lineage: self.lineage.lineage().clone(),
-        }
-    }
-
-    /// Returns whether committed transactions must survive between this member's epoch and `epoch`. They
-    /// need not if a site was promoted in between.
-    pub(crate) fn must_keep_commits(&self, epoch: u32) -> bool {
-        let epochs = [epoch, *self.promises.current_epoch.get()];
-        self.second_site.get().is_none_or(|sites| epochs.map(Generation::of) == [sites.generation(); 2])
+        self.history.summary(&self.promises)
     }
 
     /// Compares the local history with those that the other voters have reported.
     pub(crate) fn review_voters(&mut self, now: Instant) {
-        let own = self.summary();
-        let mut voters = std::mem::take(&mut self.voters);
-        let quorums = self.membership.quorums();
-        voters.review(
-            self.config.me,
-            &self.lineage,
-            own,
-            &quorums,
-            |epoch| self.must_keep_commits(epoch),
-            now,
-        );
-        self.voters = voters;
+        let must_keep_commits = |epoch| self.second_site.must_keep_commits(&self.promises, epoch);
+        self.history.review_voters(&self.promises, &self.membership.quorums(), must_keep_commits, now);
     }
 
     /// Returns the facts that decide this member's vote, as of the last [`MemberContext::review_voters`].
     pub(crate) fn situation(&self) -> Situation<'_> {
-        let quorums = self.membership.quorums();
-        Situation {
-            me: self.config.me,
-            history: &self.history,
-            voters: &self.voters,
-            quorums,
-            empty_voters_wait: self.config.self_repair,
-        }
+        self.history.situation(self.membership.quorums())
     }
 
     pub(crate) fn record_conflict(&mut self, conflict: Option<Conflict>) {
         self.outbox.disk(DiskOp::SaveConflict(conflict.clone().map(Box::new)));
-        self.voters.set_conflict(conflict);
+        self.history.set_conflict(conflict);
     }
 }

@@ -53,6 +53,13 @@ impl SecondSite {
         self.sites.as_deref()
     }
 
+    /// Returns whether committed transactions must survive between this member's epoch and `epoch`. They
+    /// need not if a site was promoted in between.
+    pub(crate) fn must_keep_commits(&self, promises: &DurableState, epoch: u32) -> bool {
+        let epochs = [epoch, *promises.current_epoch.get()];
+        self.get().is_none_or(|sites| epochs.map(Generation::of) == [sites.generation(); 2])
+    }
+
     pub(crate) fn get_mut(&mut self) -> Option<&mut Sites> {
         self.sites.as_deref_mut()
     }

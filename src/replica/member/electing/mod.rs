@@ -25,7 +25,7 @@ pub(super) use early_learners::EarlyLearners;
 
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
-use super::last_copy::{HistoryState, LastCopyWarning};
+use super::last_copy::HistoryState;
 use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::{MustNotLead, position};
@@ -33,7 +33,7 @@ use super::timing::HEARTBEAT;
 use crate::disk::Durable;
 use crate::peer::Stance;
 use crate::replica::{DiskOp, TreeSource};
-use crate::types::{Instant, Now, Rule, ServerId, ServerRole, Zxid, mutant};
+use crate::types::{Instant, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::Verdict;
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::time::Duration;
@@ -137,7 +137,7 @@ impl Electing {
         let view = cx.viewpoint(Stance::Electing { candidacy: None }, now.mono);
         self.is_looking()
             && is_ordinary_voter(cx)
-            && cx.pre_vote.may_join_alone(leader, cx.voters.connected_non_native(), &view)
+            && cx.pre_vote.may_join_alone(leader, cx.history.voters().connected_non_native(), &view)
     }
 
     /// Returns what the next role starts with: the most recent transactions, and the learners that have
@@ -160,16 +160,10 @@ impl Electing {
             ElectingStage::Pausing { until } => Some(until),
             ElectingStage::Looking { read_only_at } => {
                 let node = Some(cx.node.poll_timeout());
-                [
-                    cx.election.poll_timeout(),
-                    cx.history.poll_timeout(),
-                    cx.voters.poll_timeout(),
-                    read_only_at,
-                    node,
-                ]
-                .into_iter()
-                .flatten()
-                .min()
+                [cx.election.poll_timeout(), cx.history.poll_timeout(), read_only_at, node]
+                    .into_iter()
+                    .flatten()
+                    .min()
             }
             // These stages end with an input, not with a timeout.
             ElectingStage::Settling
@@ -205,7 +199,7 @@ impl Electing {
         // No write is in flight any more, so this is the zxid that the member will vote with.
         cx.promises.last_zxid = last;
         let end = *last.get();
-        cx.lineage.truncate(end);
+        cx.history.truncate(end);
         let CarryOver { window, uncommitted, .. } = &mut self.carry_over;
         if mutant::on("memory-kept") {
             *window = CommitWindow::new(cx.config.window, window.end(), Vec::new());
@@ -289,7 +283,7 @@ impl Electing {
     pub(crate) fn take_designated_role(&mut self, cx: &MemberContext) -> Option<RoleAssignment> {
         // A member whose history may be incomplete must not skip the election, because abstaining in the
         // election is what prevents it from becoming the leader.
-        let assignment = self.carry_over.designated.take().filter(|_| !cx.history.needs_repair())?;
+        let assignment = self.carry_over.designated.take().filter(|_| !cx.history.state().needs_repair())?;
         // `begin_role` accepts an assignment only in the `Looking` stage.
         self.stage = ElectingStage::Looking { read_only_at: None };
         Some(assignment)
@@ -339,7 +333,7 @@ impl Electing {
         // A new generation must be on disk before the member votes in it. Once its first epoch is stored as
         // `acceptedEpoch`, the member rejects every leader of an earlier generation, even after a restart.
         // `epoch_accepted` calls this function again when the write has completed.
-        if let Some(generation) = cx.second_site.unwritten_generation(&cx.promises, &cx.history) {
+        if let Some(generation) = cx.second_site.unwritten_generation(&cx.promises, cx.history.state()) {
             self.stage = ElectingStage::Accepting;
             cx.outbox.disk(DiskOp::SetAcceptedEpoch(generation.first_epoch()));
             return;
@@ -414,7 +408,7 @@ impl Electing {
         cx.election.timeout(now.mono);
         // The survey's wait for unresponsive voters (`emptyMemberWait`) may have just ended.
         self.reconsider_vote(cx, now);
-        if cx.history.is_wait_over(now.mono) {
+        if cx.history.state().is_wait_over(now.mono) {
             // The member has abstained for `initLimit` ticks, and no leader has appeared that could repair
             // it. It now rebuilds its tree from its own log and votes with that log, because otherwise the
             // ensemble might never elect a leader.
@@ -498,12 +492,12 @@ fn chosen_claim(cx: &mut MemberContext, now: Now) -> ElectionClaim {
         cx.pre_vote.expire_concession(now.mono);
     }
     let view = cx.viewpoint(Stance::Electing { candidacy: None }, now.mono);
-    cx.pre_vote.claim(position(&cx.promises), cx.voters.connected_non_native(), &view)
+    cx.pre_vote.claim(position(&cx.promises), cx.history.voters().connected_non_native(), &view)
 }
 
 /// Returns whether no rule about damaged data, conflicts or sites restricts this member's vote.
 fn is_ordinary_voter(cx: &MemberContext) -> bool {
-    matches!(cx.history, HistoryState::Trusted)
+    matches!(cx.history.state(), HistoryState::Trusted)
         && allowed_claim(cx) == ElectionClaim::Own
         && cx.membership.active().is_voter(cx.config.me)
 }
@@ -513,7 +507,7 @@ fn allowed_claim(cx: &MemberContext) -> ElectionClaim {
     // site is allowed to be elected during that time.
     let is_confirmed = !cx.second_site.is_unconfirmed();
     let situation = cx.situation();
-    match (situation.decide(), &cx.history) {
+    match (situation.decide(), cx.history.state()) {
         (Ok(claim), _) if is_confirmed => claim,
         // An abstention still shows whether the member has data, which empty members need for their surveys.
         (_, HistoryState::Empty(_) | HistoryState::Missing) => ElectionClaim::Empty,
@@ -532,11 +526,7 @@ fn abandon_election(why: impl Into<RoleChangeReason>, cx: &mut MemberContext, no
 }
 
 fn update_survey(cx: &mut MemberContext, now: Now) {
-    let is_wait_waived = cx.lineage.lineage().is_wait_waived();
-    if let Some(survey) = cx.history.survey()
-        && let Some(warning) = survey.decide(cx.config.me, &cx.membership.quorums(), is_wait_waived, now.mono)
-    {
-        Rule::BestCopyElected.mark_if(matches!(warning, LastCopyWarning::BestCopy(_)));
+    if let Some(warning) = cx.history.update_survey(&cx.membership.quorums(), now.mono) {
         cx.outbox.push(MemberOutput::Warning(warning));
     }
 }
@@ -548,7 +538,7 @@ fn update_survey(cx: &mut MemberContext, now: Now) {
 pub(super) fn may_serve_reads(cx: &MemberContext) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()
-        && cx.history.claim() != ElectionClaim::Empty
-        && !matches!(cx.history, HistoryState::Diverged | HistoryState::Damaged)
+        && cx.history.state().claim() != ElectionClaim::Empty
+        && !matches!(cx.history.state(), HistoryState::Diverged | HistoryState::Damaged)
         && cx.situation().check_conflicts().is_ok()
 }

@@ -2,7 +2,7 @@
 //!
 //! ZAB assumes that a member keeps what it has written to disk, and that only the ensemble writes there. In
 //! practice, disks are replaced, files get damaged, and operators copy and restore them. [`decision`] therefore
-//! determines how a member may vote, or why it may not, from these facts:
+//! determines how a member may vote, or why it may not, from these facts, which [`HistoryGuard`] owns:
 //!
 //! | fact | module |
 //! |---|---|
@@ -15,14 +15,15 @@
 
 mod committed;
 mod decision;
+mod guard;
 mod history;
 mod survey;
 mod voters;
 mod warning;
 
-pub(super) use committed::{CommittedBound, LeaderVerdict, SyncOffer};
+pub(super) use committed::{LeaderVerdict, SyncOffer};
 pub(super) use decision::Situation;
+pub(super) use guard::HistoryGuard;
 pub(super) use history::HistoryState;
-pub(super) use voters::VoterHistories;
 pub use warning::LastCopyWarning;
 pub(crate) use warning::{Abstention, LeaderRefusal};

@@ -103,9 +103,10 @@ impl Leading {
             leader.set_last_epoch(sites.generation().last_epoch());
         }
         // Restored files can be older than the epoch of a voter, or than the zxids that clients have seen.
-        cx.voters
+        cx.history
+            .voters()
             .epochs()
-            .chain(cx.lineage.previous_last().map(Zxid::epoch))
+            .chain(cx.history.log().previous_last().map(Zxid::epoch))
             .for_each(|used| leader.exceed_epoch(used));
         report(cx, leader.epoch(), false, RoleChangeReason::Elected);
         // Replay the packets of the learners that connected before this member knew that it had won.
@@ -166,7 +167,8 @@ impl Leading {
     /// See [`Leader::followers_heard`].
     pub(crate) fn followers_heard(&self, cx: &MemberContext, now: Now) -> BTreeMap<ServerId, Instant> {
         let answered = |voter| {
-            cx.voters
+            cx.history
+                .voters()
                 .is_native(voter)
                 .then(|| cx.pre_vote.last_support(voter, cx.config.me).unwrap_or_default())
         };
@@ -547,7 +549,7 @@ impl Leading {
         }
 
         let epoch = self.leader.epoch();
-        cx.set_authorship(cx.lineage.lineage().authorship().continued_in(epoch));
+        cx.set_authorship(cx.history.lineage().authorship().continued_in(epoch));
         cx.node.lead(epoch, now);
         cx.node.set_stranded_until(cx.stranded.serving_until());
         // Snapshots that were waiting for the end of the history can be sent now.
@@ -603,7 +605,7 @@ impl Leading {
                     self.leader.hold_back(std::mem::take(requests));
                 }
             }
-            TreeCheck::Confirmed if cx.lineage.lineage().may_end_in_doubt() => cx.node.propose_digest(now),
+            TreeCheck::Confirmed if cx.history.lineage().may_end_in_doubt() => cx.node.propose_digest(now),
             TreeCheck::Confirmed | TreeCheck::Undecided => {}
         }
     }

@@ -16,18 +16,18 @@ impl Learning {
     /// Returns whether the synchronized learner's leader or relay sends only ZooKeeper's plain pings.
     fn follows_zookeeper(&self, cx: &MemberContext) -> bool {
         // A relay in the standby site is not a voter, but only Oxkeeper supports two sites.
-        let is_master_native = || cx.voters.is_native(self.master()) || cx.second_site.is_standby();
+        let is_master_native = || cx.history.voters().is_native(self.master()) || cx.second_site.is_standby();
         // The first ping of an Oxkeeper leader may still be in flight.
         self.stage != LearningStage::Synchronizing
             && !self.learner.has_native_leader()
-            && !(cx.voters.is_native(self.leader()) && is_master_native())
+            && !(cx.history.voters().is_native(self.leader()) && is_master_native())
     }
 
     /// Returns `None` if the master's silence is not watched.
     pub(crate) fn silence_limit(&self, cx: &MemberContext) -> Option<Duration> {
         match self.stage {
             LearningStage::Synchronizing => {
-                cx.timing.silence_limit.filter(|_| cx.voters.is_native(self.master()))
+                cx.timing.silence_limit.filter(|_| cx.history.voters().is_native(self.master()))
             }
             _ if self.follows_zookeeper(cx) => None,
             LearningStage::CatchingUp | LearningStage::Serving => {
@@ -101,7 +101,7 @@ impl Learning {
 
     /// Returns the members that may be ZooKeeper learners of a leader that does not list them.
     fn possible_zookeeper_learners(&self, cx: &MemberContext) -> Vec<ServerId> {
-        let mut learners = cx.voters.connected_non_native();
+        let mut learners = cx.history.voters().connected_non_native();
         learners.remove(&self.leader());
         // A follower knows nothing about the observers. Waiting for one that is down would keep dead clients' locks
         // for longer than an earlier release does, but not for longer than ZooKeeper does.

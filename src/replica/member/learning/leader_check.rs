@@ -1,14 +1,13 @@
 //! Protects a learner's data from a leader that may lack committed transactions.
 //!
 //! The protection has two parts. First the learner checks the leader's history: by its lineage if it sends
-//! one, and otherwise by the zxid rules of [`CommittedBound`](crate::replica::member::last_copy::CommittedBound).
+//! one, and otherwise by the zxid rules of `last_copy/committed.rs`.
 //! Then, before the disk truncates or replaces the local history, the learner saves what will be removed.
 //!
 //! The disk executes operations in order, so a copy is always finished before the operation that removes the
 //! original starts.
 
 use crate::lineage::{Comparison, Conflict, ConflictKind, HistorySummary, Lineage, Relation};
-use crate::peer::HistoryPosition;
 use crate::replica::DiskOp;
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
@@ -16,9 +15,9 @@ use crate::replica::member::last_copy::{
     HistoryState, LastCopyWarning, LeaderRefusal, LeaderVerdict, SyncOffer,
 };
 use crate::replica::member::role_end::RoleEnd;
+use crate::replica::member::second_site::position;
 use crate::types::{Instant, LinkId, Rule, ServerId, Zxid, mutant};
 use crate::zab::CommitWindow;
-use std::time::Duration;
 
 /// The contents of LEADERINFO, and its sender.
 pub(super) struct EpochOffer {
@@ -51,7 +50,13 @@ pub(super) fn check_epoch(
     let EpochOffer { leader, epoch, .. } = offer;
     // The ZAB learner also rejects an outdated epoch, but only this check reports that data is at stake.
     if !offer.is_relayed
-        && let Some(refusal) = cx.committed.check_epoch(leader, epoch, position(cx), grace_period(cx), now)
+        && let Some(refusal) = cx.history.committed_mut().check_epoch(
+            leader,
+            epoch,
+            position(&cx.promises),
+            cx.timing.init_timeout,
+            now,
+        )
     {
         return Err(refuse(refusal, offer.history.unwrap_or_default(), cx));
     }
@@ -63,8 +68,9 @@ pub(super) fn check_epoch(
     let Some(theirs) = offer.history else {
         // Without a lineage, a digest mismatch does not show which of the two trees is wrong. If it is the
         // leader's, the other members notice that too, and it never becomes established.
-        let has_diverged = cx.node.divergence().is_some() || matches!(cx.history, HistoryState::Diverged);
-        if has_diverged && !offer.is_relayed && !cx.committed.is_established(leader, epoch) {
+        let has_diverged =
+            cx.node.divergence().is_some() || matches!(cx.history.state(), HistoryState::Diverged);
+        if has_diverged && !offer.is_relayed && !cx.history.committed().is_established(leader, epoch) {
             return Err(RoleEnd::LeaderPassedOver(leader));
         }
         return Ok(LeaderCheck::Inconclusive);
@@ -80,18 +86,18 @@ fn compare_histories(
     cx: &mut MemberContext,
 ) -> Result<LeaderCheck, RoleEnd> {
     let own = cx.summary();
-    let comparison = Comparison { log: &cx.lineage, own: &own, theirs: &theirs };
+    let comparison = Comparison { log: cx.history.log(), own: &own, theirs: &theirs };
     let relation = comparison.relation(true);
     // A deposed leader or a relay may simply not have received this member's latest transactions.
     let may_lag =
         epoch < own.epoch || (is_relayed && theirs.rank() < own.rank() && !own.lineage.has_standalone_tail());
     match theirs.has_commits_of(&own) {
-        _ if cx.lineage.contradicts(&theirs) || relation == Relation::GivesWay => {}
+        _ if cx.history.log().contradicts(&theirs) || relation == Relation::GivesWay => {}
         Some(false) if !may_lag => {}
         Some(true) => return Ok(LeaderCheck::Passed),
         Some(false) | None => return Ok(LeaderCheck::Inconclusive),
     }
-    let is_established = cx.committed.is_established(leader, epoch);
+    let is_established = cx.history.committed().is_established(leader, epoch);
     let gives_way = match relation {
         Relation::GivesWay | Relation::Interchangeable => true,
         // Only a quorum can decide that committed sessions at the end of the same history are dropped.
@@ -116,12 +122,19 @@ fn compare_histories(
 /// Decides by zxids alone whether this member may synchronize with the leader described by `offer`.
 pub(super) fn check_offer(offer: SyncOffer, cx: &mut MemberContext, now: Instant) -> Result<(), RoleEnd> {
     let SyncOffer { epoch, ends_at, .. } = offer;
-    let refused = cx.voters.refusal().map(|conflict| conflict.other.epoch);
-    match cx.committed.check_offer(offer, position(cx), cx.lineage.lineage().last_change(), refused) {
+    let refused = cx.history.voters().refusal().map(|conflict| conflict.other.epoch);
+    match cx.history.committed().check_offer(
+        offer,
+        position(&cx.promises),
+        cx.history.lineage().last_change(),
+        refused,
+    ) {
         LeaderVerdict::Follow => Ok(()),
         // The leader may still catch up or step down, so it gets a grace period. Until that expires, the
         // member disconnects and tries again, without logging an error or making a copy.
-        LeaderVerdict::Retry(refusal) if !cx.committed.poll_grace_period(epoch, grace_period(cx), now) => {
+        LeaderVerdict::Retry(refusal)
+            if !cx.history.committed_mut().poll_grace_period(epoch, cx.timing.init_timeout, now) =>
+        {
             Err(RoleEnd::Refused(refusal))
         }
         LeaderVerdict::Retry(refusal) | LeaderVerdict::Refuse(refusal) => {
@@ -131,18 +144,9 @@ pub(super) fn check_offer(offer: SyncOffer, cx: &mut MemberContext, now: Instant
     }
 }
 
-fn position(cx: &MemberContext) -> HistoryPosition {
-    HistoryPosition { epoch: *cx.promises.current_epoch.get(), last: *cx.promises.last_zxid.get() }
-}
-
-/// Returns how long a leader may appear to lack transactions before this is reported.
-fn grace_period(cx: &MemberContext) -> Duration {
-    cx.timing.init_timeout
-}
-
 fn refuse(refusal: LeaderRefusal, theirs: HistorySummary, cx: &mut MemberContext) -> RoleEnd {
     // The member finds the same leader again once per tick, and reports it only the first time.
-    if cx.voters.refusal().is_none_or(|known| known.other.epoch != refusal.epoch) {
+    if cx.history.voters().refusal().is_none_or(|known| known.other.epoch != refusal.epoch) {
         Rule::LeaderRefused.mark();
         cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
         cx.record_conflict(Some(Conflict {
@@ -163,7 +167,7 @@ pub(super) fn truncate_log(to: Zxid, recent: &CommitWindow, cx: &mut MemberConte
     if !preserve_before_promotion(cx) {
         save_tail(to, recent, cx);
     }
-    cx.committed.log_truncated(to);
+    cx.history.committed_mut().log_truncated(to);
     cx.outbox.disk(DiskOp::Truncate(to));
 }
 
@@ -171,16 +175,16 @@ pub(super) fn truncate_log(to: Zxid, recent: &CommitWindow, cx: &mut MemberConte
 /// but may delete them later, so data that may exist nowhere else is also copied.
 pub(super) fn install_snapshot(link: LinkId, recent: &CommitWindow, cx: &mut MemberContext) {
     if !preserve_before_promotion(cx) {
-        let committed = cx.committed.upto();
+        let committed = cx.history.committed().upto();
         let was_standalone =
-            *cx.promises.current_epoch.get() == 0 || cx.lineage.lineage().has_standalone_tail();
+            *cx.promises.current_epoch.get() == 0 || cx.history.lineage().has_standalone_tail();
         if committed > Zxid::ZERO && was_standalone {
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last_zxid.get()));
         } else {
             save_tail(committed, recent, cx);
         }
     }
-    cx.committed.snapshot_installed();
+    cx.history.committed_mut().snapshot_installed();
     cx.outbox.disk(DiskOp::Install { link });
 }
 

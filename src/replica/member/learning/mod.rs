@@ -367,7 +367,7 @@ impl Learning {
         }
         // After TRUNC or SNAP, the log becomes a prefix of the master's only when it has been reloaded.
         if let Some(lineage) = self.master_lineage.take_if(|_| packet.kind == PacketKind::Diff) {
-            cx.lineage.adopt(&lineage);
+            cx.history.adopt_lineage(&lineage);
             cx.save_lineage();
         }
         Ok(())
@@ -439,7 +439,7 @@ impl Learning {
         }
         // A divergence ends the role, unless the member is already abstaining. In that case it has asked for
         // a snapshot, and its tree is expected to be wrong until the snapshot is installed.
-        match cx.node.divergence().filter(|_| !cx.history.abstains()) {
+        match cx.node.divergence().filter(|_| !cx.history.state().abstains()) {
             Some(divergence) => Err(RoleEnd::Diverged(Box::new(divergence.clone()))),
             None => Ok(progressed),
         }
@@ -534,10 +534,10 @@ impl Learning {
             let last = if self.is_observer { Zxid(-1) } else { Zxid::ZERO };
             return packet.with_position_at_most((0, last)).with_snapshot_request();
         }
-        if cx.history.doubt().is_some() {
+        if cx.history.state().doubt().is_some() {
             packet = packet.with_position_at_most(cx.summary().rank());
         }
-        if matches!(cx.history, HistoryState::Diverged) {
+        if matches!(cx.history.state(), HistoryState::Diverged) {
             return packet.with_snapshot_request();
         }
         if self.leader_check == LeaderCheck::Passed {
@@ -627,14 +627,14 @@ fn role(is_observer: bool) -> ServerRole {
 /// quorum for the new epoch, and sends it a snapshot.
 fn withholds_log(is_observer: bool, leader: ServerId, cx: &MemberContext) -> bool {
     let situation = cx.situation();
-    let counts = match cx.history {
+    let counts = match cx.history.state() {
         // An Oxkeeper leader can count a member with a wrong tree, and still send it a snapshot.
         HistoryState::Diverged => {
-            !is_observer && cx.voters.is_native(leader) && situation.check_conflicts().is_ok()
+            !is_observer && cx.history.voters().is_native(leader) && situation.check_conflicts().is_ok()
         }
         _ => situation.decide().is_ok(),
     };
-    !counts || cx.voters.is_rival(leader)
+    !counts || cx.history.voters().is_rival(leader)
 }
 
 fn learner_config(is_observer: bool, leader: ServerId, cx: &MemberContext) -> LearnerConfig {

@@ -15,8 +15,8 @@ impl Member {
         let accepted = *self.cx.promises.accepted_epoch.get();
         let current = *self.cx.promises.current_epoch.get();
         let logged = *self.cx.promises.last_zxid.get();
-        let committed = self.cx.committed.upto();
-        let described = self.cx.lineage.lineage().last();
+        let committed = self.cx.history.committed().upto();
+        let described = self.cx.history.lineage().last();
         invariant!(current <= accepted, "{me} has adopted epoch {current}, but accepted only {accepted}");
         invariant!(committed <= logged, "{me} takes {committed} for committed, but its log ends at {logged}");
         // A zxid with counter 0 marks the start of an epoch, and is not a transaction.

@@ -9,7 +9,6 @@
 
 use super::{Member, MemberPhase};
 use crate::disk::Durable;
-use crate::lineage::{Lineage, LineageTracker};
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
 use crate::types::{Now, Zxid};
@@ -140,15 +139,7 @@ impl Member {
             MemberPhase::Learning(learning) => learning.take_master_lineage(),
             MemberPhase::Electing(_) | MemberPhase::Leading(_) => None,
         };
-        let lineage = &mut self.cx.lineage;
-        if source == TreeSource::Snapshot {
-            let previous_last = lineage.previous_last();
-            *lineage = LineageTracker::at_snapshot(master.unwrap_or(Lineage::ending_at(last)), last);
-            lineage.set_previous_last(previous_last);
-        } else {
-            lineage.truncate(last);
-            master.iter().for_each(|master| lineage.adopt(master));
-        }
+        self.cx.history.reload_lineage(last, source, master);
         self.cx.save_lineage();
     }
 

@@ -21,7 +21,7 @@ use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
-use super::last_copy::{Abstention, CommittedBound, HistoryState, VoterHistories};
+use super::last_copy::{Abstention, HistoryGuard, HistoryState};
 use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
@@ -113,20 +113,15 @@ impl Member {
         let survey_until = config.self_repair.then(|| now.mono + config.empty_wait);
         let doubt =
             divergence.is_none().then(|| lineage.previous_last().map_or(Doubt::Tail, |_| Doubt::Shortened));
-        // The record of commits that are gone has been removed, but they show that the beginning was committed too.
-        let committed =
-            committed.max(lineage.previous_last().map_or(Zxid::ZERO, |_| lineage.lineage().foundation()));
+        let state = HistoryState::from_recovery(integrity, doubt, &promises, survey_until);
         let timing = config.timing();
         let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
             pre_vote: PreVote::new(config.me, now.mono),
             second_site: SecondSite::new(&config, &promises, now.mono),
-            history: HistoryState::from_recovery(integrity, doubt, &promises, survey_until),
-            committed: CommittedBound::new(committed, lineage.lineage()),
-            voters: VoterHistories::new(timing.init_timeout),
+            history: HistoryGuard::new(&config, state, lineage, committed),
             stranded: StrandedLearners::new(stranded_timeout(&config, false)),
-            lineage,
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
             outbox: MemberOutbox::default(),
@@ -140,7 +135,7 @@ impl Member {
         // suits a standalone server. A member of an ensemble has no lease until it has had contact with a
         // leader or a quorum.
         cx.node.renew_lease(Contact::default());
-        cx.node.set_authorship(cx.lineage.lineage().authorship());
+        cx.node.set_authorship(cx.history.lineage().authorship());
         cx.activate_site();
         cx.update_config_znode();
         if let Some(evidence) = divergence {
@@ -339,9 +334,11 @@ impl Member {
         let cx = &mut self.cx;
         // The bound describes the local log, so it must not exceed the last durable zxid. The other members
         // can commit a transaction before it is durable here.
-        cx.committed.raise(cx.node.committed().min(*cx.promises.last_zxid.get()), leader_and_epoch);
+        cx.history
+            .committed_mut()
+            .raise(cx.node.committed().min(*cx.promises.last_zxid.get()), leader_and_epoch);
         if cx.config.record_commits
-            && let Some(upto) = cx.committed.take_due_record(now.mono)
+            && let Some(upto) = cx.history.committed_mut().take_due_record(now.mono)
         {
             cx.outbox.disk(DiskOp::Committed(upto));
         }
@@ -412,22 +409,23 @@ impl Member {
     /// Returns whether the member's history is missing or cannot be trusted, so that it must get the history
     /// from a leader.
     pub(crate) fn needs_repair(&self) -> bool {
-        self.cx.history.needs_repair()
+        self.cx.history.state().needs_repair()
     }
 
     /// Returns whether a conflict between histories keeps this member out of service.
     pub(crate) fn refuses_leader(&self) -> bool {
         let is_outnumbered = || matches!(self.cx.situation().check_conflicts(), Err(Abstention::Conflict(_)));
-        self.cx.voters.refusal().is_some() || (self.synchronized_with().is_none() && is_outnumbered())
+        self.cx.history.voters().refusal().is_some()
+            || (self.synchronized_with().is_none() && is_outnumbered())
     }
 
     /// Returns why the data keeps this member from electing a leader.
     pub(crate) fn abstention(&self) -> Option<Abstention> {
-        let is_new = matches!(self.cx.history, HistoryState::Empty(_)) && !self.needs_repair();
+        let is_new = matches!(self.cx.history.state(), HistoryState::Empty(_)) && !self.needs_repair();
         if is_new || !matches!(self.phase, MemberPhase::Electing(_)) {
             return None;
         }
-        let rivals = self.cx.voters.rivals();
+        let rivals = self.cx.history.voters().rivals();
         self.cx.situation().decide().err().or((!rivals.is_empty()).then_some(Abstention::Conflict(rivals)))
     }
 

@@ -141,9 +141,9 @@ impl Member {
         // A promotion chooses the most recent copy by these positions, so a member reports its position only
         // if its history can be trusted.
         let is_reliable = !has_withdrawn
-            && !cx.history.needs_repair()
-            && cx.voters.refusal().is_none()
-            && cx.second_site.unwritten_generation(&cx.promises, &cx.history).is_none();
+            && !cx.history.state().needs_repair()
+            && cx.history.voters().refusal().is_none()
+            && cx.second_site.unwritten_generation(&cx.promises, cx.history.state()).is_none();
         let position = Some(position(&cx.promises)).filter(|position| is_reliable && position.epoch > 0);
         let Some(sites) = cx.second_site.get_mut() else { return };
         let own = Heartbeat { position, serves, leads, direct, ..Heartbeat::default() };

@@ -25,7 +25,8 @@ impl Member {
 
     pub(super) fn handle_probe(&mut self, from: ServerId, probe: &Probe, now: Now) {
         // A rival's epochs and history belong to another ensemble.
-        let is_news = !self.cx.voters.is_rival(from) && self.cx.pre_vote.record_probe(from, probe, now.mono);
+        let is_news =
+            !self.cx.history.voters().is_rival(from) && self.cx.pre_vote.record_probe(from, probe, now.mono);
         if is_news || self.may_join_alone(from, now) {
             // After a long outage, the election would resend its vote only once a minute. A leader replies with
             // the notification that this member needs to join it.
@@ -92,7 +93,8 @@ impl Member {
         let has_role = matches!(view.stance, Stance::InRole { .. });
         for to in view.quorums.voters() {
             // A voter that a reconfiguration has added may not have voted yet. ZooKeeper ignores the question.
-            let may_answer = cx.voters.is_native(to) || (has_role && !cx.voters.has_report(to));
+            let may_answer =
+                cx.history.voters().is_native(to) || (has_role && !cx.history.voters().has_report(to));
             if to != cx.config.me
                 && may_answer
                 && let Some(probe) = cx.pre_vote.poll_question(to, &view)
@@ -117,7 +119,7 @@ impl Member {
             MemberPhase::Learning(learning) => {
                 let may_vote = has_disk
                     && cx.membership.quorums().is_voter(cx.config.me)
-                    && !cx.history.abstains()
+                    && !cx.history.state().abstains()
                     && cx.situation().check_conflicts().is_ok();
                 let trust = if may_vote { Trust::GivenUp } else { Trust::Waiting };
                 Stance::InRole { leader: learning.leader(), epoch: learning.synchronized_epoch(), trust }

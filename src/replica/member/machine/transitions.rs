@@ -64,7 +64,7 @@ impl Member {
             PeerState::Looking => unreachable!("a role assignment is never LOOKING"),
         }
         // After a long wait, such a voter asks for the result only once a minute.
-        cx.voters.awaiting_leader().into_iter().for_each(|voter| cx.election.announce_role(voter));
+        cx.history.voters().awaiting_leader().into_iter().for_each(|voter| cx.election.announce_role(voter));
     }
 
     /// Called when the role reports, while its outputs are being processed, that it cannot continue.
@@ -119,9 +119,7 @@ impl Member {
             Some(epoch) => cx.node.hold(epoch, cx.config.election_hold, now),
             None => cx.node.start_looking(now),
         }
-        if let Some(survey) = cx.history.survey() {
-            survey.restart();
-        }
+        cx.history.role_ended();
         // A member with a diverged tree abstains until its tree has been replaced. The evidence is saved for
         // the operator.
         if let Some(divergence) = cx.node.divergence() {
@@ -160,7 +158,7 @@ impl Member {
         self.restart_lease_watch(now.mono);
         // After a clean shutdown, the record must cover the last commits too.
         if self.cx.config.record_commits
-            && let Some(upto) = self.cx.committed.take_record()
+            && let Some(upto) = self.cx.history.committed_mut().take_record()
         {
             self.cx.outbox.disk(DiskOp::Committed(upto));
         }

@@ -5,7 +5,7 @@ use crate::lineage::{Conflict, ConflictKind, Relation};
 use crate::peer::{Notification, PeerState};
 use crate::replica::member::context::MemberContext;
 use crate::replica::member::io::MemberOutput;
-use crate::replica::member::last_copy::{CommittedBound, HistoryState, LastCopyWarning, LeaderRefusal};
+use crate::replica::member::last_copy::{HistoryState, LastCopyWarning, LeaderRefusal};
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, Rule, ServerId, Zxid, mutant};
 
@@ -26,13 +26,9 @@ enum Ignored {
 
 /// Restores at startup what the member knew about conflicts with its history.
 pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext) {
-    if cx.lineage.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
-        Rule::StandaloneTailDoubted.mark();
-        cx.voters.record_standalone_run(cx.timing.init_timeout);
-    }
     let Some(conflict) = recorded else { return };
     if conflict.kind == ConflictKind::Voter && has_side_of(&conflict, cx) {
-        return cx.voters.set_conflict(Some(conflict));
+        return cx.history.set_conflict(Some(conflict));
     }
     // A refusal no longer applies if another program has changed the history since.
     let is_refusal = conflict.kind == ConflictKind::RefusedLeader && !mutant::on("refusal-forgotten");
@@ -45,50 +41,41 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
         committed: conflict.local.committed,
     };
     cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
-    // The bound's own file is not synced, and may have lost the commits on which the refusal rests.
-    cx.committed = CommittedBound::new(conflict.local.committed, cx.lineage.lineage());
-    Rule::RefusalResumed.mark();
-    cx.voters.set_conflict(Some(conflict));
+    cx.history.resume_refusal(conflict);
 }
 
 /// Returns whether the local history still continues the one that was part of `conflict`.
 fn has_side_of(conflict: &Conflict, cx: &MemberContext) -> bool {
-    cx.summary().has_commits_of(&conflict.local) != Some(false) && !cx.lineage.contradicts(&conflict.local)
+    cx.summary().has_commits_of(&conflict.local) != Some(false)
+        && !cx.history.log().contradicts(&conflict.local)
 }
 
 impl Member {
     /// Called when the member has adopted a leader's history, which ends any doubt and any conflict with it.
     pub(super) fn trust_history(&mut self, now: Now) {
         let cx = &mut self.cx;
-        let was_in_doubt = std::mem::replace(&mut cx.history, HistoryState::Trusted).doubt().is_some();
+        let was_in_doubt = cx.history.state().doubt().is_some();
         // The other voters keep their view of this member until they see its new history.
-        if was_in_doubt || cx.voters.has_branched() || cx.voters.conflict().is_some() {
+        if was_in_doubt || cx.history.voters().has_branched() || cx.history.voters().conflict().is_some() {
             cx.announce_history();
         }
-        let lineage = cx.lineage.lineage();
-        // The start of an epoch is not a transaction, so only an empty history is known to fall short of it.
-        let is_lost = |zxid: &Zxid| match zxid.counter() {
-            0 => lineage.last() == Zxid::ZERO,
-            _ => lineage.contains(*zxid) == Some(false),
-        };
-        if let Some(lost) = cx.lineage.previous_last().filter(is_lost) {
-            cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Incomplete(lost)));
+        let was_wait_waived = cx.history.lineage().is_wait_waived();
+        if let Some(warning) = cx.history.trust() {
+            cx.outbox.push(MemberOutput::Warning(warning));
         }
-        let was_wait_waived = lineage.is_wait_waived();
-        cx.lineage.confirm();
         if was_wait_waived {
             cx.save_lineage();
         }
-        cx.committed.epoch_adopted();
-        cx.voters.history_adopted();
         cx.review_voters(now.mono);
-        let Some(conflict) = cx.voters.conflict() else { return };
+        let Some(conflict) = cx.history.voters().conflict() else { return };
         let other = conflict.server;
         // A rival that is down may return with the same files.
-        let may_return = !cx.voters.has_report(other)
+        let may_return = !cx.history.voters().has_report(other)
             && cx.membership.quorums().is_voter(other)
             && has_side_of(conflict, cx);
-        if conflict.kind == ConflictKind::RefusedLeader || !(cx.voters.is_rival(other) || may_return) {
+        if conflict.kind == ConflictKind::RefusedLeader
+            || !(cx.history.voters().is_rival(other) || may_return)
+        {
             cx.record_conflict(None);
         }
     }
@@ -106,10 +93,7 @@ impl Member {
             }
             _ => {}
         }
-        // An observer's epoch also shows that the ensemble is not new.
-        if let Some((survey, theirs)) = self.cx.history.survey().zip(note.history.as_ref()) {
-            survey.record_epoch(theirs.epoch);
-        }
+        self.cx.history.record_epoch(note);
         let is_voter = self.cx.membership.quorums().is_voter(from);
         let was_elected = self.is_elected_rival(note.leader);
         let is_first = is_voter && self.record_vote(from, note, now);
@@ -175,13 +159,14 @@ impl Member {
             return false;
         };
         leading.is_superseded_by(theirs.epoch)
-            && cx.must_keep_commits(theirs.epoch)
-            && cx.voters.has_nothing_to_lose(from)
+            && cx.second_site.must_keep_commits(&cx.promises, theirs.epoch)
+            && cx.history.voters().has_nothing_to_lose(from)
             && !mutant::on("late-voter-left-out")
     }
 
     fn is_elected_rival(&self, leader: ServerId) -> bool {
-        self.cx.voters.is_rival(leader) && self.cx.voters.is_elected(leader, &self.cx.membership.quorums())
+        self.cx.history.voters().is_rival(leader)
+            && self.cx.history.voters().is_elected(leader, &self.cx.membership.quorums())
     }
 
     /// Lets the rules see a voter's notification before the election does, so that this member can withdraw
@@ -189,19 +174,15 @@ impl Member {
     /// first since the voter connected.
     fn record_vote(&mut self, from: ServerId, note: &Notification, now: Now) -> bool {
         let cx = &mut self.cx;
-        cx.committed.record_notification(from, note);
-        if let Some(survey) = cx.history.survey() {
-            survey.record_notification(from, note, cx.config.me, *cx.promises.last_zxid.get());
-        }
-        let is_new = !cx.voters.has_report(from);
-        let is_first = cx.voters.record_notification(from, note, cx.config.me);
+        let is_new = !cx.history.voters().has_report(from);
+        let is_first = cx.history.record_vote(from, note, &cx.promises);
         cx.review_voters(now.mono);
         self.update_conflict(from, note, is_new);
         self.share_ensemble_id(from, note);
         self.reconsider_vote(now);
         // This member may have adopted a vote for the sender before it knew better. Only a new round takes
         // that vote out of circulation.
-        if (matches!(self.cx.voters.relation(from), Relation::Conflicts | Relation::Prevails)
+        if (matches!(self.cx.history.voters().relation(from), Relation::Conflicts | Relation::Prevails)
             || note.abstains())
             && self.cx.election.forget_votes_for(from)
             && let MemberPhase::Electing(electing) = &mut self.phase
@@ -215,11 +196,11 @@ impl Member {
         let cx = &self.cx;
         let candidate = note.leader;
         let ignore_if = |applies: bool, reason| if applies { Err(reason) } else { Ok(()) };
-        let is_for_rival = cx.voters.is_rival(from) || cx.voters.is_rival(candidate);
+        let is_for_rival = cx.history.voters().is_rival(from) || cx.history.voters().is_rival(candidate);
         if note.state != PeerState::Looking {
             // A rival that a quorum has elected is contacted, so that this member can refuse it or yield.
             ignore_if(
-                is_for_rival && !cx.voters.is_elected(candidate, &cx.membership.quorums()),
+                is_for_rival && !cx.history.voters().is_elected(candidate, &cx.membership.quorums()),
                 Ignored::Rival,
             )?;
             let is_old = note.peer_epoch <= i64::from(*cx.promises.current_epoch.get());
@@ -233,27 +214,27 @@ impl Member {
             ignore_if(!note.abstains() && self.lacks_changes(note), Ignored::LacksChanges)?;
         }
         let is_unreachable = candidate != from
-            && cx.voters.is_native(candidate)
+            && cx.history.voters().is_native(candidate)
             && cx.pre_vote.is_unreachable(candidate, now.mono);
         ignore_if(is_unreachable, Ignored::Unreachable)?;
-        let has_wrong_tree = matches!(cx.history, HistoryState::Diverged);
+        let has_wrong_tree = matches!(cx.history.state(), HistoryState::Diverged);
         ignore_if(
-            has_wrong_tree && cx.voters.connected_non_native().contains(&candidate),
+            has_wrong_tree && cx.history.voters().connected_non_native().contains(&candidate),
             Ignored::CannotEstablish,
         )
     }
 
     fn lacks_changes(&self, vote: &Notification) -> bool {
         let cx = &self.cx;
-        let protected = cx.committed.upto().min(cx.lineage.lineage().last_change());
+        let protected = cx.history.committed().upto().min(cx.history.lineage().last_change());
         // This needs no lineage, so it also applies to a candidate that runs ZooKeeper.
-        let is_too_short = u32::try_from(vote.peer_epoch)
-            .is_ok_and(|epoch| epoch > *cx.promises.current_epoch.get() && cx.must_keep_commits(epoch))
-            && (Zxid::ZERO..protected).contains(&vote.zxid);
-        match cx.voters.relation(vote.leader) {
+        let is_too_short = u32::try_from(vote.peer_epoch).is_ok_and(|epoch| {
+            epoch > *cx.promises.current_epoch.get() && cx.second_site.must_keep_commits(&cx.promises, epoch)
+        }) && (Zxid::ZERO..protected).contains(&vote.zxid);
+        match cx.history.voters().relation(vote.leader) {
             Relation::GivesWay => false,
             Relation::Prevails => true,
-            _ => is_too_short || cx.voters.gives_way(),
+            _ => is_too_short || cx.history.voters().gives_way(),
         }
     }
 
@@ -267,11 +248,11 @@ impl Member {
         if matches!(self.phase, MemberPhase::Leading(_)) && cx.assign_ensemble_id() {
             cx.announce_history();
         } else if is_own_leader
-            && !cx.voters.is_rival(from)
-            && cx.lineage.lineage().ensemble_id().is_none()
+            && !cx.history.voters().is_rival(from)
+            && cx.history.lineage().ensemble_id().is_none()
             && let Some(id) = note.history.as_ref().and_then(|history| history.lineage.ensemble_id())
         {
-            cx.lineage.set_ensemble_id(id);
+            cx.history.set_ensemble_id(id);
             cx.save_lineage();
         }
     }
@@ -280,11 +261,11 @@ impl Member {
     /// `is_new` means that the sender has not been heard since this member started.
     fn update_conflict(&mut self, from: ServerId, note: &Notification, is_new: bool) {
         let cx = &mut self.cx;
-        let recorded = cx.voters.conflict();
+        let recorded = cx.history.voters().conflict();
         if recorded.is_some_and(|known| known.kind == ConflictKind::RefusedLeader || known.server != from) {
             return;
         }
-        let rival = note.history.as_deref().filter(|_| cx.voters.is_rival(from));
+        let rival = note.history.as_deref().filter(|_| cx.history.voters().is_rival(from));
         let is_recorded = rival.map(|theirs| theirs.epoch) == recorded.map(|known| known.other.epoch);
         if rival.is_some() && (is_new || !is_recorded) {
             cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Rival(from)));
@@ -303,10 +284,7 @@ impl Member {
 
     pub(super) fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
         self.update_sites(now, |sites| sites.lost(peer));
-        if let Some(survey) = self.cx.history.survey() {
-            survey.peer_lost(peer);
-        }
-        self.cx.voters.peer_lost(peer);
+        self.cx.history.peer_lost(peer);
         // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
         // because the election stops waiting for that peer's vote.
         self.reconsider_vote(now);
