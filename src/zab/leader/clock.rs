@@ -21,10 +21,7 @@ use std::time::Duration;
 impl Leader {
     /// When [`Leader::timeout`] has to be called next.
     pub(crate) fn poll_timeout(&self) -> Instant {
-        let next = match self.stage {
-            LeaderStage::Serving => self.next_half_tick.min(self.rounds.next_regular),
-            _ => self.next_half_tick.min(self.stage_deadline),
-        };
+        let next = self.next_half_tick.min(self.stage.deadline().unwrap_or(self.rounds.next_regular()));
         let next = self.flow.held_until.map_or(next, |until| next.min(until));
         self.hand_over.as_ref().map_or(next, |h| next.min(h.deadline))
     }
@@ -36,15 +33,13 @@ impl Leader {
         // This has to come before the checks that judge learners by their silence.
         self.discount_own_pause(now);
         self.hand_over_timeout(now);
-        if !matches!(self.stage, LeaderStage::Serving | LeaderStage::SteppedDown)
-            && now >= self.stage_deadline
-        {
+        if self.stage.deadline().is_some_and(|deadline| now >= deadline) {
             self.stage_timeout(now);
         }
         if now >= self.next_half_tick && self.stage != LeaderStage::SteppedDown {
             self.half_tick(now);
         }
-        if now >= self.rounds.next_regular && self.stage == LeaderStage::Serving {
+        if now >= self.rounds.next_regular() && self.stage == LeaderStage::Serving {
             self.begin_regular_round(now);
         }
     }
@@ -78,11 +73,13 @@ impl Leader {
         // progress, stepping down would only restart the transfer.
         let moves = self.peers.iter().filter(|(_, p)| p.stage == At::Syncing && !p.observer);
         let last = moves.map(|(_, p)| p.last_heard + self.learner_timeout(p)).max();
-        match last.filter(|end| self.stage == LeaderStage::Synchronising && *end > now) {
-            Some(end) => self.stage_deadline = end,
+        match last.filter(|end| matches!(self.stage, LeaderStage::Synchronising { .. }) && *end > now) {
+            Some(deadline) => self.stage = LeaderStage::Synchronising { deadline },
             None => self.give_up_on_quorum(match self.stage {
-                LeaderStage::CollectingEpochs => QuorumLoss::NotConnected,
-                LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => QuorumLoss::EpochNotAccepted,
+                LeaderStage::CollectingEpochs { .. } => QuorumLoss::NotConnected,
+                LeaderStage::PersistingEpoch { .. } | LeaderStage::ProposingEpoch { .. } => {
+                    QuorumLoss::EpochNotAccepted
+                }
                 _ => QuorumLoss::NotSynchronized,
             }),
         }
@@ -90,7 +87,9 @@ impl Leader {
 
     /// Records which members voted for this leader. [`Leader::report_looking_voter`] uses them.
     pub(crate) fn set_supporters(&mut self, voters: BTreeSet<ServerId>) {
-        self.supporters = voters;
+        if let LeaderStage::CollectingEpochs { supporters, .. } = &mut self.stage {
+            *supporters = voters;
+        }
     }
 
     /// Reports that `voter` is in the LOOKING state (ZooKeeper's `Leader.reportLookingSid`). Returns `true`
@@ -99,9 +98,9 @@ impl Leader {
     /// The leader steps down if that member voted for it and no quorum has connected within
     /// `leader.maxTimeToWaitForEpoch`, because a quorum is then unlikely to form.
     pub(crate) fn report_looking_voter(&mut self, voter: ServerId, now: Instant) -> bool {
-        let waited = self.config.max_epoch_wait.is_some_and(|limit| now.since(self.elected_at) > limit);
-        let gives_up =
-            waited && self.stage == LeaderStage::CollectingEpochs && self.supporters.contains(&voter);
+        let LeaderStage::CollectingEpochs { elected_at, supporters, .. } = &self.stage else { return false };
+        let waited = self.config.max_epoch_wait.is_some_and(|limit| now.since(*elected_at) > limit);
+        let gives_up = waited && supporters.contains(&voter);
         if gives_up {
             self.step_down(StepDownReason::SupporterLeft { voter });
         }
@@ -114,17 +113,17 @@ impl Leader {
     /// did, so the duration of the transfer is added to the limit.
     fn learner_timeout(&self, peer: &LearnerPeer) -> Duration {
         match peer.stage {
-            At::Synced | At::Active => self.config.tick * self.config.sync_limit,
+            At::Synced | At::Active => self.config.sync_timeout(),
             At::Syncing if peer.snapshot => {
-                self.config.tick * self.config.init_limit + peer.last_heard.since(peer.sync_started)
+                self.config.init_timeout() + peer.last_heard.since(peer.sync_started)
             }
-            _ => self.config.tick * self.config.init_limit,
+            _ => self.config.init_timeout(),
         }
     }
 
     /// Disconnects the learners that are silent or have left a proposal unacknowledged for too long.
     fn disconnect_silent(&mut self, now: Instant) {
-        let sync_limit = self.config.tick * self.config.sync_limit;
+        let sync_limit = self.config.sync_timeout();
         let late = |p: &LearnerPeer| match p.unacked {
             Some((zxid, since)) if now.since(since) >= sync_limit => Some(HangupReason::AckTimeout { zxid }),
             // A learner that is waiting for the leader's next step has no reason to send anything.

@@ -78,17 +78,17 @@ impl Leader {
         if let Some(peer) = self.peer(link) {
             (peer.server, peer.observer, peer.stage) = (server, observer, At::Identified);
         }
-        if self.stage == LeaderStage::CollectingEpochs {
+        if let LeaderStage::CollectingEpochs { reported_by, .. } = &mut self.stage {
             // The new epoch must be higher than every accepted epoch reported so far. Every established epoch
             // was accepted by a quorum, and any two quorums overlap, so the new epoch is higher than all of
             // those. An observer's epoch is taken into account, but the observer does not count towards the
             // quorum.
             self.epoch = self.epoch.max(accepted + 1);
             if self.quorums.active().is_voter(server) {
-                self.reported_by.insert(server);
+                reported_by.insert(server);
             }
             self.try_choose_epoch(now);
-        } else if self.stage != LeaderStage::PersistingEpoch {
+        } else if !matches!(self.stage, LeaderStage::PersistingEpoch { .. }) {
             // The epoch is already fixed and on disk, so a late learner gets it immediately. If the learner
             // has accepted a higher one, it will reject this leader.
             self.send_leader_info(link);
@@ -98,8 +98,8 @@ impl Leader {
 
     /// Once a quorum has reported its accepted epochs, fixes the new epoch and writes it to `acceptedEpoch`.
     pub(super) fn try_choose_epoch(&mut self, now: Instant) {
-        if self.stage == LeaderStage::CollectingEpochs
-            && self.quorums.active().contains_quorum(&self.reported_by)
+        if let LeaderStage::CollectingEpochs { reported_by, .. } = &self.stage
+            && self.quorums.active().contains_quorum(reported_by)
         {
             let accepted = *self.durable.accepted_epoch.get();
             invariant!(
@@ -107,8 +107,7 @@ impl Leader {
                 "the new epoch {} is not higher than the accepted epoch {accepted}",
                 self.epoch
             );
-            self.stage = LeaderStage::PersistingEpoch;
-            self.stage_deadline = now + self.config.tick * self.config.init_limit;
+            self.stage = LeaderStage::PersistingEpoch { deadline: now + self.config.init_timeout() };
             // The leader is a member of the quorum that accepts the epoch, so it has to persist the epoch
             // like any follower. If it sent LEADERINFO first and then crashed, it could use the same epoch
             // again.
@@ -123,12 +122,13 @@ impl Leader {
     /// are waiting for it.
     pub(super) fn handle_accepted_epoch_written(&mut self, epoch: Durable<u32>, now: Instant) {
         self.durable.accepted_epoch = epoch;
-        if self.stage != LeaderStage::PersistingEpoch || *epoch.get() != self.epoch {
+        if !matches!(self.stage, LeaderStage::PersistingEpoch { .. }) || *epoch.get() != self.epoch {
             return;
         }
-        self.stage = LeaderStage::ProposingEpoch;
-        self.stage_deadline = now + self.config.tick * self.config.init_limit;
-        self.accepted_by.insert(self.config.me);
+        self.stage = LeaderStage::ProposingEpoch {
+            deadline: now + self.config.init_timeout(),
+            accepted_by: [self.config.me].into(),
+        };
         for link in self.peers.links_in_stage(At::Identified) {
             self.send_leader_info(link);
         }
@@ -172,10 +172,10 @@ impl Leader {
         let server = peer.server;
         // A quorum has already accepted the epoch, so the initial history of this epoch is fixed. Anything
         // that a late learner has beyond that history was never committed, and synchronization removes it.
-        if self.stage != LeaderStage::ProposingEpoch {
+        let LeaderStage::ProposingEpoch { accepted_by, .. } = &mut self.stage else {
             self.begin_sync(link, now);
             return Ok(());
-        }
+        };
         // An epoch of -1 means that the learner accepted this epoch earlier, possibly from another
         // prospective leader that chose the same number. Counting it again could give two leaders a quorum
         // for the same epoch.
@@ -197,7 +197,7 @@ impl Leader {
             // A zxid of -1 means that the learner does not trust its data. It may have lost transactions that
             // it acknowledged, so it is no evidence that the leader's history is complete.
             if packet.zxid.0 != -1 && self.quorums.active().is_voter(server) {
-                self.accepted_by.insert(server);
+                accepted_by.insert(server);
             }
         }
         self.try_begin_synchronization(now);
@@ -206,13 +206,11 @@ impl Leader {
 
     /// Once a quorum has accepted the epoch, ends discovery and starts to synchronize the learners.
     fn try_begin_synchronization(&mut self, now: Instant) {
-        if self.stage != LeaderStage::ProposingEpoch
-            || !self.quorums.active().contains_quorum(&self.accepted_by)
-        {
+        let LeaderStage::ProposingEpoch { accepted_by, .. } = &self.stage else { return };
+        if !self.quorums.active().contains_quorum(accepted_by) {
             return;
         }
-        self.stage = LeaderStage::Synchronising;
-        self.stage_deadline = now + self.config.tick * self.config.init_limit;
+        self.stage = LeaderStage::Synchronising { deadline: now + self.config.init_timeout() };
         self.assign_config_version();
         // The leader's history is already on its disk, so it can adopt the epoch at once. This write takes
         // the place of the leader's own ACK of NEWLEADER.

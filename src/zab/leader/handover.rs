@@ -83,7 +83,7 @@ impl Leader {
                 None => HandOverRefusal::NoCandidate,
             });
         };
-        let ends = now + self.config.tick * self.config.sync_limit;
+        let ends = now + self.config.sync_timeout();
         self.hand_over =
             Some(HandOver { to, server, wall_ms, extra_zxid: None, waits_since: now, deadline: ends });
         self.pause();

@@ -19,7 +19,7 @@ impl Leader {
     /// Sets whether the pings report that this leader hears no quorum. The followers that it does reach then
     /// treat it as silent, so that they can help to replace it.
     pub(crate) fn set_quorum_lost(&mut self, is_lost: bool) {
-        self.is_quorum_lost = is_lost && !mutant::on("lost-quorum-unreported");
+        self.rounds.is_quorum_lost = is_lost && !mutant::on("lost-quorum-unreported");
     }
 
     /// The latest sign of life of each connected follower that counts. `answered` returns a follower's latest sign of
@@ -65,7 +65,7 @@ impl Leader {
         };
         let learners = self.peers.active().filter(|(_, peer)| !peer.answers.is_native() && is_present(peer));
         LeaderReport {
-            is_quorum_lost: self.is_quorum_lost,
+            is_quorum_lost: self.rounds.is_quorum_lost,
             // Only the next leader needs the list.
             zookeeper_learners: (!receiver.observer).then(|| learners.map(|(_, peer)| peer.server).collect()),
         }
@@ -74,12 +74,12 @@ impl Leader {
     /// The followers whose acceptance of the new epoch does not count, although it would count for another epoch. A
     /// follower that had to connect a second time reports that it has accepted this epoch before.
     pub(crate) fn uncounted_followers(&self) -> BTreeSet<ServerId> {
+        let LeaderStage::ProposingEpoch { accepted_by, .. } = &self.stage else { return BTreeSet::new() };
         let is_uncounted = |peer: &&LearnerPeer| {
-            self.stage == LeaderStage::ProposingEpoch
-                && peer.stage == At::EpochAcked
+            peer.stage == At::EpochAcked
                 && peer.last_zxid >= Zxid::ZERO
                 && self.quorums.active().is_voter(peer.server)
-                && !self.accepted_by.contains(&peer.server)
+                && !accepted_by.contains(&peer.server)
         };
         self.connected_followers().filter(is_uncounted).map(|peer| peer.server).collect()
     }

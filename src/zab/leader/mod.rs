@@ -31,9 +31,11 @@ mod flow_control;
 mod handover;
 mod io;
 mod liveness;
+mod pings;
 mod reasons;
 mod revalidations;
 mod rounds;
+mod stage;
 mod sync;
 mod syncs;
 
@@ -61,6 +63,7 @@ use flow_control::FlowControl;
 use handover::HandOver;
 use revalidations::Revalidations;
 use rounds::Rounds;
+use stage::LeaderStage;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use syncs::PendingSync;
@@ -102,21 +105,14 @@ pub struct LeaderConfig {
     pub max_epoch_wait: Option<Duration>,
 }
 
-/// The leader's progress through the protocol.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum LeaderStage {
-    /// Discovery: waiting for a quorum to report its accepted epochs (FOLLOWERINFO).
-    CollectingEpochs,
-    /// Discovery: writing the new epoch to `acceptedEpoch`.
-    PersistingEpoch,
-    /// Discovery: waiting for a quorum to accept the new epoch (ACKEPOCH).
-    ProposingEpoch,
-    /// Synchronization: waiting for a quorum to acknowledge NEWLEADER.
-    Synchronising,
-    /// Broadcast: the leader is established.
-    Serving,
-    /// The leader has stepped down, and ignores all further input.
-    SteppedDown,
+impl LeaderConfig {
+    fn init_timeout(&self) -> Duration {
+        self.tick * self.init_limit
+    }
+
+    fn sync_timeout(&self) -> Duration {
+        self.tick * self.sync_limit
+    }
 }
 
 /// A proposal that has not been committed yet.
@@ -154,22 +150,10 @@ pub struct Leader {
     syncs: VecDeque<PendingSync>,
     responses: Responses,
     revalidations: Revalidations,
-    /// The voters whose accepted epoch is known, including the leader.
-    reported_by: BTreeSet<ServerId>,
-    /// The voters that have accepted the new epoch, including the leader.
-    accepted_by: BTreeSet<ServerId>,
-    /// The members that voted for this leader in the election.
-    supporters: BTreeSet<ServerId>,
-    /// When this member was elected.
-    elected_at: Instant,
-    /// Deadline for reaching a quorum in the current stage.
-    stage_deadline: Instant,
     next_half_tick: Instant,
     /// Alternates with every half tick, so that the quorum is checked once per tick.
     whole_tick: bool,
     rounds: Rounds,
-    /// See [`Leader::set_quorum_lost`].
-    is_quorum_lost: bool,
     /// Set when something has changed that may allow a commit. `poll_output` then applies the commit rule.
     recheck_commits: bool,
     hand_over: Option<HandOver>,
@@ -198,11 +182,15 @@ impl Leader {
         window: CommitWindow,
         now: Instant,
     ) -> Leader {
-        let limit = config.tick * config.init_limit;
         let half = config.tick / 2;
         let mut leader = Leader {
             quorums,
-            stage: LeaderStage::CollectingEpochs,
+            stage: LeaderStage::CollectingEpochs {
+                deadline: now + config.init_timeout(),
+                elected_at: now,
+                supporters: BTreeSet::new(),
+                reported_by: BTreeSet::from([config.me]),
+            },
             epoch: promises.accepted_epoch.get().saturating_add(1),
             durable: promises,
             peers: LearnerPeers::default(),
@@ -212,15 +200,9 @@ impl Leader {
             syncs: VecDeque::new(),
             revalidations: Revalidations::default(),
             responses: Responses::default(),
-            reported_by: BTreeSet::from([config.me]),
-            accepted_by: BTreeSet::new(),
-            supporters: BTreeSet::new(),
-            elected_at: now,
-            stage_deadline: now + limit,
             next_half_tick: now + half,
             whole_tick: false,
             rounds: Rounds::default(),
-            is_quorum_lost: false,
             recheck_commits: false,
             hand_over: None,
             paused: None,
@@ -271,7 +253,7 @@ impl Leader {
 
     /// Makes the leader choose a higher epoch than `used`, if that is still possible.
     pub(crate) fn exceed_epoch(&mut self, used: u32) {
-        if self.stage == LeaderStage::CollectingEpochs && self.can_exceed(used) {
+        if matches!(self.stage, LeaderStage::CollectingEpochs { .. }) && self.can_exceed(used) {
             self.epoch = self.epoch.max(used + 1);
         }
     }
@@ -316,9 +298,7 @@ impl Leader {
 
     /// Whether the learner on `link` counts as synchronized for operators. Its ACKs count in any case.
     pub(crate) fn keeps_up(&self, link: LinkId) -> bool {
-        self.peers
-            .get(link)
-            .is_some_and(|peer| peer.keeps_up(self.config.tick * self.config.sync_limit, self.now))
+        self.peers.get(link).is_some_and(|peer| peer.keeps_up(self.config.sync_timeout(), self.now))
     }
 
     /// If the learner on `link` is synchronizing, returns whether it gets a snapshot, and how many learners
@@ -354,13 +334,7 @@ impl Leader {
 
     /// The name of the current phase, as ZooKeeper reports it.
     pub(crate) fn phase_name(&self) -> &'static str {
-        match self.stage {
-            LeaderStage::CollectingEpochs | LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => {
-                "discovery"
-            }
-            LeaderStage::Synchronising => "synchronization",
-            LeaderStage::Serving | LeaderStage::SteppedDown => "broadcast",
-        }
+        self.stage.phase_name()
     }
 
     /// The links of all connected learners.

@@ -213,7 +213,7 @@ impl Leader {
     /// discovery quorum contains one of these members, so every later leader's history has this leader's
     /// initial history as a prefix.
     fn try_establish(&mut self, now: Instant) {
-        if self.stage != LeaderStage::Synchronising {
+        if !matches!(self.stage, LeaderStage::Synchronising { .. }) {
             return;
         }
         let mut have: BTreeSet<_> = self.synchronized_voters().map(|peer| peer.server).collect();
