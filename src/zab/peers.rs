@@ -10,6 +10,7 @@
 //! * A learner in the state `Feed::FromLog` has been sent every transaction up to `upto`, and none after it.
 
 use super::answers::PingAnswers;
+use super::choice::SyncMode;
 use super::responses::PingTimer;
 use crate::limits::LEADER_LINKS;
 use crate::peer::{PingRound, Pong};
@@ -56,6 +57,36 @@ pub(super) enum Feed {
     },
 }
 
+/// The origin of a learner's sync stream.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum StreamSource {
+    /// The recent transactions in memory.
+    Window,
+    /// The transactions that a search of the log on disk has found.
+    Log,
+    Snapshot,
+}
+
+impl StreamSource {
+    /// `floor` is the result of the search in the log, if there was one.
+    pub(super) fn of(mode: SyncMode, floor: Option<Zxid>) -> StreamSource {
+        match (mode, floor) {
+            (SyncMode::Snapshot | SyncMode::SearchLog, _) => StreamSource::Snapshot,
+            (_, Some(_)) => StreamSource::Log,
+            (_, None) => StreamSource::Window,
+        }
+    }
+}
+
+/// The progress of the NEWLEADER exchange with a learner.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum NewLeaderState {
+    Unsent,
+    Sent,
+    /// The learner acknowledged NEWLEADER while it was lagging. That ACK takes effect when it has caught up.
+    AckDeferred,
+}
+
 /// The state of one connected learner, comparable to ZooKeeper's `LearnerHandler`.
 #[derive(Clone, Debug)]
 pub(super) struct LearnerPeer {
@@ -76,20 +107,13 @@ pub(super) struct LearnerPeer {
     /// The last committed transaction that was sent before NEWLEADER. The ACK of NEWLEADER acknowledges
     /// everything up to it.
     pub synced_to: Zxid,
-    /// Whether the sync stream contains a snapshot.
-    pub snapshot: bool,
-    /// Whether the sync stream was chosen by searching the log on disk and is not a snapshot.
-    pub from_log: bool,
+    pub source: StreamSource,
     /// When the sync stream began.
     pub sync_started: Instant,
     pub feed: Feed,
     /// The number of snapshots and log ranges that have been queued but not completely sent.
     pub pending_transfers: u32,
-    /// Whether NEWLEADER has been sent.
-    pub newleader_sent: bool,
-    /// Whether the learner acknowledged NEWLEADER while it was lagging. That ACK takes effect when it has
-    /// caught up.
-    pub has_deferred_ack: bool,
+    pub newleader: NewLeaderState,
     /// The oldest proposal that the learner has not acknowledged, and when the leader began to wait for it.
     pub unacked: Option<(Zxid, Instant)>,
     /// The last proposal that was sent to the learner.
@@ -112,13 +136,11 @@ impl LearnerPeer {
             holds_clients: false,
             acked: Zxid(i64::MIN),
             synced_to: Zxid(i64::MIN),
-            snapshot: false,
-            from_log: false,
+            source: StreamSource::Window,
             sync_started: now,
             feed: Feed::Live { bytes: 0 },
             pending_transfers: 0,
-            newleader_sent: false,
-            has_deferred_ack: false,
+            newleader: NewLeaderState::Unsent,
             unacked: None,
             sent: Zxid(i64::MIN),
             answers: PingAnswers::default(),
@@ -138,6 +160,14 @@ impl LearnerPeer {
     /// late answer reveals a backlog on the link.
     pub(crate) fn keeps_up(&self, limit: Duration, now: Instant) -> bool {
         !(self.reports_lag || self.ping_timer.is_late(limit, now)) || mutant::on("lagging-learner-counted")
+    }
+
+    pub(crate) fn gets_snapshot(&self) -> bool {
+        self.source == StreamSource::Snapshot
+    }
+
+    pub(crate) fn was_sent_newleader(&self) -> bool {
+        self.newleader != NewLeaderState::Unsent
     }
 
     /// Whether new transactions are sent to the learner immediately.
@@ -206,7 +236,7 @@ impl LearnerPeers {
 
     pub(crate) fn remove(&mut self, link: LinkId) -> Option<LearnerPeer> {
         let peer = self.links.remove(&link)?;
-        let lost = peer.from_log && peer.stage == PeerStage::Syncing && peer.server.0 >= 0;
+        let lost = peer.source == StreamSource::Log && peer.stage == PeerStage::Syncing && peer.server.0 >= 0;
         if lost && self.failed_log_syncs.len() < LEADER_LINKS {
             self.failed_log_syncs.insert(peer.server);
         }
@@ -275,6 +305,6 @@ impl LearnerPeers {
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
     pub(crate) fn syncing(&self, snapshot: bool) -> usize {
-        self.iter().filter(|(_, p)| p.stage == PeerStage::Syncing && p.snapshot == snapshot).count()
+        self.iter().filter(|(_, p)| p.stage == PeerStage::Syncing && p.gets_snapshot() == snapshot).count()
     }
 }

@@ -18,7 +18,7 @@
 //!   on the leader's disk are read from the log.
 //! * NEWLEADER is sent when the backlog is small, and UPTODATE only when no backlog is left.
 
-use super::peers::{Feed, PeerStage as At};
+use super::peers::{Feed, NewLeaderState, PeerStage as At};
 use super::reasons::HangupReason;
 use super::{Leader, LeaderOutput, ToLearner};
 use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
@@ -79,7 +79,7 @@ impl Leader {
         // Switching to the live stream requires evidence that the learner is reading from its connection. The
         // evidence is either a completed transfer during which little was written, or an ACK of NEWLEADER
         // from a learner that lacks no commits.
-        if little || peer.has_deferred_ack && upto == end {
+        if little || peer.newleader == NewLeaderState::AckDeferred && upto == end {
             self.go_live(link, upto);
         } else if readable > upto {
             peer.feed =
@@ -108,15 +108,15 @@ impl Leader {
         let end = self.window.end();
         let Some(peer) = self.peers.get_mut(link) else { return };
         peer.feed = Feed::Live { bytes: 0 };
-        let adopted = std::mem::take(&mut peer.has_deferred_ack);
-        if !std::mem::replace(&mut peer.newleader_sent, true) {
+        let newleader = std::mem::replace(&mut peer.newleader, NewLeaderState::Sent);
+        if newleader == NewLeaderState::Unsent {
             peer.synced_to = end;
             self.finish_stream(link);
         } else {
             self.send_outstanding(link);
         }
         // The learner's ACK of NEWLEADER was deferred while it lagged, and takes effect now.
-        if adopted {
+        if newleader == NewLeaderState::AckDeferred {
             self.complete_join(link, self.now);
         }
     }
@@ -154,7 +154,7 @@ impl Leader {
     /// Those learners would receive the reconfiguration from the log, as a plain COMMIT that does not name
     /// the designated leader. They have to synchronize again instead.
     pub(super) fn disconnect_lagging(&mut self, zxid: Zxid) {
-        let misses = self.peers.iter().filter(|(_, p)| p.newleader_sent && !p.gets_commit(zxid));
+        let misses = self.peers.iter().filter(|(_, p)| p.was_sent_newleader() && !p.gets_commit(zxid));
         let links: Vec<LinkId> = misses.map(|(link, _)| link).collect();
         for link in links {
             self.hang_up(link, HangupReason::ReconfiguredWhileLagging);

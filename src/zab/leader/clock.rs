@@ -114,7 +114,7 @@ impl Leader {
     fn learner_timeout(&self, peer: &LearnerPeer) -> Duration {
         match peer.stage {
             At::Synced | At::Active => self.config.sync_timeout(),
-            At::Syncing if peer.snapshot => {
+            At::Syncing if peer.gets_snapshot() => {
                 self.config.init_timeout() + peer.last_heard.since(peer.sync_started)
             }
             _ => self.config.init_timeout(),

@@ -305,7 +305,7 @@ impl Leader {
     /// are synchronizing in the same way.
     pub(crate) fn sync_status(&self, link: LinkId) -> Option<(bool, usize)> {
         let peer = self.peers.get(link).filter(|p| p.stage == peers::PeerStage::Syncing)?;
-        Some((peer.snapshot, self.peers.syncing(peer.snapshot)))
+        Some((peer.gets_snapshot(), self.peers.syncing(peer.gets_snapshot())))
     }
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.

@@ -19,7 +19,7 @@
 //! * UPTODATE is sent only after a quorum has acknowledged NEWLEADER. During a reconfiguration, that is a
 //!   quorum of both configurations.
 
-use super::peers::{Feed, LearnerPeer, PeerStage as At};
+use super::peers::{Feed, LearnerPeer, NewLeaderState, PeerStage as At, StreamSource};
 use super::reasons::{HangupReason, LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
@@ -103,15 +103,17 @@ impl Leader {
         let long = (snapshot || from_log) && self.stage == LeaderStage::Serving;
         let end = self.window.end();
         let Some(peer) = self.peers.get_mut(link) else { return };
-        (peer.stage, peer.snapshot, peer.last_heard, peer.sync_started) = (At::Syncing, snapshot, now, now);
-        peer.from_log = floor.is_some() && !snapshot;
+        peer.stage = At::Syncing;
+        peer.source = StreamSource::of(choice, floor);
+        peer.last_heard = now;
+        peer.sync_started = now;
         (peer.synced_to, peer.pending_transfers) = (end, u32::from(snapshot || from_log));
         if long {
             peer.feed =
                 Feed::FromLog { upto: end, transfer_started: true, proposed_bytes: self.proposed_bytes };
             return;
         }
-        peer.newleader_sent = true;
+        peer.newleader = NewLeaderState::Sent;
         match early {
             true => self.send_outstanding(link),
             false => self.finish_stream(link),
@@ -149,13 +151,16 @@ impl Leader {
     ) -> Result<(), HangupReason> {
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         let proposed = packet.zxid.counter() != 0 && packet.zxid <= self.proposed;
-        if packet.kind == PacketKind::Ack && peer.newleader_sent && proposed {
+        if packet.kind == PacketKind::Ack && peer.was_sent_newleader() && proposed {
             // The proposal is on the follower's disk, so record the ACK. The commit rule ignores it until the
             // follower has acknowledged NEWLEADER.
             peer.record_ack(packet.zxid, now);
             return Ok(());
         }
-        if packet.kind != PacketKind::Ack || !peer.newleader_sent || packet.zxid != Zxid::new(self.epoch, 0) {
+        if packet.kind != PacketKind::Ack
+            || !peer.was_sent_newleader()
+            || packet.zxid != Zxid::new(self.epoch, 0)
+        {
             return Err(
                 LearnerViolation::ExpectedNewLeaderAck { kind: packet.kind, zxid: packet.zxid }.into()
             );
@@ -165,7 +170,7 @@ impl Leader {
         } else {
             // The learner has fallen behind since NEWLEADER. UPTODATE would let it serve clients, so it has
             // to catch up first.
-            peer.has_deferred_ack = true;
+            peer.newleader = NewLeaderState::AckDeferred;
             self.catch_up(link);
         }
         Ok(())

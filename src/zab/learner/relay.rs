@@ -25,7 +25,7 @@ use crate::peer::{
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::choice::{SyncMode, choose, choose_by_log, sync_stream};
 use crate::zab::leader::ToLearner;
-use crate::zab::peers::{LearnerPeer, LearnerPeers, PeerStage as At};
+use crate::zab::peers::{LearnerPeer, LearnerPeers, PeerStage as At, StreamSource};
 use crate::zab::responses::Responses;
 use crate::zab::types::{LogView, Proposal};
 use bytes::Bytes;
@@ -317,8 +317,9 @@ impl Learner {
             return Err(RelayHangupReason::TooManySyncs { limit });
         }
         if let Some(peer) = relay.peers.get_mut(link) {
-            (peer.stage, peer.snapshot, peer.last_heard) = (At::Syncing, snapshot, now);
-            peer.from_log = floor.is_some() && !snapshot;
+            peer.stage = At::Syncing;
+            peer.source = StreamSource::of(choice, floor);
+            peer.last_heard = now;
         }
         let text = Bytes::copy_from_slice(relay.config.text.as_bytes());
         // A snapshot is taken of the applied state, so all commits have to be output before it.
