@@ -13,7 +13,7 @@ use crate::cases::{self, Case};
 use crate::clients::Clients;
 use crate::ensemble::Ensemble;
 use crate::fault::{LEAD_IN, Millis};
-use crate::outcome::{Outcome, now};
+use crate::outcome::{EventKind, Outcome, now};
 use crate::release::Variant;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
@@ -85,7 +85,17 @@ pub fn in_namespaces(task: &str) -> Result<()> {
         println!("{STARTED}: {}", case.scenario.setup);
         ensemble.age_tickets();
         let mut clients = Clients::start(&case, &ensemble)?;
-        let outcome = measure(&case, &mut ensemble, &mut clients);
+        let outcome = measure(&case, &mut ensemble, &mut clients).or_else(|error| {
+            // A run that fails is repeated, which must not hide a crash or a lost write.
+            let exited = ensemble.count_exited();
+            let lost_writes =
+                clients.events()?.iter().filter(|event| matches!(event.kind, EventKind::LostWrite)).count();
+            if exited + lost_writes == 0 || variant != Variant::Tested {
+                return Err(error);
+            }
+            println!("the run did not finish: {error}");
+            Ok(Outcome { exited, lost_writes, ..Outcome::default() })
+        });
         clients.finish(dir)?;
         outcome
     });

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::action::{Action, Id};
+use crate::batch::Batches;
 use crate::outcome::{Condition, MemberState, Observation, Service};
 use crate::site::Product;
 
@@ -126,6 +127,9 @@ impl Shortfalls {
         let required = control.serving(&control.all_data);
         let complete = tested.serving(&wanted);
         if complete < required {
+            if is_on_no_disk(&wanted, tested) {
+                return Err(Problem::LessData(tested.step));
+            }
             if reason(tested).is_some() {
                 return Ok(());
             }
@@ -140,6 +144,16 @@ impl Shortfalls {
     pub fn check(&self) -> Result<(), Problem> {
         self.0.iter().find(|(_, total)| **total > 0).map_or(Ok(()), |(step, _)| Err(Problem::Refusal(*step)))
     }
+}
+
+/// Returns whether members serve although one of the batches is gone from all voters. No refusal excuses that.
+fn is_on_no_disk(batches: &Batches, tested: &Observation) -> bool {
+    let members = || tested.members.values();
+    let has =
+        |member: &MemberState, batch: &usize| member.served().unwrap_or(&member.on_disk).contains(batch);
+    members().count() >= tested.voters
+        && members().any(|member| member.served().is_some())
+        && batches.iter().any(|batch| !members().any(|member| has(member, batch)))
 }
 
 #[cfg(test)]
@@ -211,6 +225,8 @@ mod tests {
         let members = vec![serves(&[1]); 3];
         assert!(matches!(verdict(&members), Err(Problem::LessData(_))));
         assert!(compare(&[&members], &[&members]).is_ok());
+        let beside_conflict = [serves(&[1]), serves(&[1]), waits(InDoubt, &[3])];
+        assert!(matches!(verdict(&beside_conflict), Err(Problem::LessData(_))));
     }
 
     #[test]

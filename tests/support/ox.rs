@@ -32,7 +32,8 @@ pub fn command(args: &[&str]) -> Command {
         Some(&"serve") => platform::as_ordinary_user(binary()),
         _ => Command::new(binary()),
     };
-    command.args(args);
+    // The demo asks its user to export a profile.
+    command.args(args).env_remove("OXKEEPER_PROFILE");
     command
 }
 
