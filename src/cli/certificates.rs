@@ -7,6 +7,7 @@
 use crate::config::report::KeyReport;
 use crate::config::settings::{Settings, TlsSide};
 use crate::config::{ConfigLocation, LoadedConfig};
+use crate::os::clock;
 use crate::tls::material::Material;
 use crate::tls::quorum::QuorumTls;
 
@@ -14,13 +15,30 @@ use crate::tls::quorum::QuorumTls;
 pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let mut reported = Vec::new();
+    let missing_lists = missing_lists(settings);
     for (prefix, notice) in notices(settings) {
         if !reported.contains(&notice) {
             let (location, key) = key_for_notice(&loaded.keys, prefix, &notice);
-            loaded.findings.warn(&location, &key, notice.clone(), "");
+            if missing_lists.contains(&notice) {
+                loaded.findings.error(&location, &key, notice.clone(), "");
+            } else {
+                loaded.findings.warn(&location, &key, notice.clone(), "");
+            }
             reported.push(notice);
         }
     }
+}
+
+/// Returns the warnings that fail the check, because peers that look covered by a revocation list are refused.
+fn missing_lists(settings: &Settings) -> Vec<String> {
+    let now = clock::wall_ms().div_euclid(1000);
+    let sides = [(&settings.tls.client, "ssl."), (&settings.tls.quorum, "ssl.quorum.")];
+    sides
+        .into_iter()
+        .filter(|(side, _)| !side.crl_path.is_empty())
+        .filter_map(|(side, prefix)| Some(Material::load(side, prefix).ok()?.coverage_notices(prefix, now)))
+        .flatten()
+        .collect()
 }
 
 /// Returns each warning together with the prefix of the configuration keys that it concerns.
@@ -43,13 +61,14 @@ fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, S
 
 /// Returns the location and name of the configuration key that a warning is reported against.
 ///
-/// This is the key whose value is a path that the warning mentions. If there is no such key, it is the
-/// `keyStore.location` key with the given prefix.
+/// This is the key whose value is a path that the warning mentions, or whose name begins the warning. If there is
+/// no such key, it is the `keyStore.location` key with the given prefix.
 fn key_for_notice(keys: &[KeyReport], prefix: &str, notice: &str) -> (ConfigLocation, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
     let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));
+    let by_name = || of_side().find(|key| notice.starts_with(&format!("{}:", key.key)));
     let store = || of_side().find(|key| key.key.ends_with("keyStore.location"));
-    match by_file.or_else(store) {
+    match by_file.or_else(by_name).or_else(store) {
         Some(key) => (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone()),
         None => (ConfigLocation::whole("start"), String::new()),
     }

@@ -49,10 +49,11 @@ pub(crate) enum ListFreshness {
     Expired,
 }
 
-/// The state of the latest revocation list for one CA and scope.
+/// The state of the latest revocation list for one CA, key and scope.
 pub(crate) struct ListStatus {
     pub freshness: ListFreshness,
     pub(super) issuer: Vec<u8>,
+    key_id: Option<Vec<u8>>,
     scope: Option<Vec<u8>>,
     seconds_left: i64,
 }
@@ -65,9 +66,14 @@ impl ListStatus {
     pub(crate) fn of_all(lists: &[CertificateRevocationListDer<'_>], now: i64) -> Vec<ListStatus> {
         let mut all: Vec<_> = lists.iter().filter_map(|der| ListStatus::of(der, now)).collect();
         all.sort_by(|a, b| {
-            (&a.issuer, &a.scope, -a.seconds_left).cmp(&(&b.issuer, &b.scope, -b.seconds_left))
+            (&a.issuer, &a.key_id, &a.scope, -a.seconds_left).cmp(&(
+                &b.issuer,
+                &b.key_id,
+                &b.scope,
+                -b.seconds_left,
+            ))
         });
-        all.dedup_by(|a, b| a.issuer == b.issuer && a.scope == b.scope);
+        all.dedup_by(|a, b| a.issuer == b.issuer && a.key_id == b.key_id && a.scope == b.scope);
         all
     }
 
@@ -82,7 +88,8 @@ impl ListStatus {
             _ => ListFreshness::Current,
         };
         let scope = list.encoded_scope.map(<[u8]>::to_vec);
-        Some(ListStatus { freshness, issuer: list.issuer.to_vec(), scope, seconds_left })
+        let key_id = list.key_id.map(<[u8]>::to_vec);
+        Some(ListStatus { freshness, issuer: list.issuer.to_vec(), key_id, scope, seconds_left })
     }
 }
 

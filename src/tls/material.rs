@@ -3,6 +3,7 @@
 //! Loading succeeds or fails as a whole, so a partially loaded configuration is never used. It fails if the
 //! key does not match its certificate, or if a configured trust store contains no usable certificate.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -69,7 +70,31 @@ impl Material {
         let now = clock::wall_ms().div_euclid(1000);
         material.notices.extend(material.expiry_notices(prefix, now));
         material.notices.extend(material.revocation_notices(prefix, now));
+        material.notices.extend(material.coverage_notices(prefix, now));
         Ok(material)
+    }
+
+    /// Returns the certificates in the trust store and in the server's own chain.
+    pub(super) fn known_certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
+        parse_all(self.trusted.as_slice()).chain(parse_all(self.chain_for(Purpose::SERVER)))
+    }
+
+    /// Describes each CA whose certificates are refused because only another of its keys has a revocation list.
+    pub(crate) fn coverage_notices(&self, prefix: &str, now: i64) -> BTreeSet<String> {
+        let algorithms = self.engine.provider.signature_verification_algorithms;
+        let Ok(lists) = Revocations::new(&self.crls, &self.trusted, algorithms) else {
+            return BTreeSet::new();
+        };
+        let is_uncovered =
+            |ca: &Certificate<'_>| ca.is_ca() && now <= ca.not_after && lists.has_only_other_keys_list(ca);
+        let notice = |ca: Certificate<'_>| {
+            format!(
+                "{prefix}crlPath: one key of the CA {} has no revocation list, so the certificates that it has signed \
+                 are refused; add that key's list, or remove its certificate if the key is retired",
+                ca.display_name()
+            )
+        };
+        self.known_certificates().filter(is_uncovered).map(notice).collect()
     }
 
     fn revocation_notices(&self, prefix: &str, now: i64) -> Vec<String> {

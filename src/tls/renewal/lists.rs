@@ -4,11 +4,9 @@
 //! that yields an old or a damaged list would thus stop the next election. The previous list is used together
 //! with the new ones, so that keeping it never hides a revocation.
 
-use crate::tls::certificate::parse_all;
 use crate::tls::material::Material;
 use crate::tls::name::rfc2253;
-use crate::tls::purpose::Purpose;
-use crate::tls::revocation::{IssuerName, ListFields, RevocationList};
+use crate::tls::revocation::{ListFields, RevocationList};
 
 /// Adds to `new` the lists of `old` that are still needed at `now`, and returns the name of such a list's CA.
 pub(super) fn keep_needed_lists(old: &Material, new: &mut Material, now: i64) -> Option<String> {
@@ -21,7 +19,7 @@ pub(super) fn keep_needed_lists(old: &Material, new: &mut Material, now: i64) ->
         let Some(fields) = ListFields::read(der).ok().filter(|fields| now < fields.expiry()) else {
             continue;
         };
-        if lacks_working_list(new, &lists, &IssuerName::new(fields.issuer), now) {
+        if RevocationList::new(der).is_ok_and(|list| lacks_replacement(new, &lists, &list, now)) {
             needed.push(der.clone());
             name = Some(rfc2253(fields.issuer).unwrap_or_else(|_| "an unnamed CA".to_owned()));
         }
@@ -30,11 +28,16 @@ pub(super) fn keep_needed_lists(old: &Material, new: &mut Material, now: i64) ->
     name
 }
 
-fn lacks_working_list(material: &Material, lists: &[RevocationList], ca: &IssuerName, now: i64) -> bool {
-    let known = parse_all(material.trusted.as_slice()).chain(parse_all(material.chain_for(Purpose::SERVER)));
-    let signers: Vec<_> = known.filter(|known| IssuerName::new(known.subject) == *ca).collect();
+fn lacks_replacement(
+    material: &Material,
+    lists: &[RevocationList],
+    dropped: &RevocationList,
+    now: i64,
+) -> bool {
     let algorithms = &material.engine.provider.signature_verification_algorithms;
-    let of_ca: Vec<_> = lists.iter().filter(|list| list.issuer() == ca).collect();
+    let signers: Vec<_> =
+        material.known_certificates().filter(|known| dropped.is_signed_by(known, algorithms)).collect();
+    let of_ca: Vec<_> = lists.iter().filter(|list| list.issuer() == dropped.issuer()).collect();
     // Only clients may have the certificate of an intermediate CA. Such a CA is retired by removing its list.
     if signers.is_empty() {
         return !of_ca.is_empty() && of_ca.iter().all(|list| !list.is_current(now));

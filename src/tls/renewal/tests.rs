@@ -305,6 +305,28 @@ fn a_current_list_stays_until_it_has_a_replacement_that_works() {
 }
 
 #[test]
+fn each_key_of_a_renewed_ca_needs_its_own_list() {
+    let old = Ca::new("ca", None);
+    let new = Ca::new("ca", None);
+    let now = date_time_ymd(2100, 6, 1).unix_timestamp();
+    let mut port = Port::new(Audience::Clients, &new.issue(1, |_| ()), &(old.pem.clone() + &new.pem));
+    port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
+    for (own_list, report) in
+        [(String::new(), "has no revocation list"), (new.revoke_until(9, 2026), "has expired")]
+    {
+        std::fs::write(&port.renewal.side.crl_path[0], old.revoke(8) + &own_list).unwrap();
+        let material = Material::load(&port.renewal.side, "ssl.").unwrap();
+        assert!(chain_defect(&material, &[Purpose::CLIENT], now).is_some(), "{report}");
+        assert!(material.notices.concat().contains(report));
+    }
+
+    assert_eq!(port.replace("crl.pem", &(old.revoke(8) + &new.revoke(9))), (1, false));
+    assert!(port.renewal.in_use().coverage_notices("ssl.", now).is_empty());
+    assert_eq!(port.replace("crl.pem", &old.revoke(7)), (1, true));
+    assert_eq!(chain_defect(port.renewal.in_use(), &[Purpose::CLIENT], now), None);
+}
+
+#[test]
 fn a_revoked_ca_in_the_trust_store_is_reported() {
     let root = Ca::new("root", None);
     let ca = Ca::with("issuing", Some(&root), |own| own.serial_number = Some(5.into()));

@@ -48,6 +48,8 @@ pub(in crate::tls) struct ListFields<'a> {
     pub next_update: i64,
     /// The value of the extension `issuingDistributionPoint`.
     pub encoded_scope: Option<&'a [u8]>,
+    /// The value of the extension `authorityKeyIdentifier`, which distinguishes the keys of one CA.
+    pub key_id: Option<&'a [u8]>,
     entries: Der<'a>,
 }
 
@@ -66,16 +68,18 @@ impl<'a> ListFields<'a> {
             return Err(UnusableList::Malformed);
         }
         let mut encoded_scope = None;
+        let mut key_id = None;
         for extension in extensions(listed)? {
             match extension.id {
                 ISSUING_DISTRIBUTION_POINT => encoded_scope = Some(extension.value),
                 DELTA_CRL_INDICATOR => return Err(UnusableList::Delta),
-                CRL_NUMBER | AUTHORITY_KEY_IDENTIFIER => {}
+                AUTHORITY_KEY_IDENTIFIER => key_id = Some(extension.value),
+                CRL_NUMBER => {}
                 _ if extension.is_critical => return Err(UnusableList::CriticalExtension),
                 _ => {}
             }
         }
-        Ok(ListFields { algorithm, issuer, this_update, next_update, encoded_scope, entries })
+        Ok(ListFields { algorithm, issuer, this_update, next_update, encoded_scope, key_id, entries })
     }
 
     /// Returns the time from which the list no longer shows that a certificate is good.

@@ -2,8 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * A list counts only if it is signed by the certificate's issuer, or by a certificate in the trust store that
-//!   has the name of the list's issuer.
+//! * A list counts only if the key of the certificate's issuer has signed it, or if it is indirect and the certificate
+//!   names its signer, which must be in the trust store. A CA that renews its key keeps its name and publishes one
+//!   list for each key, so the name alone proves nothing.
 //! * An entry revokes its certificate even if the list has expired.
 
 mod list;
@@ -21,8 +22,7 @@ use super::certificate::{Certificate, KeyUsage, parse_all};
 use super::fips::FIPS;
 use super::{signature, weak};
 pub(super) use list::{ListFields, UnusableList};
-pub(super) use scope::IssuerName;
-use scope::{ALL_REASONS, Scope};
+use scope::{ALL_REASONS, IssuerName, Scope};
 
 /// A certificate revocation list.
 pub(super) struct RevocationList {
@@ -141,6 +141,14 @@ impl Revocations {
         listed.filter(is_revoked).map(|ca| ca.display_name()).collect()
     }
 
+    /// Returns whether `ca` has no list of its own, although another trusted key has published one under its name.
+    pub(super) fn has_only_other_keys_list(&self, ca: &Certificate<'_>) -> bool {
+        let name = IssuerName::new(ca.subject);
+        let with_name = || self.lists.iter().filter(|(list, _)| list.issuer == name);
+        with_name().any(|(list, is_trusted)| *is_trusted && !list.scope.is_indirect())
+            && !with_name().any(|(list, _)| list.is_signed_by(ca, &self.algorithms))
+    }
+
     /// Checks that current lists cover `certificate`, which `issuer` has signed, and that none revokes it.
     ///
     /// # Errors
@@ -153,22 +161,12 @@ impl Revocations {
         now: i64,
     ) -> Result<(), CertificateError> {
         let name = IssuerName::new(certificate.issuer);
-        let mut own = Vec::new();
-        let mut all = Vec::new();
-        for (list, is_trusted) in &self.lists {
-            if !list.scope.includes(&list.issuer, certificate, &name) {
-                continue;
-            }
+        let counts = |(list, is_trusted): &&(RevocationList, bool)| {
             let is_own = list.is_signed_by(issuer, &self.algorithms);
-            own.extend(is_own.then_some(list));
-            all.extend((is_own || *is_trusted).then_some(list));
-        }
-        // Two CAs may have the same name and count their serial numbers separately, so a list with another key
-        // counts only where the issuer's own lists give no answer.
-        match status(&own, certificate, now) {
-            verdict @ (Ok(()) | Err(CertificateError::Revoked)) => verdict,
-            Err(_) => status(&all, certificate, now),
-        }
+            (is_own || *is_trusted) && list.scope.includes(&list.issuer, certificate, &name, is_own)
+        };
+        let lists: Vec<_> = self.lists.iter().filter(counts).map(|(list, _)| list).collect();
+        status(&lists, certificate, now)
     }
 }
 

@@ -74,22 +74,28 @@ impl Scope {
         Ok(scope)
     }
 
+    pub(super) fn is_indirect(&self) -> bool {
+        self.is_indirect
+    }
+
     pub(super) fn reasons(&self) -> Reasons {
         self.reasons
     }
 
     /// Returns whether a list of `list_issuer` with this scope speaks for `certificate`, whose issuer is `issuer`.
+    /// Unless that issuer's key has signed the list, the certificate must delegate to the list's issuer.
     pub(super) fn includes(
         &self,
         list_issuer: &IssuerName,
         certificate: &Certificate<'_>,
         issuer: &IssuerName,
+        is_signed_by_issuer: bool,
     ) -> bool {
         let kind = if certificate.is_ca() { Subjects::Authorities } else { Subjects::Users };
         if ![Subjects::All, kind].contains(&self.subjects) {
             return false;
         }
-        let is_direct = list_issuer == issuer;
+        let is_direct = is_signed_by_issuer && list_issuer == issuer;
         if is_direct
             && (self.locations.is_empty() || certificate.extension(CRL_DISTRIBUTION_POINTS).is_none())
         {
