@@ -7,6 +7,7 @@
 //! conflict:  is a refusal (1)   server (8)   local summary   other summary
 //!
 //! message:   summary   last change (8)   doubt (1)   hash of the last change or -1 (8)   authorship
+//!            is the tree in doubt (1)
 //! file:      lineage   last change (8)   is the wait waived (1)   authorship
 //!
 //! authorship: the first zxid from which Oxkeeper has created all transactions, or -1 (8)
@@ -115,6 +116,7 @@ impl HistorySummary {
         });
         w.i64(self.change_hash.map_or(-1, i64::from));
         w.i64(self.lineage.authorship.encode());
+        w.bool(self.is_tree_in_doubt);
     }
 
     pub(crate) fn read(r: &mut Reader<'_>) -> Option<HistorySummary> {
@@ -128,6 +130,7 @@ impl HistorySummary {
             };
             summary.change_hash = r.i64().ok().and_then(|hash| u32::try_from(hash).ok());
             summary.lineage.authorship = Authorship::decode(read_zxid(r));
+            summary.is_tree_in_doubt = r.bool().unwrap_or(false);
         }
         Some(summary)
     }
@@ -149,6 +152,7 @@ impl HistorySummary {
             committed: read_zxid(r)?,
             last_hash: u32::try_from(r.i64().ok()?).ok(),
             has_diverged: r.bool().ok()?,
+            is_tree_in_doubt: false,
             change_hash: None,
             doubt: None,
             lineage: Lineage::read(r)?,

@@ -26,6 +26,8 @@ pub struct HistorySummary {
     pub(crate) change_hash: Option<u32>,
     /// Whether the member's tree does not match the digests in its log.
     pub(crate) has_diverged: bool,
+    /// Whether it differs from the last digest, which ZooKeeper may have computed.
+    pub(crate) is_tree_in_doubt: bool,
     pub(crate) doubt: Option<Doubt>,
     pub(crate) lineage: Lineage,
 }

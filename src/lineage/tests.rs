@@ -33,6 +33,7 @@ fn all_committed(tracker: &LineageTracker) -> HistorySummary {
         last_hash: tracker.last_hash(),
         change_hash: tracker.change_hash(),
         has_diverged: false,
+        is_tree_in_doubt: false,
         doubt: None,
         lineage,
     }
@@ -153,7 +154,7 @@ fn every_transaction_in_a_summary_of_release_0_2_counts_as_a_change() {
     let own = branch(2, 9, kind::CREATE);
     let compare = |bytes: &[u8]| relation(&own, &HistorySummary::read(&mut Reader::new(bytes)).unwrap());
     assert_eq!(compare(&bytes), Relation::Prevails);
-    assert_eq!(compare(&bytes[..bytes.len() - 17]), Relation::Conflicts);
+    assert_eq!(compare(&bytes[..bytes.len() - 26]), Relation::Conflicts);
 }
 
 proptest! {

@@ -11,7 +11,7 @@
 //! Oxkeeper has created.
 //!
 //! Such a mismatch does leave the tree *in doubt*. A leader's digests replace every tree that differs from its own,
-//! so a member that is elected while in doubt first offers the leadership to a follower.
+//! so a member that is elected while in doubt first offers the leadership to a follower, unless all are in doubt.
 //!
 //! A mismatch with one of Oxkeeper's digests has no effect in two cases:
 //!

@@ -17,7 +17,7 @@ use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Authorship, Conflict, HistorySummary};
 use crate::peer::{Notification, Stance};
-use crate::replica::{Contact, DiskOp, Node};
+use crate::replica::{Contact, DiskOp, Node, TreeCheck};
 use crate::types::{Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
@@ -199,7 +199,8 @@ impl MemberContext {
     }
 
     pub(crate) fn summary(&self) -> HistorySummary {
-        self.history.summary(&self.promises)
+        let is_tree_in_doubt = self.node.tree_check() == TreeCheck::InDoubt;
+        HistorySummary { is_tree_in_doubt, ..self.history.summary(&self.promises) }
     }
 
     /// Compares the local history with those that the other voters have reported.

@@ -73,6 +73,7 @@ impl HistoryGuard {
         &self.voters
     }
 
+    /// Describes the files. Only the node knows whether the tree is in doubt.
     pub(crate) fn summary(&self, promises: &DurableState) -> HistorySummary {
         HistorySummary {
             epoch: *promises.current_epoch.get(),
@@ -80,6 +81,7 @@ impl HistoryGuard {
             last_hash: self.log.last_hash(),
             change_hash: self.log.change_hash(),
             has_diverged: matches!(self.state, HistoryState::Diverged),
+            is_tree_in_doubt: false,
             doubt: self.state.doubt(),
             lineage: self.lineage().clone(),
         }

@@ -315,6 +315,11 @@ impl VoterHistories {
         self.reports.get(&voter).is_some_and(|report| !report.is_rival() && !report.has_other_changes)
     }
 
+    /// Returns the connected voters whose trees differ from a digest that ZooKeeper may have computed.
+    pub(crate) fn with_trees_in_doubt(&self) -> BTreeSet<ServerId> {
+        self.connected(|report| report.history.as_ref().is_some_and(|history| history.is_tree_in_doubt))
+    }
+
     pub(crate) fn has_report(&self, voter: ServerId) -> bool {
         self.reports.contains_key(&voter)
     }

@@ -590,8 +590,7 @@ impl Leading {
     /// Starts a transfer before the first proposal if the tree differed from ZooKeeper's last digest. The successor's
     /// digests then repair this tree if it is wrong, instead of this one replacing the others.
     ///
-    /// This ends the doubt. If all members have it, the fault was in ZooKeeper's digests, and the leadership comes
-    /// back to a member that keeps it.
+    /// This ends the doubt. If the whole quorum has it, the fault was ZooKeeper's, and no follower would do better.
     ///
     /// A successor whose own tree has matched proposes its digest at once. If it waited for a client's write, its
     /// predecessor could win another election first, with the same tree but without the doubt.
@@ -599,7 +598,9 @@ impl Leading {
         match cx.node.tree_check() {
             TreeCheck::InDoubt => {
                 cx.node.set_tree_check(TreeCheck::Undecided);
-                if self.hand_over(None, now).is_ok()
+                let undoubted = &self.leader.synced() - &cx.history.voters().with_trees_in_doubt();
+                if undoubted.iter().any(|member| *member != cx.config.me)
+                    && self.hand_over(None, now).is_ok()
                     && let LeadingStage::CatchingUp { requests } = &mut self.stage
                 {
                     self.leader.hold_back(std::mem::take(requests));

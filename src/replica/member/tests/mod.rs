@@ -241,6 +241,19 @@ fn a_member_whose_tree_is_in_doubt_leads_only_if_the_others_are_in_doubt_too() {
 }
 
 #[test]
+fn a_quorum_whose_trees_are_all_in_doubt_needs_only_one_election() {
+    let mut cluster = Cluster::mixed(3, 0, &[3], |_| {});
+    assert_eq!(cluster.elect(), 3);
+    for id in [1, 2] {
+        cluster.servers.get_mut(&id).unwrap().member.set_tree_check(TreeCheck::InDoubt);
+    }
+    cluster.kill(3);
+    cluster.advance(5000);
+    assert_eq!(cluster.leader(), Some(2));
+    assert_eq!(cluster.servers[&2].member.status().epoch, 2);
+}
+
+#[test]
 fn only_a_confirmed_successor_repairs_a_tree_in_doubt_without_a_client() {
     use crate::disk::Disk;
     for is_confirmed in [true, false] {
