@@ -49,6 +49,13 @@ pub struct SpaceThresholds {
     pub reserve: u64,
 }
 
+impl SpaceThresholds {
+    /// Returns whether a file of `size` bytes fits, and does not make a disk count as full that did not before.
+    pub(crate) fn has_room_for(&self, size: u64, free: u64) -> bool {
+        size <= free.checked_sub(self.full_below).unwrap_or(free)
+    }
+}
+
 impl Default for SpaceThresholds {
     fn default() -> SpaceThresholds {
         SpaceThresholds { full_below: DISK_FULL_BELOW, good_from: DISK_GOOD_FROM, reserve: DISK_RESERVE }
@@ -217,5 +224,15 @@ mod tests {
         disk.set_capacity(Some(250));
         space.check();
         assert_eq!((space.full, space.reserve), (false, true));
+    }
+
+    #[test]
+    fn an_optional_file_does_not_make_the_disk_full() {
+        let room = SpaceThresholds { full_below: 32, good_from: 64, reserve: 8 };
+        for (size, free, fits) in
+            [(1, 60, true), (100, 132, true), (100, 131, false), (1, 20, true), (21, 20, false)]
+        {
+            assert_eq!(room.has_room_for(size, free), fits, "{size} in {free}");
+        }
     }
 }

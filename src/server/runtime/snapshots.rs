@@ -126,7 +126,13 @@ impl<D: Disk> SnapshotThread<D> {
         let size = store.tree.approximate_data_size() + store.tree.node_count() as u64 * ZNODE_OVERHEAD_BYTES;
         drop(store);
         let kind = interim::next_kind(&self.disk, &self.dirs, zxid).ok()??;
-        if self.disk.space(&self.dirs.snap()).ok().flatten().is_some_and(|space| space.free < size) {
+        if self
+            .disk
+            .space(&self.dirs.snap())
+            .ok()
+            .flatten()
+            .is_some_and(|space| !self.rules.room.has_room_for(size, space.free))
+        {
             warn!(
                 "dataDir has no room for the snapshot that follows a start or an election; free some space, but do \
                  not delete any log that was written after the newest snapshot"
