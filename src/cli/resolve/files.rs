@@ -116,6 +116,14 @@ fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> 
     let previous_last = recorded_last(disk, dirs);
     create_directory(&dirs.log())?;
     restore_first_snapshot(disk, dirs)?;
+    if names::snapshots(disk, &dirs.snap())?.is_empty()
+        && names::logs(disk, &dirs.log())?.first().is_some_and(|log| log.first.counter() == 1)
+    {
+        return Err(CommandError::Refused(
+            "there is no snapshot, and the logs begin in a later epoch, so znodes may be missing; if no member \
+             has more data, as can happen with the files of ZooKeeper 3.4, start all members once with \
+             snapshot.trust.empty=true and selfRepair=false; otherwise use --keep other --force".to_owned()));
+    }
     if verify(disk, dirs).is_err() {
         let name = names::set_aside_name(&unused_suffix(dirs));
         for folder in dirs.folders() {

@@ -83,8 +83,10 @@ pub(super) fn load(settings: &Settings, report: &mut Readiness) -> Option<LocalD
 fn report_partial_log(problem: &str, settings: &Settings, report: &mut Readiness) {
     let me = settings.quorum.my_id.map(|id| ServerId(id.cast_signed()));
     if me.is_some_and(|me| MemberConfig::can_self_repair(settings, me)) {
-        report
-            .skip(format!("the data and its ACLs: {problem}; Oxkeeper will fetch the tree from the leader"));
+        report.skip(format!(
+            "the data and its ACLs: {problem}; Oxkeeper will fetch the tree from the leader, so replace \
+             one member at a time"
+        ));
     } else {
         let remedy =
             "keep ZooKeeper running until it has written a snapshot, which takes at most snapCount writes";

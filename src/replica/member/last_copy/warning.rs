@@ -109,8 +109,8 @@ impl fmt::Display for LastCopyWarning {
             LastCopyWarning::Rival(voter) => write!(
                 f,
                 "the history of {voter} conflicts with this member's, so neither votes for the other. One of \
-                 them has run outside the ensemble or has the wrong data directory. Run oxkeeper resolve on \
-                 the member that is not serving to see both histories and choose one"
+                 them has been emptied or reverted, has run outside the ensemble, or has the wrong data directory. \
+                 Run oxkeeper resolve on the member that is not serving to see both histories and choose one"
             ),
         }
     }
