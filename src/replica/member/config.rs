@@ -1,6 +1,5 @@
 //! The settings of a member, and the recovered state that it starts from.
 
-use super::timing::{Timing, disk_stall_timeout};
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::config::settings::QuorumSettings;
@@ -220,10 +219,6 @@ impl MemberConfig {
         settings.storage.self_repair && quorum.contains_quorum(&others)
     }
 
-    pub(super) fn timing(&self) -> Timing {
-        Timing::new(self)
-    }
-
     pub(super) fn membership(&self) -> Membership {
         let reconfig = self.replica.reconfig_enabled;
         Membership::new(self.me, &self.ensemble, self.last_seen.as_ref(), reconfig, self.observer)
@@ -240,6 +235,14 @@ impl MemberConfig {
             max_interval: self.max_notification,
         }
     }
+}
+
+/// Returns how long a disk may complete nothing before it counts as stalled.
+fn disk_stall_timeout(settings: &Settings) -> Duration {
+    let silence = u64::from(settings.quorum.peer_silence.unwrap_or(0));
+    // `flushDelay` delays writes even on a healthy disk.
+    Duration::from_millis(silence.max(DISK_STALL_TIMEOUT_MS))
+        + Duration::from_millis(settings.storage.flush_delay)
 }
 
 /// The condition in which recovery found a member's files.

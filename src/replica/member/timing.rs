@@ -13,10 +13,7 @@
 //! | `initLimit` | 10 ticks | For how long does a member wait for a peer that has to load or send its data? |
 
 use super::config::MemberConfig;
-use crate::config::Settings;
-use crate::limits::{
-    DISK_STALL_TIMEOUT_MS, HEARTBEAT_MS, KEEP_ALIVE_TICK_MS, PING_INTERVAL_MS, SHORTEST_LEASE_MS,
-};
+use crate::limits::{HEARTBEAT_MS, KEEP_ALIVE_TICK_MS, PING_INTERVAL_MS, SHORTEST_LEASE_MS};
 use crate::zab::{MISSED_PINGS, peer_limit};
 use std::time::Duration;
 
@@ -123,17 +120,10 @@ pub(super) fn stranded_timeout(config: &MemberConfig, has_quorum_tls: bool) -> D
     config.tick * config.sync_limit * timeouts + config.tick
 }
 
-/// Returns how long a disk may complete nothing before it counts as stalled.
-pub(super) fn disk_stall_timeout(settings: &Settings) -> Duration {
-    let silence = u64::from(settings.quorum.peer_silence.unwrap_or(0));
-    // `flushDelay` delays writes even on a healthy disk.
-    Duration::from_millis(silence.max(DISK_STALL_TIMEOUT_MS))
-        + Duration::from_millis(settings.storage.flush_delay)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Settings;
     use crate::types::ServerId;
     use proptest::prelude::*;
 

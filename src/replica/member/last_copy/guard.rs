@@ -9,6 +9,7 @@ use crate::lineage::{Authorship, Conflict, Fingerprint, HistorySummary, Lineage,
 use crate::peer::Notification;
 use crate::replica::TreeSource;
 use crate::replica::member::config::MemberConfig;
+use crate::replica::member::timing::Timing;
 use crate::txn;
 use crate::types::{Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::{DurableState, Proposal, Quorums};
@@ -39,7 +40,7 @@ impl HistoryGuard {
         // The record of commits that are gone has been removed, but they show that the beginning was committed too.
         let foundation = log.previous_last().map_or(Zxid::ZERO, |_| log.lineage().foundation());
         let committed = CommittedBound::new(committed.max(foundation), log.lineage());
-        let head_start = config.timing().init_timeout;
+        let head_start = Timing::new(config).init_timeout;
         let mut voters = VoterHistories::new(head_start);
         if log.lineage().has_standalone_tail() && !mutant::on("standalone-tail-trusted") {
             Rule::StandaloneTailDoubted.mark();

@@ -9,7 +9,7 @@ use super::masters::MasterChoice;
 use crate::limits::{DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::MemberOutbox;
-use crate::replica::member::timing::{LEADER_RESIGNED_AFTER, REDIAL_BASE_DELAY};
+use crate::replica::member::timing::{LEADER_RESIGNED_AFTER, REDIAL_BASE_DELAY, Timing};
 use crate::types::{Instant, LinkId, Rule, ServerId, mutant};
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ impl Uplink {
             state: UplinkState::Waiting(now + delay),
             has_received: false,
             attempts: 0,
-            connect_deadline: now + pause + config.timing().connect_timeout,
+            connect_deadline: now + pause + Timing::new(config).connect_timeout,
             redial_deadline: now + pause + Duration::from_millis(REDIAL_LEADER_MS),
         };
         if !is_retry && pause.is_zero() {

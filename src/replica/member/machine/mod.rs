@@ -31,7 +31,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::stranded::StrandedLearners;
-use super::timing::stranded_timeout;
+use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
 use crate::peer::Packet;
@@ -114,7 +114,7 @@ impl Member {
         let doubt =
             divergence.is_none().then(|| lineage.previous_last().map_or(Doubt::Tail, |_| Doubt::Shortened));
         let state = HistoryState::from_recovery(integrity, doubt, &promises, survey_until);
-        let timing = config.timing();
+        let timing = Timing::new(&config);
         let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
