@@ -5,6 +5,7 @@ use crate::fault::{Fault, Members, Packets, RoleChange, Step};
 use crate::judge::Figure;
 use crate::outcome::Outcome;
 use crate::release::{Release, Variant};
+use crate::setup::Failover;
 
 pub struct Exception {
     pub applies: fn(&Case) -> bool,
@@ -68,8 +69,8 @@ pub const EXCEPTIONS: &[Exception] = &[
         ceiling: |_, _, theirs| theirs.outage,
         reason: "A member that has no contact with a quorum stops answering, so that its clients cannot keep \
                  using locks that they have lost. ZooKeeper answers reads until `syncLimit`. This applies only \
-                 if the faults leave no quorum, or if replacing an Oxkeeper leader needs the vote of a \
-                 ZooKeeper member. Ceiling: ZooKeeper's write outage.",
+                 if the faults leave no quorum, if replacing an Oxkeeper leader needs the vote of a ZooKeeper \
+                 member, or if `peerSilenceMs` exceeds a quarter of the session timeout. Ceiling: ZooKeeper's write outage.",
     },
     Exception {
         applies: |case| matches!(case.scenario.mix.first(), Some(Release::Older | Release::Previous)),
@@ -137,7 +138,13 @@ fn is_drawn_blip_with_slow_disks(case: &Case) -> bool {
 }
 
 fn can_outlast_leases(case: &Case) -> bool {
-    case.has_leases() && (can_lose_quorum(case) || election_needs_zookeeper(case))
+    case.has_leases()
+        && (can_lose_quorum(case) || election_needs_zookeeper(case) || is_failover_slower_than_lease(case))
+}
+
+fn is_failover_slower_than_lease(case: &Case) -> bool {
+    let setup = &case.scenario.setup;
+    matches!(setup.failover, Failover::AfterSilence(silence) if silence > setup.timeouts[0] / 4)
 }
 
 /// Returns whether all members lose contact, or only two voters are left for the main fault.
