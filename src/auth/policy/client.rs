@@ -5,6 +5,13 @@ use crate::config::access::AccessSettings;
 use crate::config::selector::Selector;
 use crate::types::Id;
 
+/// How a Kerberos name is compared with the one in a rule.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NameCase {
+    Exact,
+    Ignored,
+}
+
 /// What is known about a client when the rules are evaluated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Client<'a> {
@@ -71,17 +78,38 @@ impl<'a> Client<'a> {
         settings: &AccessSettings,
         system_groups: &[String],
     ) -> bool {
+        self.is_selected(selector, settings, system_groups, NameCase::Exact)
+    }
+
+    /// Like [`Client::matches`], for a rule that denies. Active Directory ignores case, and issues a ticket for a name
+    /// as the client has spelled it, so one keytab has all spellings of its name.
+    pub(super) fn is_denied_by(
+        &self,
+        selector: &Selector,
+        settings: &AccessSettings,
+        system_groups: &[String],
+    ) -> bool {
+        self.is_selected(selector, settings, system_groups, NameCase::Ignored)
+    }
+
+    fn is_selected(
+        &self,
+        selector: &Selector,
+        settings: &AccessSettings,
+        system_groups: &[String],
+        case: NameCase,
+    ) -> bool {
         match selector {
             Selector::Anyone => true,
             Selector::Scheme(scheme) => self.identity(scheme).is_some(),
             Selector::Identity(wanted) => {
                 let mut held = self.caller.identities.iter().filter(|held| held.scheme == wanted.scheme());
-                held.any(|held| self.has_id(held, wanted.id().reveal()))
+                held.any(|held| self.has_id(held, wanted.id().reveal(), case))
             }
             Selector::Group(name) => match settings.groups.get(name) {
                 Some(members) => members.iter().any(|member| match member {
                     Selector::Group(name) => system_groups.contains(name),
-                    other => self.matches(other, settings, system_groups),
+                    other => self.is_selected(other, settings, system_groups, case),
                 }),
                 None => system_groups.contains(name),
             },
@@ -89,14 +117,20 @@ impl<'a> Client<'a> {
     }
 
     /// Unlike in an ACL, the id `super` does not match every entry, or denying any user would deny it too.
-    fn has_id(&self, held: &Id, wanted: &str) -> bool {
-        let providers = self.caller.providers;
+    fn has_id(&self, held: &Id, wanted: &str, case: NameCase) -> bool {
+        let is_wanted = |name: &str| {
+            name == wanted || (case == NameCase::Ignored && name.to_uppercase() == wanted.to_uppercase())
+        };
         match held.scheme.as_str() {
             "ip" => ip::matches(&held.id, wanted),
-            "sasl" if self.principal == Some(wanted) => true,
+            "sasl" if self.principal.is_some_and(is_wanted) => true,
             // A name without a host means the service on all hosts, whereas a name with one must never be widened:
             // denying one host's keytab must leave the others alone.
-            "sasl" if !wanted.contains(['/', '@']) => providers.same_short_name(&held.id, wanted),
+            "sasl" if !wanted.contains(['/', '@']) => {
+                let (short, _) = names::short_and_realm(&held.id);
+                is_wanted(short) && self.caller.providers.same_short_name(&held.id, short)
+            }
+            "sasl" => is_wanted(&held.id),
             _ => held.id == wanted,
         }
     }

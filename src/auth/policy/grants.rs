@@ -90,7 +90,8 @@ impl Grants {
         let is_anonymous = !is_super && !client.is_authenticated();
         let restriction =
             settings.anonymous.as_ref().filter(|rule| is_anonymous && !rule.exempt.iter().any(matches));
-        let denial = settings.denied.iter().find(|(_, clients)| clients.iter().any(matches));
+        let denies = |selector: &Selector| client.is_denied_by(selector, settings, groups);
+        let denial = settings.denied.iter().find(|(_, clients)| clients.iter().any(denies));
         // Report mode must not lift a requirement that ZooKeeper's settings already enforce.
         let mode = restriction
             .map(|rule| if client.required_schemes.is_some() { PolicyMode::Enforce } else { rule.mode });

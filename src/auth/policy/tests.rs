@@ -131,6 +131,22 @@ fn anonymous_clients_get_only_their_exemptions() {
 }
 
 #[test]
+fn only_rules_that_deny_ignore_the_case_of_kerberos_names() {
+    let access =
+        control("access.group.left=sasl:eve\naccess.deny.leak=sasl:hbase/h1@r, group:left, x509:CN=a");
+    for (id, principal, is_denied) in [
+        ("sasl:hbase", Some("hbase/H1@R"), true),
+        ("sasl:HBase/h1@R", None, true),
+        ("sasl:EVE/h@R", None, true),
+        ("sasl:EVE@OTHER", None, false),
+        ("x509:CN=A", None, false),
+    ] {
+        assert_eq!(grants_as(&access, id, principal).denied_by().is_some(), is_denied, "{id}");
+    }
+    assert!(!may(&control(NESTED), "sasl:Ann", "/a", CREATE));
+}
+
+#[test]
 fn a_denied_principal_does_not_take_its_namesakes_with_it() {
     let access = control("access.deny.leak=x509:CN=a, O=b\\, Inc, sasl:hbase/h1@R, sasl:eve");
     assert_eq!(grants_as(&access, "sasl:hbase", Some("hbase/h1@R")).denied_by(), Some("leak"));

@@ -57,11 +57,24 @@ pub(super) fn check(loaded: &mut LoadedConfig) {
         }
         // Paths and modes do not parse as clients.
         for selector in parse_clients(report.written().reveal()).unwrap_or_default() {
+            // A rule that denies ignores case, so a realm in lower case is no mistake there.
+            if key.starts_with("access.deny.")
+                && with_upper_case_realm(&selector)
+                    .is_some_and(|meant| unmatched(settings, &names, &meant).is_none())
+            {
+                continue;
+            }
             if let Some(Mismatch { reason, remedy }) = unmatched(settings, &names, &selector) {
                 warn_about_key(loaded, key, format!("{selector} matches no client: {reason}"), remedy);
             }
         }
     }
+}
+
+fn with_upper_case_realm(selector: &Selector) -> Option<Selector> {
+    let text = selector.to_string();
+    let (name, realm) = text.strip_prefix("sasl:")?.rsplit_once('@')?;
+    parse_clients(&format!("sasl:{name}@{}", realm.to_uppercase())).ok()?.pop()
 }
 
 /// Warns about groups that this host does not know. This can wait for a directory service.
@@ -193,7 +206,7 @@ mod tests {
             ("sessionRequireClientSASLAuth=true\naccess.anonymous.mode=report", "has no effect"),
             ("access.anonymous.exempt=ip:0.0.0.0/0", "every client is exempt"),
             ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl,digest", "any password"),
-            ("access.deny.a=sasl:ann, sasl:eve@r", "write sasl:eve@R"),
+            ("access.group.a=sasl:ann, sasl:eve@r", "write sasl:eve@R"),
             ("access.deny.a=sasl:hbase/_HOST@R", "literally"),
             ("access.deny.a=x509:CN=eve", "not asked for certificates"),
             ("access.group.a=digest:bob:hunter2", "length"),
@@ -225,6 +238,7 @@ mod tests {
         for lines in [
             "policy.a.all=sasl:hbase, sasl:*, ip:10.0.0.0/8",
             "policy.a.mode=enforce",
+            "access.deny.a=sasl:eve@r",
             "access.group.ours=sasl:ann\naccess.deny.a=group:ours, group:root, ip:::1",
             "policy.b.path=/a/tmp\npolicy.b.all=world:anyone",
             "kerberos.removeHostFromPrincipal=true\naccess.deny.a=sasl:hbase/h@R",
