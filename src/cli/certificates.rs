@@ -29,7 +29,8 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
     }
 }
 
-/// Returns the warnings that fail the check, because peers that look covered by a revocation list are refused.
+/// Returns the notices about CA keys without a revocation list. They fail the check, because the server refuses
+/// the certificates that those keys have signed.
 fn missing_lists(settings: &Settings) -> Vec<String> {
     let now = clock::wall_ms().div_euclid(1000);
     let sides = [(&settings.tls.client, "ssl."), (&settings.tls.quorum, "ssl.quorum.")];

@@ -25,7 +25,7 @@ pub(super) fn parse(report: &str) -> Option<FailoverTiming> {
     })
 }
 
-/// Returns the members that do not match one without leases, and what that means.
+/// If any member has `sessionLeases=false`, returns a problem for each member whose settings differ.
 pub(super) fn deviations(members: &BTreeMap<usize, FailoverTiming>) -> Vec<(usize, Impact, &'static str)> {
     if !members.values().any(|timing| *timing == FailoverTiming::WithoutLeases) {
         return Vec::new();

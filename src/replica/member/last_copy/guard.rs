@@ -37,7 +37,8 @@ impl HistoryGuard {
         log: LineageTracker,
         committed: Zxid,
     ) -> HistoryGuard {
-        // The record of commits that are gone has been removed, but they show that the beginning was committed too.
+        // A shortened log has lost its record of commits. Its beginning still counts as committed, because later
+        // transactions followed it.
         let foundation = log.previous_last().map_or(Zxid::ZERO, |_| log.lineage().foundation());
         let committed = CommittedBound::new(committed.max(foundation), log.lineage());
         let head_start = Timing::new(config).init_timeout;

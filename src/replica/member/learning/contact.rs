@@ -60,7 +60,7 @@ impl Learning {
         }
     }
 
-    /// Records that the ZooKeeper learners which the leader lists in its pings are no longer stranded.
+    /// The leader lists its ZooKeeper learners in its pings. Records that those are no longer stranded.
     pub(crate) fn record_rejoined_learners(&self, cx: &mut MemberContext, now: Instant) {
         for learner in self.learner.zookeeper_learners().unwrap_or_default() {
             cx.stranded.rejoined(*learner, now);
