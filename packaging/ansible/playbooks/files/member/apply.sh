@@ -96,6 +96,9 @@ plan() {
     reply_plan "$need" "$need"
 }
 
+# The KDC has not seen the credentials that the installer has just changed.
+forget_rejected_login() { ! grep -qE '^changed: .*(keytab|jaas)' "$folder/installed" || rm -f "$REJECTED_LOGIN"; }
+
 install_files() {
     if [ ! -d "$FILES" ]; then
         [ -e "$PENDING/zoo.cfg" ] || cp -p "$CONFIG" "$PENDING/zoo.cfg"
@@ -104,12 +107,14 @@ install_files() {
     fi
     has oxkeeper || { install_package && set_servers "$FILES/zoo.cfg"; } || return 1
     run_installer --save "$PENDING/files" || return 1
+    forget_rejected_login
     grep -E '^(changed|warning): ' "$folder/installed" >&2 || true
 }
 
 restore_files() {
     [ ! -e "$PENDING/zoo.cfg" ] || cp -p "$PENDING/zoo.cfg" "$CONFIG" || return 1
     [ ! -d "$PENDING/files" ] || [ ! -e "$PENDING/was-installed" ] || run_installer --undo "$PENDING/files" || return 1
+    forget_rejected_login
     # A much later failure must not bring these copies back.
     rm -rf "$PENDING/zoo.cfg" "$PENDING/files"
 }
@@ -204,12 +209,12 @@ retire() {
 await_sessions() {
     local deadline=$((SECONDS + QUIET_SECONDS + TIMEOUT)) since=$SECONDS
     while [ $((SECONDS - since)) -le "$QUIET_SECONDS" ]; do
-        oxkeeper status --json --config "$CONFIG" > "$folder/status" 2>&1
+        with_login oxkeeper status --json --config "$CONFIG" > "$folder/status" 2>&1
         if grep -qE 'old_session_secret|"in_sync": false' "$folder/status" || ! grep -q '"in_sync"' "$folder/status"; then
             since=$SECONDS
         fi
-        if [ $SECONDS -gt $deadline ]; then
-            oxkeeper status --ensemble --config "$CONFIG" >&2
+        if [ $SECONDS -gt $deadline ] || [ -s "$REJECTED_LOGIN" ]; then
+            with_login oxkeeper status --ensemble --config "$CONFIG" >&2
             fail "Sessions may still depend on the old secret, so it stays in use. Restart their clients, and run this again."
         fi
         sleep 2

@@ -9,7 +9,7 @@ OWN_UNIT=/etc/systemd/system/$ZOOKEEPER_UNIT.service
 SAVED_UNIT=$STATE/$ZOOKEEPER_UNIT.service
 systemctl is-active --quiet oxkeeper || UNIT=$ZOOKEEPER_UNIT
 
-readiness() { oxkeeper check "$CONFIG" --against "$@"; }
+readiness() { with_login oxkeeper check "$CONFIG" --against "$@"; }
 is_ready() { readiness > "$folder/report" 2>&1; }
 
 prepare() {
@@ -103,7 +103,7 @@ change() {
     if [ "$MIGRATE_TO" = oxkeeper ]; then
         # With the drop-in, the report also takes the service's user, sandbox and memory limit into account.
         install_drop_in || exit 1
-        [ -d "$PENDING" ] || retry "$GUARD_SECONDS" is_ready || fail "$(cat "$folder/report")" "$HOST was not replaced."
+        [ -d "$PENDING" ] || retry_login "$GUARD_SECONDS" is_ready || fail "$(cat "$folder/report")" "$HOST was not replaced."
     fi
     require_safe_stop
     begin_change

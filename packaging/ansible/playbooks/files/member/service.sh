@@ -7,6 +7,29 @@ UNIT=oxkeeper
 # Exists from the start of a change until it has been verified or undone, and holds what is needed to undo it.
 PENDING=$STATE/pending
 
+# Holds the KDC's refusal, once it has rejected the installed keytab.
+REJECTED_LOGIN=$folder/rejected-login
+# libkrb5's codes, which no locale changes, for an unknown, locked or expired account and for a wrong key.
+KDC_REFUSALS='\(-17653283(83|78|66|61|60|53)\)'
+
+# with_login COMMAND...: runs a command that may log in with the member's keytab. A few rejected logins lock the account,
+# which all members may share, so none follows the first.
+with_login() {
+    local status
+    [ ! -s "$REJECTED_LOGIN" ] || { cat "$REJECTED_LOGIN" >&2; return 1; }
+    "$@" > "$folder/login.out" 2> "$folder/login.err"
+    status=$?
+    # A problem that a server reports about its own login has its kind in parentheses.
+    grep -ahE "$KDC_REFUSALS" "$folder"/login.{out,err} | grep -avE '\([a-z0-9_]+\);' > "$REJECTED_LOGIN"
+    cat "$folder/login.out"
+    cat "$folder/login.err" >&2
+    return $status
+}
+
+# retry_login SECONDS COMMAND...: like `retry`, but gives up as soon as the KDC has rejected a login.
+retry_login() { retry "$1" succeeds_or_is_rejected "${@:2}" && [ ! -s "$REJECTED_LOGIN" ]; }
+succeeds_or_is_rejected() { "$@" || [ -s "$REJECTED_LOGIN" ]; }
+
 # retry SECONDS COMMAND...
 retry() {
     local deadline=$((SECONDS + $1))
@@ -42,7 +65,7 @@ longest_session() {
 
 # Prints this member's object in the output of `status --json`.
 own_status() {
-    oxkeeper status --json --config "$CONFIG" 2> /dev/null | sed -n "/^      \"id\": $(member_id),/,/^    }/p"
+    with_login oxkeeper status --json --config "$CONFIG" 2> /dev/null | sed -n "/^      \"id\": $(member_id),/,/^    }/p"
 }
 
 # Prints the kinds of the problems in own_status. Differences between members have no kind, and are expected during a
@@ -52,22 +75,26 @@ problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | gre
 # If the rejected file is zoo.cfg, `status --json` cannot read it either.
 has_rejected_file() {
     [[ $(own_status | problem_kinds) =~ _rejected|startup_file_unusable ]] ||
-        [[ $(oxkeeper status --json --config "$CONFIG" 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
+        [[ $(with_login oxkeeper status --json --config "$CONFIG" 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
 }
 
-is_safe_to_stop() { oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
+is_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
 
 # may_stop: a server that does not run is not part of the quorum. The verdict goes to the operator if it is negative.
 may_stop() {
-    ! is_running || retry $GUARD_SECONDS is_safe_to_stop || { cat "$folder/verdict" >&2; return 1; }
+    ! is_running || retry_login $GUARD_SECONDS is_safe_to_stop || { cat "$folder/verdict" >&2; return 1; }
 }
 
-require_safe_stop() { may_stop || fail "It is not safe to stop $HOST, so it was not changed. Repair the other members first."; }
+require_safe_stop() {
+    may_stop && return
+    [ ! -s "$REJECTED_LOGIN" ] || fail "The KDC rejects the login of $HOST, so it was not changed. Give it a current keytab first."
+    fail "It is not safe to stop $HOST, so it was not changed. Repair the other members first."
+}
 
 # authenticate ADDRESS: `sync` needs no permission, and its reply comes through the leader. As in
 # zkCli.sh, its failure does not change the exit status.
 authenticate() {
-    timeout 60 oxkeeper shell --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
+    with_login timeout 60 oxkeeper shell --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session" || { grep -vE '^(WATCHER::|$)' "$folder/session" >&2; return 1; }
 }
 
@@ -97,7 +124,6 @@ is_in_sync() {
 }
 
 # verify: succeeds if the member is in sync, has no new problem, and accepts a client.
-# Opening a session with a wrong key can lock the account, so that is tried last, and only twice.
 verify() {
     local address
     retry "$TIMEOUT" has_stopped_or_serves
@@ -106,9 +132,9 @@ verify() {
         journalctl --no-pager -o cat -n 15 -u "$UNIT" >&2
         return 1
     fi
-    if ! retry "$TIMEOUT" is_in_sync; then
+    if ! retry_login "$TIMEOUT" is_in_sync; then
         say "$HOST is not in sync, or has a new problem:"
-        oxkeeper status --ensemble --config "$CONFIG" >&2
+        with_login oxkeeper status --ensemble --config "$CONFIG" >&2
         return 1
     fi
     address=$(own_address < "$folder/status")
