@@ -7,7 +7,7 @@ use clap::Args;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::exit::ExitStatus;
-use crate::server::lifecycle::reload_socket::{self, ReloadVerdict};
+use crate::server::lifecycle::reload_socket::{self, ReloadMode, ReloadVerdict};
 
 /// Make a running server read its configuration, certificates and keytab again
 ///
@@ -24,6 +24,9 @@ pub(crate) struct ReloadArgs {
     /// How long to wait for the result
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
+    /// Drop the session secrets that are no longer in sessionSecret.file, even if sessions still use them
+    #[arg(long)]
+    force: bool,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -62,8 +65,9 @@ fn ask(args: &ReloadArgs) -> Result<ReloadVerdict, ReloadError> {
     test_kill_process(pid).map_err(refused)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let limit = Duration::from_secs(args.timeout);
+    let mode = if args.force { ReloadMode::Forced } else { ReloadMode::Normal };
     let answer =
-        runtime.block_on(async { tokio::time::timeout(limit, reload_socket::request(args.pid)).await });
+        runtime.block_on(async { tokio::time::timeout(limit, reload_socket::request(args.pid, mode)).await });
     if let Some(verdict) = answer.map_err(|_| ReloadError::Timeout(args.timeout))?? {
         return Ok(verdict);
     }
@@ -73,6 +77,9 @@ fn ask(args: &ReloadArgs) -> Result<ReloadVerdict, ReloadError> {
         !words.split(|byte| *byte == 0).any(|word| word == b"serve" || word == b"container")
     }) {
         return Err(ReloadError::OtherProgram(args.pid));
+    }
+    if args.force {
+        eprintln!("warning: a signal cannot carry --force; if the server keeps the secret, restart it");
     }
     // After an upgrade of the package, the earlier release runs until the service is restarted.
     kill_process(pid, Signal::HUP).map_err(refused)?;

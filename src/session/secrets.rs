@@ -57,6 +57,10 @@ impl Default for SessionSecrets {
 }
 
 impl SessionSecrets {
+    pub(crate) fn fingerprints(&self) -> Vec<u32> {
+        self.0.iter().map(Derivation::fingerprint).collect()
+    }
+
     /// Returns whether every secret is in hexadecimal or Base64. Any other may include a comment or a second secret.
     pub(crate) fn are_well_formed(&self) -> bool {
         self.0.iter().all(|derivation| {
@@ -131,7 +135,7 @@ impl SessionPasswords {
 
     /// Returns the fingerprints of the secrets, beginning with the one that issues passwords.
     pub(crate) fn fingerprints(&self) -> Vec<u32> {
-        self.secrets.read().0.iter().map(Derivation::fingerprint).collect()
+        self.secrets.read().fingerprints()
     }
 }
 

@@ -86,6 +86,32 @@ fn a_session_survives_the_introduction_rotation_and_removal_of_a_secret() {
 }
 
 #[test]
+fn only_a_forced_reload_drops_a_secret_that_is_in_use() {
+    let dir = Dir::new("reload");
+    let file = dir.write("secrets", &"a".repeat(32));
+    let mut server = ox::start(&Spec::new().cfg(&format!("sessionSecret.file={}", file.display()))).unwrap();
+    let pid = server.process().pid();
+    let client = Wire::connect(server.port(), TIMEOUT_MS).unwrap();
+    let config = std::fs::read_to_string(server.config()).unwrap();
+    std::fs::write(server.config(), config + "maxCnxns=500\n").unwrap();
+    std::fs::write(&file, "b".repeat(32)).unwrap();
+    expect_verdict(ox::command(&[]), pid, 1, "now in effect: maxCnxns\n");
+
+    // A lock holder counts even while it is disconnected.
+    assert_eq!(resume(&server, &client).create("/lock", b"", 1).unwrap(), 0);
+    eventually("the disconnection", || !server.ask("cons").contains("sid="));
+    expect_verdict(ox::command(&[]), pid, 1, "reload --force");
+    let connected = resume(&server, &client);
+    assert_eq!(connected.session, client.session);
+
+    assert!(
+        ox::command(&["reload", "--force", "--pid", &pid.to_string()]).output().unwrap().status.success()
+    );
+    expect_verdict(ox::command(&[]), pid, 0, "");
+    assert_eq!(resume(&server, &connected).session, 0);
+}
+
+#[test]
 fn a_reload_returns_its_verdict_and_a_rejection_is_a_problem_until_it_is_corrected() {
     let mut server = ox::start(&Spec::new().cfg("limit.old.path=/a;").cfg("limit.old.znodes=5")).unwrap();
     let config = std::fs::read_to_string(server.config()).unwrap();

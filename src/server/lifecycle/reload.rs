@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
-use super::reload_socket::{ReloadRequest, ReloadVerdict};
+use super::reload_socket::{ReloadMode, ReloadRequest, ReloadVerdict};
 use super::session_secrets;
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
@@ -93,7 +93,11 @@ impl Reloader {
         rehearsal: Rehearsal,
         request: Option<ReloadRequest>,
     ) {
-        let cause = if request.is_some() { "oxkeeper reload" } else { "SIGHUP" };
+        let (mode, cause) = match request.as_ref().map(|request| request.mode) {
+            Some(mode @ ReloadMode::Normal) => (mode, "oxkeeper reload"),
+            Some(mode @ ReloadMode::Forced) => (mode, "oxkeeper reload --force"),
+            None => (ReloadMode::Normal, "SIGHUP"),
+        };
         info!("received {cause}: reloading TLS keys, keytab and configuration");
         let mut verdict = ReloadVerdict::default();
         // The audit record must come first, because reading the configuration already changes the log level.
@@ -104,7 +108,7 @@ impl Reloader {
             return answer(request, verdict);
         }
         let fresh = read();
-        let pending = self.apply_config(&fresh, &mut verdict);
+        let pending = self.apply_config(&fresh, mode, &mut verdict);
         self.reload_credentials(&mut verdict);
         info!("reloaded");
         if let Some(audit) = &self.audit {
@@ -123,7 +127,7 @@ impl Reloader {
     }
 
     /// Applies the new settings. Returns the list of the keys that have just changed and need a restart.
-    fn apply_config(&self, fresh: &ReloadedConfig, verdict: &mut ReloadVerdict) -> String {
+    fn apply_config(&self, fresh: &ReloadedConfig, mode: ReloadMode, verdict: &mut ReloadVerdict) -> String {
         verdict.failures.clone_from(&fresh.failures);
         verdict.warnings.clone_from(&fresh.warnings);
         let Some(settings) = &fresh.settings else {
@@ -138,7 +142,7 @@ impl Reloader {
         self.groups.before_reload(settings);
         self.apply_settings(settings);
         self.groups.after_reload(settings);
-        self.reload_session_secrets(settings, verdict);
+        self.reload_session_secrets(settings, mode, verdict);
         if !verdict.applied.is_empty() {
             info!("reload: now in effect: {}", verdict.applied.join(", "));
         }
@@ -161,11 +165,11 @@ impl Reloader {
     }
 
     /// Rereads `sessionSecret.file`, which counts as applied only if other secrets are now in effect.
-    fn reload_session_secrets(&self, settings: &Settings, verdict: &mut ReloadVerdict) {
+    fn reload_session_secrets(&self, settings: &Settings, mode: ReloadMode, verdict: &mut ReloadVerdict) {
         let Some(shared) = self.state.shared() else { return };
         let key = keys::SESSION_SECRET_FILE.id();
         verdict.applied.retain(|name| name != key);
-        match session_secrets::reload(settings, shared) {
+        match session_secrets::reload(settings, shared, mode) {
             Ok(has_changed) => verdict.applied.extend(has_changed.then(|| key.to_owned())),
             Err(why) => reject(verdict, format!("{}; the previous secrets stay in effect", why.text)),
         }
@@ -240,7 +244,7 @@ fn reject(verdict: &mut ReloadVerdict, why: String) {
 
 fn answer(request: Option<ReloadRequest>, verdict: ReloadVerdict) {
     // The command may have given up waiting.
-    let _ = request.map(|request| request.send(verdict));
+    let _ = request.map(|request| request.reply.send(verdict));
 }
 
 /// Completes the verdict with the reasons why a start with `settings` would fail, and reports them as a problem for

@@ -17,7 +17,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
-const REQUEST: &[u8; 7] = b"reload\n";
+const REQUEST_BYTES: usize = 7;
 const MAX_REPLY_BYTES: u64 = 16 << 20;
 /// The pause after a failed `accept`, which usually means that there are no file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -35,8 +35,27 @@ pub(crate) struct ReloadVerdict {
     pub warnings: Vec<String>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReloadMode {
+    Normal,
+    /// Drops session secrets even if they are in use.
+    Forced,
+}
+
+impl ReloadMode {
+    fn request(self) -> [u8; REQUEST_BYTES] {
+        match self {
+            ReloadMode::Normal => *b"reload\n",
+            ReloadMode::Forced => *b"forced\n",
+        }
+    }
+}
+
 /// A request for a reload, which is answered by sending the verdict.
-pub(crate) type ReloadRequest = oneshot::Sender<ReloadVerdict>;
+pub(crate) struct ReloadRequest {
+    pub mode: ReloadMode,
+    pub reply: oneshot::Sender<ReloadVerdict>,
+}
 
 /// A leading NUL makes the name abstract.
 fn address(pid: i32) -> String {
@@ -67,19 +86,30 @@ async fn accept(listener: UnixListener, requests: mpsc::Sender<ReloadRequest>) {
 }
 
 async fn answer(mut stream: UnixStream, requests: mpsc::Sender<ReloadRequest>) -> Option<()> {
-    let mut request = [0; REQUEST.len()];
-    stream.read_exact(&mut request).await.ok().filter(|_| request == *REQUEST)?;
+    let mut request = [0; REQUEST_BYTES];
+    stream.read_exact(&mut request).await.ok()?;
+    let mode = [ReloadMode::Normal, ReloadMode::Forced].into_iter().find(|mode| mode.request() == request)?;
     let (reply, verdict) = oneshot::channel();
-    requests.send(reply).await.ok()?;
+    requests.send(ReloadRequest { mode, reply }).await.ok()?;
     stream.write_all(&serde_json::to_vec(&verdict.await.ok()?).ok()?).await.ok()
 }
 
 /// Asks the server with this process id to reload. Returns `None` if that process does not listen.
-pub(crate) async fn request(pid: i32) -> io::Result<Option<ReloadVerdict>> {
+pub(crate) async fn request(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
+    match exchange(pid, mode).await {
+        // Release 0.3.0 closes the connection instead of answering, but each of its reloads is a forced one.
+        Err(why) if mode == ReloadMode::Forced && why.kind() == io::ErrorKind::UnexpectedEof => {
+            exchange(pid, ReloadMode::Normal).await
+        }
+        answer => answer,
+    }
+}
+
+async fn exchange(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
     let connected = UnixStream::connect(address(pid)).await.ok();
     let is_server = |stream: &UnixStream| stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(pid));
     let Some(mut stream) = connected.filter(is_server) else { return Ok(None) };
-    stream.write_all(REQUEST).await?;
+    stream.write_all(&mode.request()).await?;
     let mut reply = Vec::new();
     stream.take(MAX_REPLY_BYTES).read_to_end(&mut reply).await?;
     Ok(Some(serde_json::from_slice(&reply)?))

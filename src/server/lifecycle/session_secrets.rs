@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
+use super::reload_socket::ReloadMode;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::os::secrecy::can_be_reread;
@@ -56,23 +57,37 @@ pub(crate) fn load(settings: &Settings) -> Result<SessionPasswords, ServerFailur
 }
 
 /// Reads the secrets again, and returns whether they have changed. After an error the previous ones stay in use.
-pub(super) fn reload(settings: &Settings, shared: &Shared) -> Result<bool, ServerFailure> {
+pub(super) fn reload(settings: &Settings, shared: &Shared, mode: ReloadMode) -> Result<bool, ServerFailure> {
     FILE.lock().clone_from(&settings.auth.session_secret_file);
-    let passwords = &shared.config().passwords;
-    if !passwords.replace(read(settings)?) {
-        return Ok(false);
+    let secrets = read(settings)?;
+    let accepted = secrets.fingerprints();
+    if would_end_sessions(shared, &accepted) {
+        if mode == ReloadMode::Normal {
+            let text = format!(
+                "config: sessionSecret.file: a secret that sessions still use is missing: add it as the last line \
+                 (`zookeeper` if there was none), or end those sessions with `oxkeeper reload --force --pid {}`",
+                std::process::id()
+            );
+            return Err(ServerFailure::new(ExitCode::Invocation, text));
+        }
+        warn!("reload: a session secret was dropped, so its sessions end when their clients reconnect");
     }
-    let accepted = passwords.fingerprints();
-    log_fingerprints(&accepted);
-    if let sessions @ 1.. = sessions_outside(shared, &accepted) {
-        warn!(
-            sessions,
-            "reload: a session secret that is still in use was removed, so these sessions end when their clients \
-             reconnect; to keep them, add the previous secret (`zookeeper` if there was none) as the last line of \
-             sessionSecret.file, and reload"
-        );
+    let has_changed = shared.config().passwords.replace(secrets);
+    if has_changed {
+        log_fingerprints(&accepted);
     }
-    Ok(true)
+    Ok(has_changed)
+}
+
+/// A server knows the secret only for its own connections. The owner of an ephemeral znode may be connected to
+/// another member or to none, and is taken to use the secret that issues passwords. A rotation never drops that one.
+fn would_end_sessions(shared: &Shared, accepted: &[u32]) -> bool {
+    let current = shared.config().passwords.fingerprints();
+    // The sessions of a secret that an earlier reload has dropped do not count again.
+    let is_dropped = |secret: u32| current.contains(&secret) && !accepted.contains(&secret);
+    let has_ephemerals = shared.store().tree.ephemerals_count() > 0;
+    (has_ephemerals && is_dropped(current[0]))
+        || shared.connections().iter().filter_map(|conn| conn.secret_fingerprint()).any(is_dropped)
 }
 
 /// Reports the connected clients that depend on a secret other than the first.
@@ -87,7 +102,7 @@ pub(super) fn problem(shared: &Shared) -> Option<Problem> {
 pub(super) fn file_problem(shared: &Shared) -> Option<Problem> {
     let file = FILE.lock().clone().filter(|file| can_be_reread(file))?;
     let issuing = shared.config().passwords.fingerprints()[0];
-    let cause = match read_file(&file).map(SessionPasswords::new) {
+    let cause = match read_file(&file) {
         Ok(found) if found.fingerprints().contains(&issuing) => return None,
         Ok(_) => format!("{} lacks the secret that issues passwords now", file.display()),
         Err(why) => why.text,
