@@ -12,6 +12,48 @@ if [ -f "$oxkeeper_bin/oxkeeper" ]; then
     oxkeeper_home=$(dirname "$oxkeeper_bin")
 fi
 
+# hidden_script: prints the script that this one's link in /usr/bin hides on PATH, and fails if there is none.
+hidden_script() {
+    local directories directory script is_hidden=false
+    [ -L "$0" ] && [ "$(dirname -- "$0")" -ef /usr/bin ] || return 1
+    IFS=: read -ra directories <<< "$PATH"
+    for directory in "${directories[@]}"; do
+        script=${directory:-.}/${0##*/}
+        if [ "$directory" -ef /usr/bin ]; then
+            is_hidden=true
+        elif $is_hidden && [ -f "$script" ] && [ -x "$script" ]; then
+            [ ! "$script" -ef "$0" ] && echo "$script"
+            return
+        fi
+    done
+    return 1
+}
+
+# is_oxkeeper_in_use ARGUMENT...: succeeds if this user can see that Oxkeeper has been configured or used on this host.
+is_oxkeeper_in_use() {
+    local directory=${ZOOCFGDIR:-/etc/zookeeper/conf} config=${ZOOCFG:-zoo.cfg} logs
+    [ -z "${OXKEEPER:-}" ] && [ ! -e /var/lib/oxkeeper/version-2 ] || return 0
+    [ ! -r /etc/oxkeeper/zoo.cfg ] || [ "$(< /etc/oxkeeper/zoo.cfg)" = "$(< /usr/share/oxkeeper/defaults/zoo.cfg)" ] || return 0
+    ! compgen -G '/etc/oxkeeper/*/zoo.cfg' > /dev/null || return 0
+    ! compgen -G '/etc/systemd/system/*.wants/oxkeeper*.service' > /dev/null || return 0
+    [ ! -d /run/systemd/system ] || ! systemctl is-active --quiet oxkeeper 2> /dev/null || return 0
+    # A site may have run Oxkeeper through these scripts, with ZooKeeper's configuration.
+    if [ $# -gt 1 ] && [ "$1" = --config ]; then
+        directory=$2
+        shift 2
+    fi
+    [ "${0##*/}" != zkServer.sh ] || config=${2:-$config}
+    [[ $config = */* ]] || config=$directory/$config
+    logs=$(/usr/bin/oxkeeper check --directories "$config" 2> /dev/null | tail -n 1)
+    [ -n "$logs" ] && [ -d "$logs/oxkeeper" ]
+}
+
+# Installing the package must not change what a site's commands do. This precedes all exports, which ZooKeeper's
+# scripts would read too. The variable ends the loop that a hidden script would cause by calling the link.
+if oxkeeper_hidden=$(hidden_script) && [ "${OXKEEPER_FORWARDED_TO:-}" != "$oxkeeper_hidden" ] && ! is_oxkeeper_in_use "$@"; then
+    OXKEEPER_FORWARDED_TO=$oxkeeper_hidden exec "$oxkeeper_hidden" "$@"
+fi
+
 # A site's zookeeper-env.sh finds its files through these. A link's directory counts, and not that of its target.
 ZOOBINDIR=${ZOOBINDIR:-$(CDPATH='' cd -- "$(dirname -- "$0")" 2> /dev/null && pwd || echo "$oxkeeper_bin")}
 ZOOKEEPER_PREFIX=${ZOOKEEPER_PREFIX:-$ZOOBINDIR/..}
@@ -24,19 +66,28 @@ uses_zookeepers_config() {
         cmp -s /etc/oxkeeper/zoo.cfg /usr/share/oxkeeper/defaults/zoo.cfg
 }
 
-# default_config_dir: prints the directory of zoo.cfg for a caller that names none.
-default_config_dir() {
-    local linked_from
+# service_config: prints the file that the operator has put at the end of the command line of oxkeeper.service.
+service_config() {
+    cat /etc/systemd/system/oxkeeper.service /etc/systemd/system/oxkeeper.service.d/*.conf 2> /dev/null |
+        LC_ALL=C sed -nE 's/[[:space:]]+$//; s/^ExecStart=.*[ =]("(\/[^"]*)"|(\/[^ "]*))$/\2\3/p' | tail -n 1
+}
+
+# choose_config: sets ZOOCFGDIR for a caller that names no directory, and ZOOCFG if the service determines the file.
+choose_config() {
+    local linked_from file
     linked_from=$(readlink -f "$(dirname "$0")/..")
     if [ -L "$0" ] && [ -e "$linked_from/conf/zoo.cfg" ]; then
         # The wrapper replaces a script of a ZooKeeper installation, so it uses that installation's configuration.
-        echo "$linked_from/conf"
+        ZOOCFGDIR=$linked_from/conf
     elif [ -n "$oxkeeper_home" ] && [ -d "$oxkeeper_home/conf" ]; then
-        echo "$oxkeeper_home/conf"
+        ZOOCFGDIR=$oxkeeper_home/conf
+    elif [ -z "${ZOOCFG:-}" ] && file=$(service_config) && grep -qs dataDir "$file"; then
+        ZOOCFGDIR=${file%/*}
+        ZOOCFG=${file##*/}
     elif [ -r /etc/oxkeeper/zoo.cfg ] && ! uses_zookeepers_config; then
-        echo /etc/oxkeeper
+        ZOOCFGDIR=/etc/oxkeeper
     else
-        echo /etc/zookeeper/conf
+        ZOOCFGDIR=/etc/zookeeper/conf
     fi
 }
 
@@ -56,7 +107,7 @@ if [ $# -gt 1 ] && [ "$1" = --config ]; then
     ZOOCFGDIR=$2
     shift 2
 fi
-ZOOCFGDIR=${ZOOCFGDIR:-$(default_config_dir)}
+[ -n "${ZOOCFGDIR:-}" ] || choose_config
 # /etc/environment belongs to PAM.
 if [ -f "$ZOOCFGDIR/environment" ] && [ ! "$ZOOCFGDIR" -ef /etc ]; then
     read_debian_environment

@@ -9,6 +9,7 @@
 
 mod files;
 mod image;
+mod links;
 mod log_levels;
 mod manager;
 mod sandbox;
