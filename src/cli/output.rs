@@ -77,6 +77,15 @@ pub(super) fn encode(text: &str) -> Cow<'_, [u8]> {
     CHARSET.get().map_or(Cow::Borrowed(text.as_bytes()), |charset| Cow::Owned(charset.encode(text)))
 }
 
+/// Makes the command fail if `text` would reach a pipe or a file with a character replaced.
+pub(super) fn check_encodable(text: &str) {
+    let Some(charset) = CHARSET.get() else { return };
+    if Destination::of_stdout() == Destination::Program && charset.decode(&charset.encode(text)) != text {
+        let why = format!("characters that {charset} lacks were replaced; set LC_ALL=C to get UTF-8");
+        check_write(Err(io::Error::other(why)));
+    }
+}
+
 /// Returns an escaping writer for standard output, for text and JSON.
 pub(crate) fn stdout() -> impl Write {
     Escaping(io::stdout().lock())

@@ -4,7 +4,8 @@
 //!
 //! * The text is exactly that of `zkCli.sh` and goes to the same stream, because scripts depend on it. The
 //!   only difference is that control characters are escaped. Znode data that is piped to another program is
-//!   written byte for byte, unless it is text and the locale has a Chinese character set.
+//!   written byte for byte, unless it is text and the locale has a Chinese character set. If that set lacks
+//!   a character, the shell fails.
 //! * JSON output is one object per line, and goes only to standard output.
 
 use crate::cli::exit::ExitStatus;
@@ -79,11 +80,13 @@ impl ShellPrinter {
             && Destination::of_stdout() == Destination::Program
         {
             let mut out = Destination::Program.stdout();
-            let data = std::str::from_utf8(data).map_or(Cow::Borrowed(&data[..]), output::encode);
+            let text = std::str::from_utf8(data).inspect(|text| output::check_encodable(text));
+            let data = text.map_or(Cow::Borrowed(&data[..]), output::encode);
             return out.write_all(&data).and_then(|()| write!(out, "\n{}", stat_text(stat.as_ref())));
         }
         let (out, err) = self.render(answer);
         let _ = output::stderr().write_all(err.as_bytes());
+        output::check_encodable(&out);
         output::stdout().write_all(out.as_bytes())
     }
 

@@ -51,8 +51,9 @@ fn run_plain(shell: &mut Shell) {
         }
         line.clear();
         match stdin.lock().read_until(b'\n', &mut line) {
-            Ok(n) if n > 0 => {}
-            _ => break,
+            Ok(0) => break,
+            Ok(_) => {}
+            Err(error) => return shell.report_lost_input(format!("Cannot read the input: {error}")),
         }
         // Scripts expect each result on a line of its own, so the prompt line must be ended even if no
         // terminal echoes the input. The command itself is not echoed, because it may contain a password.

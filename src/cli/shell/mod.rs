@@ -2,6 +2,7 @@
 //!
 //! If a command follows the options, the shell runs that command and exits. Otherwise it is interactive. The
 //! exit code is that of the last command: 0 for success, 1 for a failure, or 127 for an unknown command.
+//! It is never 0 if input or output was lost.
 //!
 //! As in `zkCli.sh`, results go to standard output, and notes and errors go to standard error. With `--json`,
 //! everything goes to standard output as one JSON object per line.
@@ -65,6 +66,8 @@ pub(crate) struct Shell {
     exit: ExitStatus,
     /// Whether a result could not be written, as on a full disk.
     has_lost_output: Cell<bool>,
+    /// Whether a line could not be read, and was not executed.
+    has_lost_input: bool,
 }
 
 /// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
@@ -116,7 +119,7 @@ pub(crate) fn run(args: &[String]) -> ExitStatus {
         }
         None => interactive::run(&mut shell),
     }
-    shell.exit.worse(ExitStatus::failure_if(shell.has_lost_output.get()))
+    shell.exit.worse(ExitStatus::failure_if(shell.has_lost_input || shell.has_lost_output.get()))
 }
 
 /// Parses a line as the shell would, without executing it. Returns the words of the command without its
@@ -151,6 +154,7 @@ impl Shell {
             count: 0,
             exit: ExitStatus::Success,
             has_lost_output: Cell::new(false),
+            has_lost_input: false,
         })
     }
 
@@ -220,8 +224,12 @@ impl Shell {
         let charset = locale::chinese_charset().unwrap_or_default();
         let message =
             format!("This line is not valid {charset}, so it was skipped; convert the input, or set LANG");
+        self.report_lost_input(message);
+    }
+
+    fn report_lost_input(&mut self, message: String) {
         ShellError::usage(message).print(self.printer);
-        self.exit = ExitStatus::Failure;
+        self.has_lost_input = true;
     }
 
     /// Executes one command, prints its error if it fails, and records its exit code.
