@@ -14,6 +14,7 @@
 
 mod addresses;
 pub(crate) mod ensemble;
+pub(crate) mod garbled;
 mod kerberos;
 mod key_warning;
 mod limits;
@@ -129,6 +130,7 @@ pub(super) fn examine(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
     super::setup::check_config_link(loaded);
     check_temporary_directories(loaded);
     report_defects(loaded, defects);
+    garbled::refuse_directory_in_use(loaded);
     ports::check(loaded);
     addresses::check(loaded);
     certificates::check(loaded);

@@ -171,7 +171,8 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> Exit
     // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
     // is safe only before the first thread starts. The file is therefore selected before logging is set up,
     // and a failure to select it is reported afterwards.
-    let loaded = args.load(additions);
+    let mut loaded = args.load(additions);
+    super::check::garbled::refuse_directory_in_use(&mut loaded);
     let chosen = loaded.settings.as_ref().map_or(Ok(()), configure_server);
     let time_zone = loaded.settings.as_ref().and_then(|settings: &Settings| settings.time_zone.as_deref());
     let is_zone_known = crate::os::zone::select(time_zone);

@@ -38,6 +38,14 @@ use super::tls_rules;
 use super::value_lints;
 use super::values::{ConfigValue, ValueCheck, default_of};
 
+/// Names that guides and start scripts put into many configurations, each with the reason why it has no effect.
+const CUSTOMARY: [(&str, &str); 4] = [
+    ("jaasLoginRenew", "ZooKeeper does not read it either"),
+    ("requireClientAuthScheme", "ZooKeeper does not read it either; see sessionRequireClientSASLAuth"),
+    ("zookeeper.root.logger", "it configures ZooKeeper's logging library"),
+    ("zookeeper.log.threshold", "it configures ZooKeeper's logging library"),
+];
+
 /// The result of loading a configuration.
 #[derive(Debug, Default)]
 pub struct LoadedConfig {
@@ -45,6 +53,7 @@ pub struct LoadedConfig {
     pub settings: Option<Settings>,
     /// What could be read of the settings, if `settings` is `None`. They can only serve to explain the errors.
     pub(crate) rejected_settings: Option<Box<Settings>>,
+    pub(crate) garbled_directories: Vec<java_paths::GarbledDirectory>,
     /// All errors, warnings and notes.
     pub findings: Findings,
     /// A report on how each setting was treated.
@@ -87,10 +96,9 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
     let mut settings = Settings::read(&loader.given);
     settings.unknown_properties = std::mem::take(&mut loader.unknown);
     settings.configured_properties = std::mem::take(&mut loader.configured_properties);
-    java_paths::resolve(&loader.given, &mut settings, files, &mut loader.out.findings);
-    let storage = &settings.storage;
-    loader.out.directories =
-        loader.given.has(keys::DATA_DIR).then(|| (storage.data_dir.clone(), storage.data_log_dir.clone()));
+    let directories = java_paths::resolve(&loader.given, &mut settings, files, &mut loader.out.findings);
+    loader.out.directories = directories.known;
+    loader.out.garbled_directories = directories.garbled;
     // The rules below need the member list and this server's id.
     loader.load_members(request, &collected.raws, &mut settings);
     loader.load_my_id(&mut settings);
@@ -280,6 +288,10 @@ impl ConfigLoader<'_> {
     /// unless it appears to be meant for the JVM.
     fn unknown_key(&mut self, raw: &RawSetting) {
         let name = raw.name.text();
+        if let Some((_, why)) = CUSTOMARY.iter().find(|(customary, _)| *customary == name) {
+            let verdict = KeyVerdict::NoMeaning { why: (*why).to_owned() };
+            return self.out.keys.push(KeyReport::new(name, &raw.text, &raw.location, None, verdict));
+        }
         let near = if self.unknown.len() < MAX_SUGGESTIONS { suggest::suggestion(&raw.name) } else { None };
         let ours = match &raw.name {
             SettingName::Key(key) => Some(format!("{PREFIX}{key}")),

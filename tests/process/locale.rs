@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use oxkeeper::jute::records::{read_acls, write_acls};
@@ -69,8 +69,25 @@ fn the_shell_uses_the_character_set_of_a_chinese_locale() {
     assert_eq!(client.get("/late").unwrap(), None);
 
     let input = [b"create /", BEIJING, b"\ncreate /next\n"].concat();
-    let output = String::from_utf8(shell(&server, &[("LANG", "C")], &[], &input).1).unwrap();
+    let (status, output) = shell(&server, &[("LANG", "C")], &[], &input);
+    assert_eq!(status, 1, "a later success does not hide a skipped line");
+    let output = String::from_utf8(output).unwrap();
     assert!(output.contains("not valid UTF-8") && output.contains("Created /next"), "{output}");
+}
+
+#[test]
+fn the_shell_fails_if_it_replaces_a_character_in_a_pipe() {
+    let server = ox::start(&Spec::new()).unwrap();
+    text_of(&server, "create /a 版权©\ncreate /a/©\n");
+    for input in ["get /a\nls /\n", "ls /a\nquit\n"] {
+        for (locale, status) in [("zh_CN.GBK", 1), ("zh_CN.GB18030", 0), ("C", 0)] {
+            assert_eq!(
+                shell(&server, &[("LANG", locale)], &[], input.as_bytes()).0,
+                status,
+                "{locale}: {input}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -150,14 +167,31 @@ fn digest_ids_are_those_of_zookeeper_in_each_character_set() {
 }
 
 #[test]
-fn the_data_is_found_where_zookeeper_put_it() {
+fn a_garbled_directory_is_used_only_if_it_is_oxkeepers_and_idle() {
     need!("a garbled dataDir", java::classpath(Kind::Java396));
     let base = Dir::new("garbled");
     let spec = Spec::new().cfg(&format!("dataDir={}/data # 数据目录", base.path().display()));
     let mut theirs = java::start(&spec).unwrap();
     assert_eq!(Wire::connect(theirs.port(), 10_000).unwrap().create("/kept", b"x", 0).unwrap(), 0);
+    let garbled = fs::read_dir(base.path()).unwrap().next().unwrap().unwrap().path();
+    let check =
+        || process::run(ox::command(&["check", theirs.config().to_str().unwrap()]), None, LIMIT).unwrap().1;
+    let refusal = check();
+    assert!(ox::start(&spec).is_err_and(|log| log.contains("may be another server's")));
+
+    // This is what remains after a site has gone back to ZooKeeper.
+    fs::create_dir(garbled.join("oxkeeper")).unwrap();
+    fs::write(garbled.join("oxkeeper/lock"), "").unwrap();
+    assert!(check().contains("a running ZooKeeper is using this directory"));
     theirs.stop();
-    let ours = ox::start(&spec).unwrap();
-    assert_eq!(Wire::connect(ours.port(), 10_000).unwrap().get("/kept").unwrap(), Some(b"x".to_vec()));
-    ours.logged("ZooKeeper reads this path as");
+    let serve = || {
+        let ours = ox::start(&spec).unwrap();
+        assert_eq!(Wire::connect(ours.port(), 10_000).unwrap().get("/kept").unwrap(), Some(b"x".to_vec()));
+        ours
+    };
+    serve().logged("ZooKeeper reads this path as");
+
+    let command = refusal.lines().find_map(|line| line.split_once("and run: ")?.1.strip_suffix(')')).unwrap();
+    assert!(Command::new("bash").args(["-c", command]).status().unwrap().success(), "{command}");
+    assert!(!serve().log().contains("ZooKeeper reads this path as"));
 }

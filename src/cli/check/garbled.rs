@@ -1,0 +1,42 @@
+//! Keeps a server out of a directory with a garbled name while a ZooKeeper is using it.
+//!
+//! Another Oxkeeper is kept out by the directory's lock. ZooKeeper takes no lock, so it is recognized by its open log
+//! or its PID file, as far as this user can see its process.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::config::{ConfigLocation, LoadedConfig};
+
+pub(crate) fn refuse_directory_in_use(loaded: &mut LoadedConfig) {
+    let Some(directory) = loaded.garbled_directories.iter().find(|directory| is_in_use(&directory.path))
+    else {
+        return;
+    };
+    let location = ConfigLocation::whole(&directory.path.display().to_string());
+    loaded.findings.error(&location, "", "a running ZooKeeper is using this directory", &directory.remedy);
+    loaded.settings = None;
+}
+
+fn is_in_use(directory: &Path) -> bool {
+    let pid = fs::read_to_string(directory.join("zookeeper_server.pid")).unwrap_or_default();
+    let history = directory.join("version-2").canonicalize().ok();
+    let has_open_file = |process: &Path| {
+        let descriptors = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
+        let mut files = descriptors.flat_map(|entry| entry.path().read_link());
+        history.as_ref().is_some_and(|history| files.any(|file| file.starts_with(history)))
+    };
+    zookeepers()
+        .any(|process| process.file_name().is_some_and(|name| name == pid.trim()) || has_open_file(&process))
+}
+
+/// Returns the directories in `/proc` of the JVMs that run a ZooKeeper server, including HBase's.
+fn zookeepers() -> impl Iterator<Item = PathBuf> {
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
+    processes.filter(|process| {
+        let line = fs::read(process.join("cmdline")).unwrap_or_default();
+        let line = String::from_utf8_lossy(&line);
+        let is_java = line.split('\0').next().is_some_and(|program| program.ends_with("java"));
+        is_java && (line.contains("QuorumPeer") || line.contains("ZooKeeperServerMain"))
+    })
+}
