@@ -32,7 +32,9 @@ kerberos_client() { KRB5CCNAME=/test/ccache tls_client -Djava.security.auth.logi
 read_only_but_for_its_data() {
     local root
     root=/proc/$(property MainPID)/root
-    ! touch "$root/etc/probe" && ! touch "$root/var/probe" && touch "$root/var/lib/oxkeeper/probe" &&
+    # The drop-ins for systemd before 247 protect only the system's own directories.
+    compgen -G "$UNITS/oxkeeper.service.d/00-old-systemd*" || ! touch "$root/var/probe" || return 1
+    ! touch "$root/etc/probe" && touch "$root/var/lib/oxkeeper/probe" &&
         rm /var/lib/oxkeeper/probe
 }
 

@@ -41,19 +41,15 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("MemoryDenyWriteExecute", 231),
     ("NoNewPrivileges", 187),
     ("NotifyAccess", 1),
-    ("OOMScoreAdjust", 1),
     ("PrivateDevices", 209),
     ("PrivateMounts", 239),
-    ("PrivateTmp", 1),
     ("PrivateUsers", 232),
     ("ProtectControlGroups", 232),
     ("ProtectHome", 214),
     ("ProtectKernelModules", 232),
     ("ProtectKernelTunables", 232),
     ("ProtectSystem", 214),
-    ("ReadOnlyDirectories", 1),
     ("ReadWriteDirectories", 1),
-    ("RemoveIPC", 232),
     ("Restart", 1),
     ("RestartSec", 1),
     ("RestrictAddressFamilies", 211),
@@ -132,7 +128,8 @@ fn the_manual_names_every_directive_that_systemd_239_ignores() {
 #[test]
 fn the_drop_ins_for_old_systemd_use_only_what_version_219_knows() {
     let known: BTreeMap<_, _> = DIRECTIVES.iter().copied().collect();
-    for file in ["old-systemd.conf", "old-systemd-template.conf", "zookeeper.conf"] {
+    for file in ["old-systemd.conf", "old-systemd-template.conf", "old-systemd-mounts.conf", "zookeeper.conf"]
+    {
         for (directive, value) in directives(file) {
             assert!(known[directive.as_str()] <= OLDEST, "{file}: {directive}");
             assert!(!value.contains('@'), "{file}: groups of system calls came with version 231");
@@ -182,6 +179,19 @@ fn the_unit_matches_the_servers_timeouts_and_directories() {
 }
 
 #[test]
+fn no_unit_harms_other_programs_or_needs_an_unrelated_mount() {
+    for entry in fs::read_dir(root()).expect("the units") {
+        let name = entry.expect("an entry").file_name().into_string().expect("a name");
+        if name.ends_with(".service") || name.ends_with(".conf") {
+            let unit: BTreeMap<_, _> = directives(&name).into_iter().collect();
+            for key in ["RemoveIPC", "OOMScoreAdjust", "PrivateTmp", "ReadOnlyDirectories"] {
+                assert!(!unit.contains_key(key), "{name}: {key}");
+            }
+        }
+    }
+}
+
+#[test]
 fn the_service_never_gives_up() {
     let unit: BTreeMap<_, _> = directives("oxkeeper.service").into_iter().collect();
     assert_eq!(unit["Restart"], "on-failure");
@@ -221,10 +231,10 @@ fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), St
 
 #[test]
 fn the_exposure_score_is_within_the_documented_limits() {
-    let (small, said) = need!("systemd-analyze security", exposure(None, "13"));
+    let (small, said) = need!("systemd-analyze security", exposure(None, "14"));
     eprintln!("{said}");
     assert!(small, "{said}");
-    for (drop_in, threshold) in [("ip-allow.conf", "12"), ("private-users.conf", "11")] {
+    for (drop_in, threshold) in [("ip-allow.conf", "13"), ("private-users.conf", "13")] {
         let (smaller, said) = exposure(Some(drop_in), threshold).expect("as before");
         eprintln!("with {drop_in}: {said}");
         assert!(smaller, "{said}");

@@ -119,9 +119,9 @@ mod tests {
             ("", "/home/ops/zk.keytab", Mount::Hidden("ProtectHome")),
             ("[Service]\nReadWritePaths=/var", "/var/txn", Mount::Writable),
             ("[Service]\nReadWritePaths=-/var/not-created", "/var/not-created", read_only),
-            ("[Service]\nReadWritePaths=/tmp", "/tmp/zookeeper", Mount::Hidden("PrivateTmp")),
+            ("[Service]\nPrivateTmp=yes\nReadWritePaths=/tmp", "/tmp/zookeeper", Mount::Hidden("PrivateTmp")),
             (packaged("zookeeper.conf"), "/tmp/zookeeper", Mount::Writable),
-            (packaged("old-systemd.conf"), "/srv/txn", Mount::ReadOnly("ReadOnlyPaths")),
+            (packaged("old-systemd.conf"), "/srv/txn", Mount::Writable),
         ] {
             let mut unit = Unit::default();
             unit.apply(packaged("oxkeeper.service"));
