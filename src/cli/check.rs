@@ -48,6 +48,7 @@ use super::configuration::ConfigArgs;
 use super::exit::ExitStatus;
 use super::service::inspection::{Defect, DefectKind};
 use super::service::{Assessment, ServiceArgs};
+use crate::cli::systemd::host::memory_directive;
 
 /// Check a configuration, and compare it with the running ensemble
 ///
@@ -107,12 +108,18 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     // ZooKeeper's launcher has.
     let settings = loaded.settings.clone().or_else(|| loaded.rejected_settings.as_deref().cloned());
     let connection = args.against.connection(settings.clone(), &args.config.property);
+    // Relative paths start at the service's directory in the configuration, but at the caller's in options.
+    let directory = resources.enter_directory();
     examine(&mut loaded, defects);
+    drop(directory);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let readiness = against.as_ref().map(|against| match &settings {
         Some(settings) => readiness::assess(&loaded, settings, &resources, &against.servers),
         None => Readiness { ready: false, ..Readiness::default() },
     });
+    if let Some(readiness) = &readiness {
+        readiness.downgrade_covered(&mut loaded.findings);
+    }
     let report = CheckReport { against, readiness, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
     let written = match args.json {
@@ -262,9 +269,9 @@ impl CheckReport {
         }
         for flag in &self.ignored_flags {
             let hint = if flag.flag.starts_with("-Xmx") {
-                "; to limit the memory, set MemoryMax= in the unit"
+                format!("; to limit the memory, set {}= in the unit", memory_directive())
             } else {
-                ""
+                String::new()
             };
             writeln!(out, "       {}  ({}){hint}", flag.flag, flag.source)?;
         }
@@ -321,8 +328,7 @@ fn check_temporary_directories(loaded: &mut LoadedConfig) {
         loaded.findings.warn(
             &ConfigLocation::whole(&path.display().to_string()),
             key,
-            "the data is in a temporary directory, which the system may clear, and which oxkeeper.service \
-             can use only with PrivateTmp=no",
+            "the data is in a temporary directory, which the system may clear",
             "stop the server and move the data to a permanent directory, such as /var/lib/oxkeeper",
         );
     }
@@ -436,7 +442,10 @@ mod tests {
             "    6  DigestAuthenticationProvider.superDigest=***  works\n",
             "       zookeeper.snapCount=9                       works\n",
             "JAAS:\n    1  Server: DIGEST-MD5, users bob\n",
-            "       -Xmx1g  (DIR/java.env:1); to limit the memory, set MemoryMax= in the unit\n",
+            &format!(
+                "       -Xmx1g  (DIR/java.env:1); to limit the memory, set {}= in the unit\n",
+                memory_directive()
+            ),
             "warning: DIR/zoo.cfg:5: tickTme: this key is unknown",
             "warning: DIR/jaas.conf: a JAAS file with passwords is readable by other users (mode 0644) (run \
              chmod go-rwx 'DIR/jaas.conf')\n",

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
+use super::systemd::unit::service_config;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, load};
 
 /// The arguments that select a server's configuration.
@@ -94,7 +95,8 @@ impl ConfigArgs {
 }
 
 /// Returns the default configuration file: `zoo.cfg` in `$ZOOCFGDIR` if that is set, and otherwise in the
-/// first of `CONFIG_DIRS` that contains it. `$ZOOCFG` overrides the file name.
+/// first of `CONFIG_DIRS` that contains it. `$ZOOCFG` overrides the file name. A file that a drop-in gives
+/// the service replaces those in `/etc`.
 pub(crate) fn default_config() -> PathBuf {
     find_config(&CONFIG_DIRS)
 }
@@ -116,6 +118,12 @@ fn find_config(dirs: &[&str]) -> PathBuf {
         return Path::new(&dir).join(name);
     }
     let found = find_in_dirs(dirs, &name);
+    if found.is_absolute()
+        && name == "zoo.cfg"
+        && let Some(file) = service_config().filter(|file| file != Path::new("/etc/oxkeeper/zoo.cfg"))
+    {
+        return file;
+    }
     let zookeepers = Path::new("/etc/zookeeper/conf/zoo.cfg");
     if zookeepers.exists() && is_unused_default(&found) { zookeepers.to_owned() } else { found }
 }

@@ -59,6 +59,7 @@ mod service;
 pub(crate) mod setup;
 pub mod shell;
 pub(crate) mod status;
+mod systemd;
 mod top;
 pub(crate) mod transfer;
 pub(crate) mod tree_args;

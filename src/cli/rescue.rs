@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::configuration::installed_config;
 use super::connection::{HEADING, read_settings};
 use super::exit::ExitStatus;
 use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_TIMEOUT_MS};
@@ -37,7 +38,7 @@ pub(crate) struct SocketArgs {
     /// Read the path of rescue.socket from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
-    /// The path of the server's rescue.socket [default: the path set in --config, or
+    /// The path of the server's rescue.socket [default: the path set in --config or the installed zoo.cfg, or
     /// /run/oxkeeper/rescue.sock]
     #[arg(long, value_name = "PATH", help_heading = HEADING)]
     socket: Option<PathBuf>,
@@ -55,7 +56,12 @@ impl SocketArgs {
                 };
                 settings.safety.rescue_socket.ok_or_else(|| RescueSocketError::NoSocket(unset()))
             }
-            (None, None) => Ok(default_socket(|path| Path::new(path).exists()).into()),
+            (None, None) => {
+                let configured =
+                    installed_config().and_then(|file| read_settings(&file).ok()?.safety.rescue_socket);
+                let default = || default_socket(|path| Path::new(path).exists()).into();
+                Ok(configured.filter(|socket| socket.exists()).unwrap_or_else(default))
+            }
         }
     }
 

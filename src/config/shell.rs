@@ -91,7 +91,8 @@ struct ShellParser<'a> {
 
 const SUBSTITUTION: &str = "the assignment was skipped, because command substitution needs a shell";
 const CONDITION: &str = "the assignment was skipped, because evaluating its condition needs a shell";
-const COMMAND: &str = "the command was skipped, because only variable assignments are read";
+pub(crate) const SKIPPED_COMMAND: &str =
+    "the command was skipped, because only variable assignments are read";
 const EXPANSION: &str = "the assignment was skipped, because this form of ${...} needs a shell";
 
 impl ShellParser<'_> {
@@ -154,7 +155,7 @@ impl ShellParser<'_> {
         // In `NAME=value command`, the assignment applies only to that command. `export NAME` without a value
         // is harmless.
         if !exported && pairs.iter().any(|(_, pair)| pair.is_none()) {
-            self.out.skipped.push((line, COMMAND));
+            self.out.skipped.push((line, SKIPPED_COMMAND));
             return Ok(());
         }
         for (word, (name, append, value)) in pairs.into_iter().filter_map(|(w, p)| Some((w, p?))) {

@@ -278,6 +278,11 @@ impl Rebuild {
         self.tree.as_ref().map(Tree::footprint)
     }
 
+    /// Returns the number of znodes as `srvr` reports it, once the snapshot has been loaded.
+    pub(crate) fn node_count(&self) -> Option<usize> {
+        self.tree.as_ref().map(Tree::node_count)
+    }
+
     /// Returns the first few digest mismatches.
     pub(crate) fn differences(&self) -> &[DigestDifference] {
         &self.differences

@@ -29,8 +29,10 @@ mod locale;
 mod long_requests;
 mod metrics;
 mod platform;
+mod readiness;
 mod reload;
 mod rescue;
+mod service;
 mod shell;
 #[path = "../support/mod.rs"]
 mod support;

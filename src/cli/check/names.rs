@@ -25,6 +25,9 @@ pub(super) fn check(loaded: &mut LoadedConfig, settings: &Settings, names: &Name
     check_admin_users(loaded, settings);
 }
 
+/// The source of the finding about an admin server without roles.
+pub(super) const ADMIN_SERVER: &str = "admin server";
+
 /// Reports an admin server on which no user has a role, whereas ZooKeeper's would answer everyone. This is only
 /// a note if nothing suggests that the site uses that server.
 fn check_admin_users(loaded: &mut LoadedConfig, settings: &Settings) {
@@ -34,7 +37,7 @@ fn check_admin_users(loaded: &mut LoadedConfig, settings: &Settings) {
     if admin.enable_server && !admin.auth.is_configured && !is_local {
         loaded.findings.add(
             if admin.address_is_explicit { Severity::Warning } else { Severity::Note },
-            &ConfigLocation::whole("admin server"),
+            &ConfigLocation::whole(ADMIN_SERVER),
             "",
             "unlike in ZooKeeper, commands other than ruok and monitor require authentication",
             "set admin.serverAddress=127.0.0.1, or assign a role with admin.auth.read.<n>",

@@ -91,8 +91,8 @@ impl DoctorArgs {
         );
         let file = self.config.clone().filter(|_| is_about_files || self.service.has_unit())?;
         let mut property = self.property.clone();
-        property
-            .extend(self.krb5_conf.iter().map(|file| format!("java.security.krb5.conf={}", file.display())));
+        let krb5_conf = self.krb5_conf.iter().flat_map(std::path::absolute);
+        property.extend(krb5_conf.map(|file| format!("java.security.krb5.conf={}", file.display())));
         Some(self.service.assess(&ConfigArgs { config: vec![file.into()], property }))
     }
 }

@@ -7,11 +7,21 @@ use std::path::Path;
 use std::process::Command;
 
 use rustix::process::{Gid, Uid, getgid, getgroups};
-use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+use rustix::thread::{
+    CapabilitiesSecureBits, CapabilitySet, CapabilitySets, capabilities, capabilities_secure_bits,
+    set_capabilities, set_capabilities_secure_bits, set_thread_groups, set_thread_res_gid,
+    set_thread_res_uid,
+};
 
-use super::unit::Unit;
 use crate::cli::directories::owner::groups_of;
+use crate::cli::systemd::unit::Unit;
 use crate::storage::names;
+
+/// The capabilities that let root ignore the permissions of files.
+const FILE_CAPABILITIES: [(&str, CapabilitySet); 2] = [
+    ("CAP_DAC_OVERRIDE", CapabilitySet::DAC_OVERRIDE),
+    ("CAP_DAC_READ_SEARCH", CapabilitySet::DAC_READ_SEARCH),
+];
 
 #[derive(Debug)]
 pub(super) struct Account {
@@ -19,6 +29,8 @@ pub(super) struct Account {
     pub uid: Uid,
     gid: Gid,
     groups: Vec<Gid>,
+    /// The capabilities that the unit takes from root.
+    withheld: CapabilitySet,
 }
 
 impl Account {
@@ -33,6 +45,9 @@ impl Account {
             account.gid = gid;
         }
         account.groups.extend(unit.list("SupplementaryGroups").iter().filter_map(|name| group(name)));
+        for (name, capability) in FILE_CAPABILITIES {
+            account.withheld.set(capability, uid == 0 && !unit.has_capability(name));
+        }
         Some(account)
     }
 
@@ -55,16 +70,29 @@ impl Account {
             uid: Uid::from_raw(uid),
             gid: groups.first().copied().unwrap_or(Gid::from_raw(default_gid)),
             groups,
+            withheld: CapabilitySet::empty(),
         }
+    }
+
+    pub(super) fn home(&self) -> Option<String> {
+        lookup("passwd", &self.name, 5)
     }
 
     /// Gives the calling thread, which must be root's, this identity until the guard is dropped. The real ids
     /// change as well, because `access` uses them.
     pub(super) fn assume(&self) -> io::Result<AccountGuard> {
-        let guard = AccountGuard { gid: getgid(), groups: getgroups()? };
+        let mut guard = AccountGuard { gid: getgid(), groups: getgroups()?, capabilities: None };
         set_thread_groups(&self.groups)?;
         set_thread_res_gid(self.gid, self.gid, None)?;
         set_thread_res_uid(self.uid, self.uid, None)?;
+        if !self.withheld.is_empty() {
+            let sets = capabilities(None)?;
+            let bits = capabilities_secure_bits()?;
+            guard.capabilities = Some((sets, bits));
+            // Without this bit, `access` gives root all permitted capabilities, which cannot be dropped temporarily.
+            set_capabilities_secure_bits(bits | CapabilitiesSecureBits::NO_SETUID_FIXUP)?;
+            set_capabilities(None, CapabilitySets { effective: sets.effective - self.withheld, ..sets })?;
+        }
         Ok(guard)
     }
 }
@@ -72,6 +100,7 @@ impl Account {
 /// Restores root's identity when it is dropped.
 #[must_use]
 pub(super) struct AccountGuard {
+    capabilities: Option<(CapabilitySets, CapabilitiesSecureBits)>,
     gid: Gid,
     groups: Vec<Gid>,
 }
@@ -79,6 +108,10 @@ pub(super) struct AccountGuard {
 impl Drop for AccountGuard {
     fn drop(&mut self) {
         // A failure is safe, because it leaves the thread with fewer privileges.
+        if let Some((sets, bits)) = self.capabilities {
+            let _ = set_capabilities(None, sets);
+            let _ = set_capabilities_secure_bits(bits);
+        }
         let _ = set_thread_res_uid(Uid::ROOT, Uid::ROOT, None);
         let _ = set_thread_res_gid(self.gid, self.gid, None);
         let _ = set_thread_groups(&self.groups);

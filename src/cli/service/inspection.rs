@@ -8,7 +8,7 @@ use rustix::process::getuid;
 
 use super::paths::{self, Need, Obstacle};
 use super::sandbox::{Mount, Sandbox};
-use super::unit::Unit;
+use crate::cli::systemd::unit::Unit;
 use crate::config::{Settings, Severity};
 use crate::kerberos::configure_library;
 use crate::os::secrecy::{exposed, is_readable_by_other_group};
@@ -18,7 +18,7 @@ use crate::server::lifecycle::preflight;
 pub(crate) enum DefectKind {
     /// The server's own startup code fails.
     Startup,
-    /// The service cannot use a path.
+    /// The service cannot use a path, or a directive of its unit.
     Access,
     /// Other users can read a secret.
     Exposure,
@@ -43,7 +43,7 @@ impl Defect {
         Defect { kind, severity: Severity::Warning, path: path.to_owned(), what, remedy: remedy.into() }
     }
 
-    fn with(self, severity: Severity) -> Defect {
+    pub(super) fn with(self, severity: Severity) -> Defect {
         Defect { severity, ..self }
     }
 }
@@ -84,11 +84,6 @@ impl<'a> Inspection<'a> {
     fn check_sandbox(&self, path: &Path, need: Need) -> Option<Defect> {
         let unit = self.unit?;
         let name = unit.name();
-        if path.is_relative() {
-            let what =
-                format!("{name} looks for this path in {}", unit.value("WorkingDirectory").unwrap_or("/"));
-            return Some(Defect::warning(DefectKind::Access, path, what, "use an absolute path"));
-        }
         let (what, remedy) = match (self.sandbox.mount_of(path), need) {
             (Mount::Hidden(setting), _) => (
                 format!("{setting}= hides this path from {name}"),
@@ -103,6 +98,10 @@ impl<'a> Inspection<'a> {
                          ReadWriteDirectories={directory}"
                     ),
                 )
+            }
+            _ if path.is_relative() && unit.value("WorkingDirectory").is_none() => {
+                let what = format!("{name} looks for this path in /");
+                return Some(Defect::warning(DefectKind::Access, path, what, "use an absolute path"));
             }
             _ => return None,
         };

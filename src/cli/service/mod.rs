@@ -12,7 +12,7 @@ mod account;
 pub(crate) mod inspection;
 mod paths;
 mod sandbox;
-mod unit;
+mod working_directory;
 
 use std::path::{Path, PathBuf};
 
@@ -20,13 +20,15 @@ use clap::Args;
 use rustix::process::getuid;
 
 use super::configuration::{ConfigArgs, OnDisk};
+use super::systemd::host::{Systemd, memory_directive};
+use super::systemd::unit::{self, Unit, config_of};
 use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, LoadedConfig, Severity, load};
-use crate::kerberos::use_krb5_conf;
+use crate::kerberos::{krb5_conf, use_krb5_conf};
 use crate::os::memory::{self, MemoryLimit};
 pub(crate) use account::user_name;
 use account::{Account, AccountGuard};
 use inspection::{Defect, DefectKind, Inspection};
-use unit::Unit;
+use working_directory::DirectoryGuard;
 
 /// The arguments that say who will run the server.
 #[derive(Debug, Clone, Default, Args)]
@@ -60,6 +62,26 @@ pub(crate) struct ServiceResources {
     /// The unit's user, or else the owner of the data, if that is known.
     pub uid: Option<u32>,
     pub memory: MemoryLimit,
+    /// The account of the unit.
+    account: Option<Account>,
+    working_directory: Option<PathBuf>,
+}
+
+impl ServiceResources {
+    /// Resolves relative paths as the unit does, until the guard is dropped.
+    pub(crate) fn enter_directory(&self) -> Option<DirectoryGuard> {
+        DirectoryGuard::enter(self.working_directory.as_deref()?)
+    }
+
+    /// Returns whether [`Self::with_rights`] gives the rights of a unit, and not those of the caller.
+    pub(crate) fn has_known_rights(&self) -> bool {
+        self.account.is_some()
+    }
+
+    pub(crate) fn with_rights<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _guard = self.account.as_ref().filter(|_| getuid().is_root()).map(Account::assume);
+        work()
+    }
 }
 
 impl ServiceArgs {
@@ -88,7 +110,10 @@ impl ServiceArgs {
         let mut request = config.request();
         let mut defects = Vec::new();
         let unit = self.select_unit(&request.invocation, &mut defects);
+        let unit = unit.map(|unit| adapt_to_host(unit, &mut defects));
         let own_file = unit.as_ref().and_then(|unit| adopt_command(unit, &mut request));
+        let working_directory = unit.as_ref().and_then(|unit| working_directory_of(unit, &request));
+        let _directory = working_directory.as_deref().and_then(DirectoryGuard::enter);
         let loaded = load(&request, &OnDisk);
         let (account, _guard) = match (&unit, &loaded.directories) {
             (Some(unit), _) => assume_user(unit, &mut defects),
@@ -111,9 +136,48 @@ impl ServiceArgs {
             memory: unit.as_ref().map_or_else(memory::limit, |unit| {
                 memory::limit_of_service(unit.memory_limit(memory::limit_of_service(None).bytes))
             }),
+            account: account.filter(|_| unit.is_some()),
+            working_directory,
         };
         let sandbox = unit.map(|unit| format!(", in the sandbox of {}", unit.name()));
         Assessment { loaded, defects, checked_as: user + &sandbox.unwrap_or_default(), resources }
+    }
+}
+
+/// Returns the unit as the host's systemd runs it. Reports the limits that it ignores, and what it refuses.
+fn adapt_to_host(mut unit: Unit, defects: &mut Vec<Defect>) -> Unit {
+    let Some(systemd) = Systemd::of_host() else { return unit };
+    for key in ["MemoryMax", "MemoryHigh", "MemoryLimit", "IPAddressDeny"] {
+        if unit.value(key).is_some_and(|value| !systemd.applies(key, value)) {
+            let what = format!("{key}= has no effect with the systemd and the control groups of this host");
+            let remedy = match key {
+                "IPAddressDeny" => "use a firewall".to_owned(),
+                _ => format!("use {}=", memory_directive()),
+            };
+            defects.push(Defect::warning(DefectKind::Access, Path::new(unit.name()), what, remedy));
+        }
+    }
+    unit.restrict_to(systemd);
+    // With DynamicUser=, systemd creates such links itself.
+    if systemd.refuses_linked_directories() && unit.value("DynamicUser").is_none() {
+        for (key, link) in sandbox::managed_directories(&unit).filter(|(_, path)| path.is_symlink()) {
+            let what = format!("{key}= does not work with a symbolic link in systemd {}", systemd.version);
+            let remedy = format!(
+                "add two lines to [Service] with `systemctl edit {}`: {key}= and ReadWriteDirectories={}",
+                unit.name(),
+                link.display()
+            );
+            defects.push(Defect::warning(DefectKind::Access, &link, what, remedy).with(Severity::Error));
+        }
+    }
+    unit
+}
+
+/// `request` must have the unit's environment.
+fn working_directory_of(unit: &Unit, request: &LoadRequest) -> Option<PathBuf> {
+    match unit.value("WorkingDirectory").unwrap_or("/").trim_start_matches('-') {
+        "~" => request.environment.get("HOME").map(PathBuf::from),
+        directory => Some(directory.into()),
     }
 }
 
@@ -140,41 +204,37 @@ fn find_unit(file: &Path, defects: &mut Vec<Defect>) -> Option<Unit> {
     None
 }
 
-/// Returns the configuration file of an `oxkeeper serve` command. Every option of `serve` has a value.
-fn config_of(command: &str) -> Option<PathBuf> {
-    let mut words = unit::words(command).into_iter().skip_while(|word| word != "serve").skip(1);
-    while let Some(word) = words.next() {
-        let file = word.strip_prefix("--config=").unwrap_or(&word);
-        if !file.starts_with('-') {
-            return Some(PathBuf::from(file)).filter(|file| file.is_absolute());
-        }
-        if word == "-D" || (word.starts_with("--") && word != "--config" && !word.contains('=')) {
-            words.next();
-        }
-    }
-    None
-}
-
-/// Gives `request` the unit's properties and environment. Returns the unit's file if the request is for it.
-fn adopt_command(unit: &Unit, request: &mut LoadRequest) -> Option<PathBuf> {
+/// Replaces the caller's environment with the unit's, because a service does not read a login profile.
+fn adopt_environment(unit: &Unit, request: &mut LoadRequest) {
     let environment = unit.environment();
-    if let Some(file) = environment.get("KRB5_CONFIG") {
+    let default = request.environment.contains_key("KRB5_CONFIG").then_some(krb5_conf::DEFAULT_PATH);
+    if let Some(file) = environment.get("KRB5_CONFIG").map(String::as_str).or(default) {
         // This fails only without /proc, and therefore not on a host with systemd.
         let _ = use_krb5_conf(Path::new(file));
     }
-    request.environment.retain(|name, _| !name.ends_with("JVMFLAGS"));
+    request.environment.retain(|name, _| name == "CREDENTIALS_DIRECTORY");
+    if let Some(account) = Account::of_unit(unit) {
+        request.environment.extend(account.home().map(|home| ("HOME".to_owned(), home)));
+        request.environment.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), account.name.clone())));
+    }
     request.environment.extend(environment);
     // The directory exists only while the service runs.
     if Path::new(&unit.credentials_directory()).is_dir() {
         request.environment.entry("CREDENTIALS_DIRECTORY".to_owned()).or_insert(unit.credentials_directory());
     }
-    let command = unit.value("ExecStart")?;
+}
+
+/// Gives `request` the unit's properties and environment. Returns the unit's file if the request is for it.
+fn adopt_command(unit: &Unit, request: &mut LoadRequest) -> Option<PathBuf> {
+    adopt_environment(unit, request);
+    let command = unit.value("ExecStart").unwrap_or_default();
     let words = unit::words(&command.replace(" -D ", " -D"));
     request
         .properties
         .splice(..0, words.iter().filter_map(|word| word.strip_prefix("-D")).map(str::to_owned));
     // java.env is read from beside the unit's path, which differs from the given one if either is a link.
     let Invocation::File(given) = &mut request.invocation else { return None };
+    *given = std::path::absolute(&*given).ok()?;
     *given = config_of(command).filter(|read| OnDisk.is_same(read, given))?;
     Some(given.clone())
 }
@@ -190,7 +250,7 @@ fn assume_user(unit: &Unit, defects: &mut Vec<Defect>) -> Identity {
     }
     let (why, remedy) = match Account::of_unit(unit) {
         None => ("its user does not exist".to_owned(), "create the user, or correct User="),
-        Some(account) if account.uid == getuid() => return (Some(account), None),
+        Some(account) if account.uid == getuid() && !account.uid.is_root() => return (Some(account), None),
         Some(account) => match account.assume() {
             Ok(guard) => return (Some(account), Some(guard)),
             Err(error) => (format!("cannot act as {}: {error}", account.name), remedy),

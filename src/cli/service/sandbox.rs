@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::unit::Unit;
+use crate::cli::systemd::unit::Unit;
 use crate::server::lifecycle::private_tmp::resolve;
 
 /// How a path appears to the service. The text is the setting that restricts it.
@@ -46,15 +46,8 @@ impl Sandbox {
                 sandbox.add(&[entry.split(':').nth(1).unwrap_or(entry.trim_start_matches('-'))], mount);
             }
         }
-        for (key, base) in [
-            ("StateDirectory", "/var/lib"),
-            ("LogsDirectory", "/var/log"),
-            ("RuntimeDirectory", "/run"),
-            ("CacheDirectory", "/var/cache"),
-        ] {
-            for name in unit.list(key) {
-                sandbox.add(&[Path::new(base).join(name)], Mount::Managed);
-            }
+        for (_, directory) in managed_directories(unit) {
+            sandbox.add(&[directory], Mount::Managed);
         }
         sandbox
     }
@@ -102,6 +95,19 @@ impl Sandbox {
     }
 }
 
+/// Returns the directories that systemd creates for the service, each with its setting.
+pub(super) fn managed_directories(unit: &Unit) -> impl Iterator<Item = (&'static str, PathBuf)> {
+    let bases = [
+        ("StateDirectory", "/var/lib"),
+        ("LogsDirectory", "/var/log"),
+        ("RuntimeDirectory", "/run"),
+        ("CacheDirectory", "/var/cache"),
+    ];
+    bases
+        .into_iter()
+        .flat_map(|(key, base)| unit.list(key).into_iter().map(move |name| (key, Path::new(base).join(name))))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,6 +128,8 @@ mod tests {
             ("[Service]\nPrivateTmp=yes\nReadWritePaths=/tmp", "/tmp/zookeeper", Mount::Hidden("PrivateTmp")),
             (packaged("zookeeper.conf"), "/tmp/zookeeper", Mount::Writable),
             (packaged("old-systemd.conf"), "/srv/txn", Mount::Writable),
+            (packaged("old-systemd-mounts.conf"), "/etc/txn", read_only),
+            (packaged("zookeeper.conf"), "/home/ops/data", Mount::Writable),
         ] {
             let mut unit = Unit::default();
             unit.apply(packaged("oxkeeper.service"));

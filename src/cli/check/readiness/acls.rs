@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use super::action::{Readiness, Urgency, is_set};
 use super::process::JavaProcess;
 use super::release::Release;
-use crate::auth::names::NamePolicy;
+use crate::auth::names::{NamePolicy, RuleOutcome};
 use crate::cli::check::limits::impossible_id;
 use crate::cli::output::counted;
 use crate::config::finding::clip;
@@ -210,6 +210,9 @@ fn check_sasl_ids(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
     }
     let conf = Krb5Conf::of_process();
     let Ok(ours) = name_policy(site.settings, &conf) else { return };
+    if site.settings.accepts_kerberos() {
+        check_trusted_realms(&ours, survey, report);
+    }
     let theirs = site.theirs.and_then(|theirs| {
         let mut theirs = theirs.clone();
         // ZooKeeper ignores this key.
@@ -241,6 +244,28 @@ fn check_sasl_ids(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
         if theirs.is_some() { Urgency::Required } else { Urgency::Advised },
         problem,
         remedy,
+    );
+}
+
+/// Reports an id that ZooKeeper also gives to users of trusted realms. Only the KDC knows whether there are any.
+fn check_trusted_realms(names: &NamePolicy, survey: &Survey, report: &mut Readiness) {
+    let is_withheld = |principal: String| {
+        matches!(names.explain(&principal).tried.last(), Some((_, RuleOutcome::RealmNotSelected(_))))
+    };
+    let is_affected =
+        |id: &str| ["", "/host"].iter().any(|host| is_withheld(format!("{id}{host}@TRUSTED.INVALID")));
+    let Some((id, znode)) = survey.sasl_ids.iter().find(|(id, _)| is_affected(id)) else { return };
+    let problem = format!(
+        "a rule ignores the realm, so ZooKeeper gives ids such as sasl:{}, which the ACL of {} names, to users of \
+         any trusted realm, but Oxkeeper would not",
+        clip(id),
+        clip(znode)
+    );
+    report.add(
+        "acl-realms",
+        Urgency::Advised,
+        problem,
+        "list all realms of your users in kerberos.allowedRealms",
     );
 }
 
@@ -313,6 +338,21 @@ mod tests {
         );
         assert_eq!(actions(&old, &hidden)[0], ("exists", Urgency::Required));
         assert_eq!(actions(&Site { release: Release(3, 9, 6), ..old }, &hidden), []);
+    }
+
+    #[test]
+    fn a_rule_without_a_realm_is_reported_until_the_realms_are_listed() {
+        let mut settings = Settings::default();
+        settings.auth.kerberos_keytab = Some("/no/keytab".into());
+        settings.auth.kerberos_remove_realm_from_principal = true;
+        settings.auth.auth_to_local = "RULE:[1:$1]".to_owned();
+        let is_reported = |settings: &Settings| {
+            let site = Site { settings, theirs: Some(settings), release: Release(3, 9, 6), process: None };
+            actions(&site, &[("/a", &["sasl:bob"])]).contains(&("acl-realms", Urgency::Advised))
+        };
+        assert!(is_reported(&settings));
+        settings.auth.kerberos_allowed_realms = vec!["OWN".to_owned(), "FAR".to_owned()];
+        assert!(!is_reported(&settings));
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use serde::Serialize;
 
-use crate::config::Settings;
+use crate::cli::check::names::ADMIN_SERVER;
 use crate::config::keys::Key;
+use crate::config::shell::SKIPPED_COMMAND;
+use crate::config::{Findings, Settings, Severity};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -48,11 +50,14 @@ pub(in crate::cli::check) struct Readiness {
     pub actions: Vec<Action>,
     /// What could not be checked, and why.
     pub unchecked: Vec<String>,
+    /// Whether the flags were compared with those of the running process.
+    #[serde(skip)]
+    pub has_compared_flags: bool,
 }
 
 impl Default for Readiness {
     fn default() -> Readiness {
-        Readiness { ready: true, actions: Vec::new(), unchecked: Vec::new() }
+        Readiness { ready: true, actions: Vec::new(), unchecked: Vec::new(), has_compared_flags: false }
     }
 }
 
@@ -69,6 +74,18 @@ impl Readiness {
         let action = Action { id, urgency, problem: problem.into(), remedy: remedy.into(), add: Vec::new() };
         self.actions.insert(index, action);
         &mut self.actions[index]
+    }
+
+    /// Turns the warnings that this report has answered or repeated into notes.
+    pub(in crate::cli::check) fn downgrade_covered(&self, findings: &mut Findings) {
+        let has_admin_advice = self.actions.iter().any(|action| action.id == "admin-access");
+        for finding in findings.0.iter_mut().filter(|finding| finding.severity == Severity::Warning) {
+            if (self.has_compared_flags && finding.message == SKIPPED_COMMAND)
+                || (has_admin_advice && finding.source == ADMIN_SERVER)
+            {
+                finding.severity = Severity::Note;
+            }
+        }
     }
 
     pub(super) fn skip(&mut self, what: impl Into<String>) {

@@ -4,7 +4,13 @@
 //!
 //! * The check never takes more than half of the free memory, because ZooKeeper is serving on the same host.
 
+use std::io::ErrorKind;
+
 use super::action::{Readiness, Urgency};
+use super::live_tree::{TreeComparison, TreeDifference};
+use super::release::Release;
+use crate::cli::connection::probe::ProbeResult;
+use crate::cli::service::ServiceResources;
 use crate::config::{Settings, keys};
 use crate::os::disk::RealDisk;
 use crate::os::memory;
@@ -13,17 +19,22 @@ use crate::replica::{Rebuild, RebuildError};
 use crate::storage::error::WithoutRemedy;
 use crate::storage::recover::{Examined, examine_live};
 use crate::storage::{
-    DatabaseLoader, Dirs, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor, StorageRules,
+    DatabaseLoader, Dirs, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor, StorageError,
+    StorageRules,
 };
 use crate::tree::{Tree, TreeConfig, znode_bytes};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
-use crate::types::ServerId;
+use crate::types::{ServerId, Zxid};
 
 /// ZooKeeper may purge a file or write a snapshot during the load, so one failure does not show damage.
 const ATTEMPTS: usize = 3;
 /// The scheduling priority of the load, as for `nice`. A lower one would starve on a busy host.
 const NICENESS: i32 = 5;
+
+/// A restart would lose what only the running server has.
+const AWAIT_SNAPSHOT: &str =
+    "keep ZooKeeper running until it has written a snapshot, which takes at most snapCount writes";
 
 pub(super) struct LocalData {
     /// The memory that the tree needs. Without the tree, this is a lower bound.
@@ -32,65 +43,106 @@ pub(super) struct LocalData {
     pub tree: Option<Tree>,
 }
 
-/// Returns `None`, and reports the reason, if the data cannot be loaded.
-pub(super) fn load(settings: &Settings, report: &mut Readiness) -> Option<LocalData> {
-    let storage = &settings.storage;
-    let dirs = Dirs::new(&storage.data_dir, &storage.data_log_dir);
-    if let Some((directory, error)) =
-        [dirs.snap(), dirs.log()].iter().find_map(|dir| Some((dir, dir.read_dir().err()?)))
-    {
-        report.skip(format!("the data and its ACLs: cannot read {}: {error}", directory.display()));
-        return None;
-    }
-    let _ = rustix::process::setpriority_process(None, NICENESS);
-    let rules = StorageRules { trust_empty_snapshot: true, self_repair: false, ..StorageRules::of(storage) };
-    let mut loader = BoundedLoader::new(settings, memory::available() / 2);
-    let mut outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
-    for _ in 1..ATTEMPTS {
-        outcome = outcome.or_else(|_| examine_live(&RealDisk::new(), &dirs, &rules, &mut loader));
-    }
-    match outcome {
-        Ok(Examined { partial_log: Some(problem), .. }) => {
-            report_partial_log(&problem.0, settings, report);
+/// The server that is to be replaced.
+pub(super) struct Member<'a> {
+    pub settings: &'a Settings,
+    pub service: &'a ServiceResources,
+    pub release: Release,
+    pub servers: &'a [ProbeResult],
+    /// Whether its ZooKeeper process was found on this host.
+    pub is_running: bool,
+}
+
+impl Member<'_> {
+    /// Returns `None`, and reports the reason, if the files do not yield the tree.
+    pub(super) fn load(&self, report: &mut Readiness) -> Option<LocalData> {
+        let storage = &self.settings.storage;
+        let dirs = Dirs::new(&storage.data_dir, &storage.data_log_dir);
+        if !self.check_directories(&dirs, report) {
             return None;
         }
-        Ok(found) if found.snapshot.is_none() && found.replayed > 0 && !storage.snapshot_trust_empty => {
-            let problem = "the data has logs but no snapshot, as is usual for ZooKeeper 3.4; Oxkeeper takes that for damage";
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+        let rules =
+            StorageRules { trust_empty_snapshot: true, self_repair: false, ..StorageRules::of(storage) };
+        let mut loader = BoundedLoader::new(self.settings, memory::available() / 2);
+        // The files of a member that is down are expected to lag.
+        if self.is_running || !self.settings.quorum.is_distributed() {
+            loader.comparison = TreeComparison::with(self.servers);
+        }
+        let mut outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
+        for _ in 1..ATTEMPTS {
+            if outcome.as_ref().is_ok_and(|found| loader.comparison.difference(found.last).is_none()) {
+                break;
+            }
+            outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
+        }
+        let found = outcome.inspect_err(|error| self.report_failure(error, report)).ok()?;
+        let difference = loader.comparison.difference(found.last);
+        let is_compared = loader.comparison.is_possible();
+        if !is_compared {
+            report.skip("whether the files yield the tree of the running ZooKeeper");
+        }
+        self.judge(&found, difference, report);
+        (difference.is_none() && (is_compared || found.partial_log.is_none())).then(|| loader.finish())
+    }
+
+    /// Returns whether both directories can be listed.
+    fn check_directories(&self, dirs: &Dirs, report: &mut Readiness) -> bool {
+        for directory in [dirs.snap(), dirs.log()] {
+            let Err(error) = directory.read_dir() else { continue };
+            let problem = format!("cannot read {}: {error}", directory.display());
+            if self.is_running && error.kind() == ErrorKind::NotFound {
+                let remedy = "do not stop ZooKeeper before you have found its files, or have copied its tree";
+                report.add("data", Urgency::Required, problem, remedy);
+            } else {
+                report.skip(format!("the data and its ACLs: {problem}"));
+            }
+            return false;
+        }
+        true
+    }
+
+    fn report_failure(&self, error: &StorageError, report: &mut Readiness) {
+        let remedy = if error.is_damage() {
+            "run oxkeeper fsck, and see docs/damaged-members.md"
+        } else if self.service.has_known_rights() {
+            "make sure that the service's user can read all files in version-2"
+        } else {
+            return report.skip(format!("the data and its ACLs: {}", WithoutRemedy(error)));
+        };
+        let problem = format!("the data does not load: {}", WithoutRemedy(error));
+        report.add("data", Urgency::Required, problem, remedy);
+    }
+
+    /// Reports what Oxkeeper would make of files that load.
+    fn judge(&self, found: &Examined, difference: Option<TreeDifference>, report: &mut Readiness) {
+        let Settings { quorum, storage, .. } = self.settings;
+        let is_trusted = storage.snapshot_trust_empty && found.partial_log.is_none();
+        let lacks_snapshot = found.snapshot.is_none() && found.replayed > 0 && !is_trusted;
+        let me = quorum.my_id.filter(|_| quorum.is_distributed()).map(|id| ServerId(id.cast_signed()));
+        let no_snapshot = "the data has logs but no snapshot";
+        if lacks_snapshot && me.is_some_and(|me| MemberConfig::can_self_repair(self.settings, me)) {
+            let problem = format!("{no_snapshot}, so Oxkeeper will fetch the tree from the leader");
+            let remedy = "keep the other members running until this one has rejoined";
+            report.add("missing-snapshot", Urgency::Advised, problem, remedy);
+            if let Some(difference) = difference {
+                report.skip(format!("the ACLs: {difference}"));
+            }
+        } else if let Some(partial) = &found.partial_log {
+            report.add("missing-snapshot", Urgency::Required, &partial.0, AWAIT_SNAPSHOT);
+        } else if let Some(difference) = difference {
+            let remedy = format!("if the directories are right and a second run agrees, {AWAIT_SNAPSHOT}");
+            report.add("tree-differs", Urgency::Required, difference.to_string(), remedy);
+        } else if lacks_snapshot && !quorum.is_distributed() && self.release < Release(3, 5, 0) {
+            let problem =
+                format!("{no_snapshot}, as is usual for ZooKeeper 3.4; Oxkeeper takes that for damage");
             let remedy = "add this line, and remove it after Oxkeeper's first start";
             report
                 .add("missing-snapshot", Urgency::Required, problem, remedy)
                 .line(keys::SNAPSHOT_TRUST_EMPTY.id(), "true");
+        } else if lacks_snapshot {
+            report.add("missing-snapshot", Urgency::Required, no_snapshot, AWAIT_SNAPSHOT);
         }
-        Ok(_) => {}
-        Err(error) if error.is_damage() => {
-            let problem = format!("the data does not load: {}", WithoutRemedy(&error));
-            report.add(
-                "data",
-                Urgency::Required,
-                problem,
-                "run oxkeeper fsck, and see docs/damaged-members.md",
-            );
-            return None;
-        }
-        Err(error) => {
-            report.skip(format!("the data and its ACLs: {}", WithoutRemedy(&error)));
-            return None;
-        }
-    }
-    Some(loader.finish())
-}
-
-fn report_partial_log(problem: &str, settings: &Settings, report: &mut Readiness) {
-    let me = settings.quorum.my_id.map(|id| ServerId(id.cast_signed()));
-    if me.is_some_and(|me| MemberConfig::can_self_repair(settings, me)) {
-        report.skip(format!(
-            "the data and its ACLs: {problem}; Oxkeeper will fetch the tree from the leader, so replace \
-             one member at a time"
-        ));
-    } else {
-        let remedy =
-            "keep ZooKeeper running until it has written a snapshot, which takes at most snapCount writes";
-        report.add("missing-snapshot", Urgency::Required, problem, remedy);
     }
 }
 
@@ -99,6 +151,7 @@ struct BoundedLoader {
     config: TreeConfig,
     limit: u64,
     rebuild: Option<Rebuild>,
+    comparison: TreeComparison,
     bytes: u64,
 }
 
@@ -111,7 +164,7 @@ impl BoundedLoader {
             emulate_353_ttl: tree.emulate_353_ttl_nodes,
             ..TreeConfig::default()
         };
-        BoundedLoader { config, limit, rebuild: None, bytes: 0 }
+        BoundedLoader { config, limit, rebuild: None, comparison: TreeComparison::default(), bytes: 0 }
     }
 
     /// Calls `step` unless the tree has become too large.
@@ -121,6 +174,13 @@ impl BoundedLoader {
     ) -> Result<(), RebuildError> {
         self.rebuild.take_if(|_| self.bytes > self.limit);
         self.rebuild.as_mut().map_or(Ok(()), step)
+    }
+
+    fn record_state(&mut self, zxid: Zxid) {
+        match self.rebuild.as_ref().and_then(Rebuild::node_count) {
+            Some(count) => self.comparison.record(zxid, count),
+            None => self.comparison.reset(),
+        }
     }
 
     fn finish(self) -> LocalData {
@@ -153,12 +213,16 @@ impl DatabaseLoader for BoundedLoader {
     }
 
     fn loaded(&mut self, info: &SnapshotInfo) -> Result<(), RebuildError> {
-        self.build(|rebuild| rebuild.end_snapshot(info.zxid, None))
+        self.build(|rebuild| rebuild.end_snapshot(info.zxid, None))?;
+        self.comparison.reset();
+        self.record_state(info.zxid);
+        Ok(())
     }
 
     fn fresh(&mut self) -> EmptySnapshot {
         self.bytes = 0;
         let (head, nodes, _) = self.rebuild.insert(Rebuild::new(self.config)).fresh();
+        self.record_state(Zxid::ZERO);
         EmptySnapshot { head, nodes, digest: None }
     }
 
@@ -167,7 +231,9 @@ impl DatabaseLoader for BoundedLoader {
         self.build(|rebuild| {
             rebuild.apply(&record);
             Ok(())
-        })
+        })?;
+        self.record_state(record.header.zxid);
+        Ok(())
     }
 }
 

@@ -10,10 +10,12 @@ use super::action::{Readiness, Urgency};
 use super::process::JavaProcess;
 use crate::cli::configuration::OnDisk;
 use crate::cli::service::{ServiceResources, user_name};
+use crate::cli::systemd::host::memory_directive;
 use crate::config::keys::{self, ConfigValueKind, Key, KeySupport};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::{COMMAND_LINE, SettingName};
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Settings, load};
+use crate::os::memory::LimitSource;
 
 /// Reports the differences. Returns the settings with which the process runs, if they can be determined.
 pub(super) fn compare(
@@ -25,7 +27,14 @@ pub(super) fn compare(
 ) -> Option<Settings> {
     let config =
         settings.quorum.config_file.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
-    compare_flags(process, &loaded.keys, &config, report);
+    let mut keys = loaded.keys.clone();
+    if service.has_systemd && service.unit.is_none() {
+        // The future unit will not have the variables of the caller's shell.
+        keys.retain(|line| !line.source.ends_with("JVMFLAGS"));
+    }
+    compare_flags(process, &keys, &config, report);
+    report.has_compared_flags = true;
+    check_heap_limit(process, settings, service, report);
     compare_user(process, service, report);
     check_monitoring(process, loaded, settings, report);
     let theirs = load_as(process);
@@ -35,7 +44,7 @@ pub(super) fn compare(
         );
     }
     let directories = theirs.as_ref().and_then(|theirs| theirs.directories.as_ref());
-    compare_directories(process, directories, settings, report);
+    compare_directories(process, directories, settings, service, report);
     theirs?.settings
 }
 
@@ -128,10 +137,57 @@ fn compare_flags(process: &JavaProcess, keys: &[KeyReport], config: &str, report
         }
     }
     // The operator has typed the flags of this command, so they are no surprise.
-    for (line, _) in of_flags.values().filter(|(line, _)| line.source != COMMAND_LINE) {
-        let problem =
-            format!("ZooKeeper runs without -D{}, but Oxkeeper would take it from {}", line.key, line.source);
+    for (line, key) in of_flags.values().filter(|(line, _)| line.source != COMMAND_LINE) {
+        report_gained_flag(line, key, report);
+    }
+    for line in of_file.values() {
+        check_ignored_line(process, line, report);
+    }
+}
+
+/// Reports a line of zoo.cfg that ZooKeeper would read only as a flag, and does not have as one.
+fn check_ignored_line(process: &JavaProcess, line: &KeyReport, report: &mut Readiness) {
+    let Some((key, _)) = resolve(&SettingName::Key(line.key.clone())) else { return };
+    let is_ignored =
+        key.name.is_empty() && line.key == key.property && !process.properties.contains_key(key.property);
+    // The report itself asks for a line that names the JDK's krb5.conf.
+    if is_ignored && key != keys::KRB5_CONF.entry() {
+        report_gained_flag(line, key, report);
+    }
+}
+
+fn report_gained_flag(line: &KeyReport, key: &Key, report: &mut Readiness) {
+    if line.written().reveal().eq_ignore_ascii_case(key.default) {
+        return;
+    }
+    let problem =
+        format!("ZooKeeper runs without -D{}, but Oxkeeper would take it from {}", line.key, line.source);
+    // Members with different limits cannot read each other's transactions.
+    if key == keys::JUTE_MAXBUFFER.entry() {
+        let remedy = "remove it there for as long as you might go back, or give every ZooKeeper that flag";
+        report.add("process-property", Urgency::Required, problem, remedy);
+    } else {
         report.add("process-property", Urgency::Advised, problem, "remove it there, unless you want it");
+    }
+}
+
+fn check_heap_limit(
+    process: &JavaProcess,
+    settings: &Settings,
+    service: &ServiceResources,
+    report: &mut Readiness,
+) {
+    let Some(option) = process.options.iter().rfind(|option| option.starts_with("-Xmx")) else { return };
+    // Without a unit, a limit of this command says nothing about the server's.
+    let is_limited = service.unit.is_some() && service.memory.source != LimitSource::Host;
+    if !is_limited && settings.safety.data_capacity.is_none() {
+        let problem =
+            format!("{option} limits ZooKeeper's memory, but Oxkeeper could take most of the host's");
+        let remedy = format!(
+            "on a shared host, set {}= in the unit or memory.maxDataMb, as docs/sizing.md describes",
+            memory_directive()
+        );
+        report.add("heap-limit", Urgency::Advised, problem, remedy);
     }
 }
 
@@ -223,6 +279,7 @@ fn compare_directories(
     process: &JavaProcess,
     configured: Option<&(PathBuf, PathBuf)>,
     settings: &Settings,
+    service: &ServiceResources,
     report: &mut Readiness,
 ) {
     let storage = &settings.storage;
@@ -243,8 +300,9 @@ fn compare_directories(
         ("dataLogDir", logs.filter(|_| !has_one_directory), &storage.data_log_dir),
     ];
     for (key, theirs, ours) in pairs {
-        let Some(theirs) = theirs.filter(|theirs| ours.is_relative() || !process.is_same(theirs, ours))
-        else {
+        // Only a unit says where a relative path starts.
+        let is_unknown = ours.is_relative() && service.unit.is_none();
+        let Some(theirs) = theirs.filter(|theirs| is_unknown || !process.is_same(theirs, ours)) else {
             continue;
         };
         let theirs = process.working_directory.join(theirs);
@@ -253,17 +311,14 @@ fn compare_directories(
             theirs.display(),
             ours.display()
         );
-        if theirs.to_str().is_some_and(str::is_ascii) && process.is_same(&theirs, &theirs) {
-            let remedy = format!("replace {key} with this line");
-            report
-                .add("process-directory", Urgency::Required, problem, remedy)
-                .line(key, &theirs.to_string_lossy());
+        let remedy = if theirs.to_str().is_some_and(str::is_ascii) && process.is_same(&theirs, &theirs) {
+            format!("if that is the server which you want to replace, set {key} to its directory")
         } else {
-            let remedy = format!(
+            format!(
                 "after ZooKeeper has stopped, move the data to a path in ASCII on this host, and set {key}"
-            );
-            report.add("process-directory", Urgency::Required, problem, remedy);
-        }
+            )
+        };
+        report.add("process-directory", Urgency::Required, problem, remedy);
     }
 }
 
@@ -322,5 +377,9 @@ mod tests {
         assert!(!actions(&[("zookeeper.snapCount", "7")], "snapCount=9", "-Dzookeeper.snapCount=7").ready);
         assert!(!actions(&[("zookeeper.snapCount", "7")], "", "-Dzookeeper.snapCount=8").ready);
         assert_eq!(actions(&[], "", "-Dzookeeper.skipACL=yes").actions.len(), 1);
+        assert!(!actions(&[], "jute.maxbuffer=4000000", "").ready);
+        assert!(!actions(&[], "", "-Djute.maxbuffer=4000000").ready);
+        assert!(actions(&[], "jute.maxbuffer=1048575", "").ready);
+        assert!(actions(&[("jute.maxbuffer", "4000000")], "jute.maxbuffer=4000000", "").ready);
     }
 }

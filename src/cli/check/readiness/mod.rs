@@ -6,13 +6,17 @@
 //! * Nothing is changed, and the servers get no requests beyond those of the comparison.
 //! * An action appears only if there is evidence that it applies to this site. What cannot be determined is listed
 //!   as unchecked.
-//! * A key that the operator has set is a decision, so no action asks for another value of it.
+//! * A key that the operator has set is a decision, so no action asks for another value of it, unless
+//!   the running ZooKeeper does not use that value.
+//! * No line for zoo.cfg names a data directory, because scripts add those lines unread.
 //! * No value of a secret is printed.
 
 mod acls;
 mod action;
 mod data;
+mod kerberos;
 mod launcher;
+mod live_tree;
 mod process;
 mod release;
 
@@ -36,6 +40,7 @@ pub(super) fn assess(
     service: &ServiceResources,
     servers: &[ProbeResult],
 ) -> Readiness {
+    let _directory = service.enter_directory();
     let mut report = Readiness::default();
     // Clients move between the servers, so they may rely on the behavior of the oldest one.
     let release = servers.iter().filter_map(Release::of_server).min();
@@ -54,7 +59,10 @@ pub(super) fn assess(
             );
         }
         release.check(settings, process.as_ref(), &mut report);
-        if !is_replaced && let Some(data) = data::load(settings, &mut report) {
+        release::check_oldest(settings, servers, &mut report);
+        kerberos::check(settings, process.as_ref(), &mut report);
+        let member = data::Member { settings, service, release, servers, is_running: process.is_some() };
+        if !is_replaced && let Some(data) = service.with_rights(|| member.load(&mut report)) {
             tree_bytes = Some(data.bytes);
             let site = acls::Site { settings, theirs: theirs.as_ref(), release, process: process.as_ref() };
             acls::check(&site, data.tree.as_ref(), &mut report);

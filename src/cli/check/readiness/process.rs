@@ -145,21 +145,32 @@ impl JavaProcess {
         // The JVM falls back to ASCII if the locale is not installed. The C library maps the files of one that is.
         let maps = fs::read(self.directory.join("maps")).unwrap_or_default();
         let maps = String::from_utf8_lossy(&maps);
-        let is_built_in = ["LC_ALL", "LC_CTYPE", "LANG"]
-            .into_iter()
-            .filter_map(&variable)
-            .any(|name| name.starts_with("C."));
-        if is_built_in || maps.contains("/LC_CTYPE") || maps.contains("/locale-archive") {
+        let mut names = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().filter_map(&variable);
+        let locale = names.find(|name| !name.is_empty()).unwrap_or_default();
+        // SSH clients on macOS send the bare name of a character set, which is not a locale on Linux.
+        let is_mapped = locale != "UTF-8" && (maps.contains("/LC_CTYPE") || maps.contains("/locale-archive"));
+        if locale.starts_with("C.") || is_mapped {
             Charset::of_locale(variable)
         } else {
             Some(Charset::Ascii)
         }
     }
 
+    fn java_home(&self) -> Option<PathBuf> {
+        Some(fs::read_link(self.directory.join("exe")).ok()?.parent()?.parent()?.to_owned())
+    }
+
+    /// Returns the krb5.conf in the JVM's own directory, which Java prefers to the system's.
+    pub(super) fn krb5_conf_of_jdk(&self) -> Option<PathBuf> {
+        let home = self.java_home()?;
+        let folders: &[&str] = if self.java_release() >= Some(9) { &["conf"] } else { &["jre/lib", "lib"] };
+        let mut files = folders.iter().map(|folder| home.join(folder).join("security/krb5.conf"));
+        files.find(|file| self.own_view(file).is_file())
+    }
+
     /// Returns the first number of the JVM's version, which is 1 for Java 8.
     fn java_release(&self) -> Option<u32> {
-        let program = fs::read_link(self.directory.join("exe")).ok()?;
-        let text = fs::read_to_string(self.own_view(&program.parent()?.parent()?.join("release"))).ok()?;
+        let text = fs::read_to_string(self.own_view(&self.java_home()?.join("release"))).ok()?;
         let version = text.lines().find_map(|line| line.strip_prefix("JAVA_VERSION=\""))?;
         version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
     }
@@ -197,6 +208,28 @@ fn read_list(path: &Path) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_locale_that_does_not_exist_means_ascii() {
+        for (ctype, expected) in [("UTF-8", Charset::Ascii), ("", Charset::Utf8)] {
+            let variables = BTreeMap::from([("LC_CTYPE", ctype), ("LANG", "C.UTF-8")]);
+            let variable = |name: &str| variables.get(name).map(ToString::to_string);
+            assert_eq!(JavaProcess::default().default_charset(variable), Some(expected));
+        }
+    }
+
+    #[test]
+    fn the_krb5_conf_of_the_jdk_is_found_where_its_release_reads_it() {
+        let home = tempfile::tempdir().unwrap();
+        let process = JavaProcess { directory: home.path().to_owned(), ..JavaProcess::default() };
+        std::os::unix::fs::symlink("/jdk/bin/java", home.path().join("exe")).unwrap();
+        let jdk = home.path().join("root/jdk");
+        fs::create_dir_all(jdk.join("lib/security")).unwrap();
+        fs::write(jdk.join("lib/security/krb5.conf"), "").unwrap();
+        assert_eq!(process.krb5_conf_of_jdk(), Some("/jdk/lib/security/krb5.conf".into()));
+        fs::write(jdk.join("release"), "JAVA_VERSION=\"17.0.1\"").unwrap();
+        assert_eq!(process.krb5_conf_of_jdk(), None);
+    }
 
     #[test]
     fn flags_come_from_the_command_line_and_the_variables_of_the_jvm() {

@@ -37,6 +37,24 @@ const RESTRICTIONS: [Restriction; 10] = [
     }),
 ];
 
+/// Reports a member whose election protocol is too old.
+pub(super) fn check_oldest(settings: &Settings, servers: &[ProbeResult], report: &mut Readiness) {
+    let is_too_old =
+        |server: &&ProbeResult| Release::of_server(server).is_some_and(|own| own < Release(3, 4, 6));
+    let Some(server) = servers.iter().find(is_too_old).filter(|_| settings.quorum.is_distributed()) else {
+        return;
+    };
+    let problem =
+        format!("{} reports a release before 3.4.6, whose ensemble Oxkeeper cannot join", server.server);
+    // Cloudera has kept the number 3.4.5 through years of backports.
+    if server.srvr.get("Zookeeper version").is_some_and(|version| version.contains("-cdh")) {
+        let remedy = "this vendor's build may have the later protocol, so try it on a test ensemble first";
+        report.add("release", Urgency::Advised, problem, remedy);
+    } else {
+        report.add("release", Urgency::Required, problem, "first upgrade all members to ZooKeeper 3.4.14");
+    }
+}
+
 impl Release {
     /// Returns `None` if the server does not answer, or runs Oxkeeper.
     pub(super) fn of_server(server: &ProbeResult) -> Option<Release> {
@@ -69,6 +87,7 @@ impl Release {
     pub(super) fn check(self, settings: &Settings, process: Option<&JavaProcess>, report: &mut Readiness) {
         self.check_words(settings, process, report);
         self.check_admin_server(settings, process, report);
+        self.check_connection_limit(settings, process, report);
         for (key, ..) in RESTRICTIONS.iter().filter(|(_, since, is_on)| self < *since && is_on(settings)) {
             let problem = format!("{self} ignores {key}, but Oxkeeper would apply it");
             report.add(
@@ -101,6 +120,24 @@ impl Release {
                  zk_max_fsynctime instead of zk_followers and zk_fsync_threshold_exceed_count; dump has other headings",
                 "adapt the scripts and dashboards that read them",
             );
+        }
+    }
+
+    fn check_connection_limit(
+        self,
+        settings: &Settings,
+        process: Option<&JavaProcess>,
+        report: &mut Readiness,
+    ) {
+        let property = "zookeeper.serverCnxnFactory";
+        let flag = || Some(process?.properties.get(property)?.reveal());
+        let factory = settings.configured_properties.get(property).map(String::as_str).or_else(flag);
+        let has_netty = factory.is_some_and(|class| class.contains("Netty"));
+        if has_netty && self < Release(3, 6, 0) && settings.client.max_client_cnxns.is_some() {
+            let key = keys::MAX_CLIENT_CNXNS.id();
+            let problem = format!("with Netty, {self} ignores {key}, but Oxkeeper would apply it");
+            let remedy = "use this line until all members are replaced";
+            report.add("dormant-setting", Urgency::Required, problem, remedy).line(key, "0");
         }
     }
 
@@ -169,6 +206,23 @@ impl fmt::Display for Release {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_member_of_an_ensemble_needs_3_4_6() {
+        for (version, is_standalone, is_ready) in [
+            ("3.4.5-1392090", false, false),
+            ("3.4.5-1392090", true, true),
+            ("3.4.5-cdh6.3.2--1", false, true),
+            ("3.4.6-1569965", false, true),
+        ] {
+            let mut settings = Settings::default();
+            settings.quorum.standalone_enabled = is_standalone;
+            let srvr = [("Zookeeper version".to_owned(), version.to_owned())].into();
+            let mut report = Readiness::default();
+            check_oldest(&settings, &[ProbeResult { srvr, ..ProbeResult::default() }], &mut report);
+            assert_eq!(report.ready, is_ready, "{version}");
+        }
+    }
 
     #[test]
     fn a_change_is_in_the_releases_after_it_on_each_branch() {
