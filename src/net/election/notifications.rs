@@ -11,13 +11,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Buf as _;
+use bytes::{Buf as _, Bytes};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::config::ElectionConfig;
-use super::{ElectionContext, ElectionEvent};
+use super::{ElectionContext, ElectionEvent, framed};
 use crate::limits::{
     ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
 };
@@ -29,6 +29,15 @@ use crate::types::{Rate, ServerId, TokenBucket};
 /// How long an election connection may be idle before TCP sends a keepalive, in seconds. Firewalls and NAT gateways
 /// forget idle connections after a few minutes, or after one minute at the earliest.
 const ELECTION_KEEPALIVE_SECONDS: u64 = 30;
+
+/// Returns a message that every server ignores: a notification of ZooKeeper 3.4's length with an invalid state.
+///
+/// A peer on which SASL is optional sends nothing until the bytes after the initial message have shown whether this
+/// member authenticates. A leader or follower that calls back has nothing to send until it gets the peer's vote, so
+/// without this message each would wait for the other.
+fn filler() -> Bytes {
+    framed(|body| body.extend(b"OXF1".iter().chain(&[0; 36])))
+}
 
 /// The reason why an election connection ended.
 enum ElectionDisconnect {
@@ -107,8 +116,10 @@ async fn run(
     let mut bucket = TokenBucket::default();
     let mut is_heard = false;
     let mut silence = pin!(sleep(patience.unwrap_or_default()));
+    let mut filler = (shared.peers.keeps_dialled(peer) && !shared.auth.has_login()).then(filler);
     loop {
-        while let Some(frame) = shared.peers.next(peer, number) {
+        // Any other first message makes the filler unnecessary.
+        while let Some(frame) = shared.peers.next(peer, number).or(filler.take()) {
             match timeout(Duration::from_millis(ELECTION_WRITE_MS), conn.write(&frame)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(e)) => return e.into(),

@@ -1,6 +1,8 @@
 //! Tests of the election network on loopback, with real members and with peers simulated on raw sockets.
 
 use super::*;
+use crate::config::Settings;
+use crate::config::jaas::parse_jaas;
 use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
@@ -45,6 +47,15 @@ impl Node {
     }
 
     fn with(me: u64, members: &Arc<Ensemble>, change: impl FnOnce(&mut ElectionConfig)) -> Node {
+        Node::with_auth(me, members, PeerAuth::default(), change)
+    }
+
+    fn with_auth(
+        me: u64,
+        members: &Arc<Ensemble>,
+        auth: PeerAuth,
+        change: impl FnOnce(&mut ElectionConfig),
+    ) -> Node {
         let port = members.members[&me].addresses[0].election_port;
         let host = "127.0.0.1".to_owned();
         let mut config = ElectionConfig {
@@ -63,7 +74,7 @@ impl Node {
         change(&mut config);
         let (sender, events) = unbounded_channel();
         let on_event: ElectionEvents = Arc::new(move |event| drop(sender.send(event)));
-        let network = ElectionNetwork::start(config, Arc::new(PeerAuth::default()), on_event).unwrap();
+        let network = ElectionNetwork::start(config, Arc::new(auth), on_event).unwrap();
         network.set_ensembles(members, None);
         Node { network, events, port }
     }
@@ -121,11 +132,17 @@ async fn say(stream: &mut TcpStream, note: &Notification) {
     stream.write_all(&body).await.unwrap();
 }
 
+/// Returns the next notification, which may follow the filler of a new connection.
 async fn hear(stream: &mut TcpStream) -> Notification {
-    let length = timeout(LIMIT, stream.read_u32()).await.expect("in time").expect("a frame");
-    let mut body = vec![0; length as usize];
-    stream.read_exact(&mut body).await.unwrap();
-    Notification::decode(&body).unwrap().unwrap()
+    for _ in 0..2 {
+        let length = timeout(LIMIT, stream.read_u32()).await.expect("in time").expect("a frame");
+        let mut body = vec![0; length as usize];
+        stream.read_exact(&mut body).await.unwrap();
+        if let Some(note) = Notification::decode(&body).unwrap() {
+            return note;
+        }
+    }
+    panic!("two messages in a row were not notifications");
 }
 
 /// Asserts that the other end closes the connection without sending anything more.
@@ -159,6 +176,19 @@ async fn members_exchange_notifications_whichever_connects_first() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_member_with_optional_sasl_reaches_a_peer_that_has_nothing_to_send() {
+    let jaas = "QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_zk=\"p\"; };";
+    let mut settings = Settings::default();
+    settings.quorum.sasl.enable = true;
+    settings.jaas = Some(Arc::new(parse_jaas(jaas, &|_| None).unwrap()));
+    let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
+    let mut larger = Node::start(2, &members);
+    let smaller = Node::with_auth(1, &members, PeerAuth::new(&settings).unwrap(), |_| ());
+    smaller.network.send(ServerId(2), &note(1));
+    assert_eq!(larger.heard().await, (1, 1));
 }
 
 /// Sets a redial delay that is longer than any timeout in these tests.

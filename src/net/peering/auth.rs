@@ -123,6 +123,11 @@ impl PeerAuth {
         })
     }
 
+    /// Returns whether this member authenticates with SASL on the connections that it opens.
+    pub(crate) fn has_login(&self) -> bool {
+        self.learner.is_some()
+    }
+
     pub(crate) fn tls(&self) -> Option<&Arc<QuorumTls>> {
         self.tls.as_ref()
     }
