@@ -57,7 +57,7 @@ fn client_addresses(member: &ConfiguredMember) -> impl Iterator<Item = &ClientAd
 }
 
 /// Returns the client address of the local member.
-fn local_address(settings: &Settings, transport: Transport) -> Option<HostPort> {
+pub(super) fn local_address(settings: &Settings, transport: Transport) -> Option<HostPort> {
     let (port, bound) = transport.listener(settings)?;
     let bound = bound.filter(|host| !is_wildcard(host));
     let line = settings.quorum.my_id.and_then(|id| settings.quorum.ensemble.members.get(&id));

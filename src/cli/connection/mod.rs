@@ -247,12 +247,17 @@ impl ConnectionConfig {
 
     /// Returns the transport to use for `servers`, or for the configured members if `servers` is empty.
     pub(crate) fn transport(&self, servers: &[HostPort]) -> Transport {
-        let property = self.login.property(SECURE).map(|value| value.trim().eq_ignore_ascii_case("true"));
-        match (self.tls.requested().or(property), &self.settings) {
+        match (self.requested_tls(), &self.settings) {
             (Some(true), _) => Transport::Tls,
             (Some(false), _) | (None, None) => Transport::Plain,
             (None, Some(settings)) => Transport::infer(settings, servers),
         }
+    }
+
+    /// Returns the user's choice for or against TLS, if there is one.
+    fn requested_tls(&self) -> Option<bool> {
+        let property = self.login.property(SECURE).map(|value| value.trim().eq_ignore_ascii_case("true"));
+        self.tls.requested().or(property)
     }
 
     /// Returns a connector that opens connections over `transport`.

@@ -53,9 +53,17 @@ pub(crate) struct ProbeResult {
     /// Set if the server is unreachable or is not serving requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trouble: Option<ProbeFailure>,
+    /// Whether the host refused the connection, so that nothing listens on this port.
+    #[serde(skip)]
+    pub is_port_closed: bool,
 }
 
 impl ProbeResult {
+    /// Returns whether the server replied, even if it is not serving requests.
+    pub(super) fn has_answered(&self) -> bool {
+        !matches!(self.trouble, Some(ProbeFailure::Unreachable(_)))
+    }
+
     /// Returns the `Mode` field of `srvr`, or an empty string if the server is not serving requests.
     pub(crate) fn mode(&self) -> &str {
         self.srvr.get("Mode").map_or("", String::as_str)
@@ -107,11 +115,8 @@ impl Prober {
     /// Like [`Prober::roles`], but also sends `conf` and `mntr` to the servers that are reachable.
     pub(crate) fn details(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
         let mut probes = self.roles(servers);
-        let (running, addresses): (Vec<&mut ProbeResult>, Vec<HostPort>) = probes
-            .iter_mut()
-            .zip(servers.iter().cloned())
-            .filter(|(probe, _)| !matches!(probe.trouble, Some(ProbeFailure::Unreachable(_))))
-            .unzip();
+        let (running, addresses): (Vec<&mut ProbeResult>, Vec<HostPort>) =
+            probes.iter_mut().zip(servers.iter().cloned()).filter(|(probe, _)| probe.has_answered()).unzip();
         let answers = self.ask_all(&addresses, "conf").into_iter().zip(self.ask_all(&addresses, "mntr"));
         for (probe, (conf, mntr)) in running.into_iter().zip(answers) {
             // If a command is not in the whitelist, the server replies with a plain sentence, which parses as
@@ -154,7 +159,8 @@ impl Prober {
 }
 
 fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResult {
-    let mut probe = ProbeResult { server: server.to_string(), ..ProbeResult::default() };
+    let is_port_closed = answer.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    let mut probe = ProbeResult { server: server.to_string(), is_port_closed, ..ProbeResult::default() };
     let unreachable = |why: &str| Some(ProbeFailure::Unreachable(why.to_owned()));
     probe.trouble = match answer {
         Err(error) => unreachable(&error.to_string()),

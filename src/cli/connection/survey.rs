@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::addresses::{all_addresses, local_address};
+use super::credentials::requires_sasl;
 use super::probe::{ProbeFailure, ProbeResult, Prober, read_members};
 use super::{ConnectionConfig, Transport, identify, join, member_addresses};
 use crate::cli::output::warn_if_redundant;
@@ -135,6 +137,7 @@ pub(crate) fn run<'a>(
         first = ConnectString::parse(&connection.connect_string())?.servers;
     }
     surveyor.query(first);
+    let mut surveyor = surveyor.over_tls().unwrap_or(surveyor);
 
     if let Some(address) = surveyor.standalone() {
         let own_id = surveyor.answer(address).and_then(ProbeResult::server_id);
@@ -161,6 +164,7 @@ pub(crate) fn query_servers(
     let request = SurveyOptions { addresses: BTreeMap::new(), timeout, confirms_members: false };
     let mut surveyor = Surveyor::new(connection, &request, &servers)?;
     surveyor.query(servers);
+    let surveyor = surveyor.over_tls().unwrap_or(surveyor);
     // Reading the znode takes a session, which writes two transactions and may be refused.
     let members = match (surveyor.serving(), surveyor.members_in_conf()) {
         (_, Some(members)) => Ok(Some(members)),
@@ -191,6 +195,41 @@ impl<'a, 'r> Surveyor<'a, 'r> {
         let transport = connection.transport(servers);
         let prober = Prober::new(connection.connector(transport)?, request.timeout);
         Ok(Surveyor { connection, request, transport, named, prober, answers: Vec::new() })
+    }
+
+    /// Repeats the queries on the TLS ports if a member listens only there, as it does while a rolling restart removes
+    /// `clientPort`. Returns `None` if the user chose the addresses or the transport, or if TLS reaches no more members.
+    fn over_tls(&self) -> Option<Self> {
+        let settings =
+            self.connection.settings().filter(|settings| settings.client.secure_client_port.is_some())?;
+        let is_chosen = !self.named.is_empty()
+            || !self.request.addresses.is_empty()
+            || self.connection.requested_tls().is_some();
+        if is_chosen || self.transport == Transport::Tls {
+            return None;
+        }
+        let ensemble = &settings.quorum.ensemble;
+        let secure = member_addresses(ensemble, Some(settings), Transport::Tls, None);
+        let mut closed = self.addresses(ensemble);
+        closed.retain(|_, address| self.answer(address).is_some_and(|probe| probe.is_port_closed));
+        let candidates: Vec<HostPort> = closed.keys().filter_map(|id| secure.get(id).cloned()).collect();
+        if candidates.is_empty() {
+            return None;
+        }
+        let mut other = Surveyor::new(self.connection, self.request, &candidates).ok()?;
+        // A member that is merely stopped must not cost a second round of queries.
+        if !other.prober.roles(&candidates).iter().any(ProbeResult::has_answered) {
+            return None;
+        }
+        other.query(all_addresses(settings, Transport::Tls));
+        let answered =
+            |surveyor: &Self| surveyor.answers.iter().filter(|(_, probe)| probe.has_answered()).count();
+        if answered(&other) <= answered(self) {
+            return None;
+        }
+        let closed = join(&closed.into_values().collect::<Vec<_>>());
+        eprintln!("warning: nothing listens on {closed}, so the members were asked on their TLS ports");
+        Some(other)
     }
 
     /// Attributes the responses to the members at `addresses`.
@@ -302,7 +341,16 @@ impl<'a, 'r> Surveyor<'a, 'r> {
 
     /// Reads the member list from the configuration znode.
     fn read_znode(&self) -> Result<Ensemble, String> {
-        let ensemble = read_members(self.connection, &self.serving()?)?;
+        // While a rolling restart makes SASL mandatory, the credentials that follow from the local `zoo.cfg` may be
+        // enough only for the local member.
+        let settings =
+            self.connection.settings().filter(|settings| self.named.is_empty() && !requires_sasl(settings));
+        let local = settings.and_then(|settings| local_address(settings, self.transport));
+        let local = local.filter(|address| self.answer(address).is_some_and(|probe| probe.trouble.is_none()));
+        let ensemble = read_members(self.connection, &self.serving()?).or_else(|why| match local {
+            Some(address) => read_members(self.connection, &address.to_string()),
+            None => Err(why),
+        })?;
         ensemble
             .filter(|ensemble| !ensemble.members.is_empty())
             .ok_or_else(|| "the servers did not return a member list".to_owned())
