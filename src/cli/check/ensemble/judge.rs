@@ -58,15 +58,15 @@ impl fmt::Display for EnsembleFinding {
 }
 
 impl EnsembleFinding {
-    fn unchecked(text: String) -> EnsembleFinding {
+    pub(super) fn unchecked(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Unchecked, text }
     }
 
-    fn agrees(text: String) -> EnsembleFinding {
+    pub(super) fn agrees(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Agrees, text }
     }
 
-    fn note(text: String) -> EnsembleFinding {
+    pub(super) fn note(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Note, text }
     }
 
@@ -106,7 +106,10 @@ pub(crate) fn evaluate(
         ));
         return lines;
     };
+    // A standalone server ignores its own server line, and does not report it.
+    let is_standalone = !settings.quorum.is_distributed() && servers.iter().all(|s| s.mode() == "standalone");
     match members {
+        _ if is_standalone => {}
         Ok(Some(members)) => {
             let ours = with_active_site(settings, members, &mut lines);
             check_membership(&ours, members, plan, &mut lines);
@@ -115,7 +118,6 @@ pub(crate) fn evaluate(
             }
         }
         Ok(None) if !settings.quorum.is_distributed() => {}
-        Err(_) if !settings.quorum.is_distributed() && servers.iter().all(|s| s.mode() == "standalone") => {}
         Ok(None) => lines.push(EnsembleFinding::unchecked(
             "the members: ZooKeeper 3.4 does not report them; compare the server lines in \
              each member's zoo.cfg by hand"

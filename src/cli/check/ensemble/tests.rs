@@ -275,3 +275,14 @@ fn server_replies_are_escaped_and_truncated() {
     assert!(found["Zxid"].starts_with("\\u{1b}[31mx") && found["Zxid"].len() <= 200);
     assert!(parse("server.1=nonsense").is_err());
 }
+
+#[test]
+fn a_standalone_server_may_have_its_own_server_line() {
+    let servers = [serving_probe("a:2181", "standalone", "0x7")];
+    let none = Ok(Some(Ensemble::default()));
+    let one_line = settings(Some(1), &MEMBERS[..1]);
+    let (fits, text) = run_check(&one_line, &servers, &none);
+    assert!(fits, "{text}");
+    assert!(!run_check(&settings(Some(1), &MEMBERS), &servers, &none).0);
+    assert!(!run_check(&one_line, &three_healthy_servers(), &config_znode(&MEMBERS)).0);
+}
