@@ -27,6 +27,7 @@ mod summary;
 
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
@@ -86,10 +87,17 @@ pub(crate) struct CheckArgs {
     /// Print only dataDir and dataLogDir, one per line, even if other keys are invalid
     #[arg(long, conflicts_with_all = ["against", "json"])]
     pub directories: bool,
+    /// Only test a rolling restart to the new files in DIR, such as DIR/etc/oxkeeper/zoo.cfg; exit with status 1 if
+    /// their TLS or SASL settings would split the quorum
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "json", "directories"])]
+    rolling_to: Option<PathBuf>,
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
 pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
+    if let Some(root) = &args.rolling_to {
+        return ensemble::rolling::run(&args.service.request(&args.config), root);
+    }
     if args.directories {
         output::warn_if_redundant(
             args.against.is_given(),

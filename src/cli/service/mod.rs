@@ -105,6 +105,15 @@ impl ServiceArgs {
         Some((unit.name().to_owned(), unit::words(unit.value("ExecStart").unwrap_or_default())))
     }
 
+    /// Returns the request to load `config` with the unit's properties and environment.
+    pub(crate) fn request(&self, config: &ConfigArgs) -> LoadRequest {
+        let mut request = config.request();
+        if let Some(unit) = self.select_unit(&request.invocation, &mut Vec::new()) {
+            adopt_command(&unit, &mut request);
+        }
+        request
+    }
+
     /// Loads and judges a configuration. This selects krb5.conf, so it must precede the start of any thread.
     pub(crate) fn assess(&self, config: &ConfigArgs) -> Assessment {
         let mut request = config.request();

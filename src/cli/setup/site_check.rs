@@ -10,6 +10,7 @@ use super::error::SetupError;
 use super::plan::Member;
 use super::report::Warnings;
 use super::site_settings::{self, SiteFile};
+use crate::cli::check::ensemble::rolling::stage::StageConflict;
 use crate::config::finding::Finding;
 use crate::config::properties::parse_properties;
 use crate::config::{ConfigFileReader, LoadRequest, Severity, keys, load};
@@ -54,6 +55,31 @@ pub(super) fn check(
                 Severity::Note => {}
             }
         }
+    }
+    check_stages(members, files, warnings)
+}
+
+/// Refuses settings with which two members could not connect to each other. No member can see that in its own files.
+fn check_stages(members: &[Member], files: &[File], warnings: &mut Warnings) -> Result<(), SetupError> {
+    let mut earlier = Vec::new();
+    for member in members {
+        let path = member.folder().join(CONFIG);
+        let Some(config) = files.iter().find(|file| file.path == path) else { continue };
+        let loaded =
+            load(&LoadRequest::file(CONFIG), &GeneratedConfig { content: &config.content, id: member.id });
+        // The JAAS file is not available here, which the loader counts as an error.
+        let Some(settings) = loaded.settings.or(loaded.rejected_settings.map(|settings| *settings)) else {
+            continue;
+        };
+        for (host, other) in &earlier {
+            if let Some(conflict) = StageConflict::between(other, &settings) {
+                return warnings.refuse(SetupError::InvalidSetting(format!(
+                    "{host} and {} would be more than one stage apart: {conflict}; compare their files site.cfg",
+                    member.host
+                )));
+            }
+        }
+        earlier.push((&member.host, settings));
     }
     Ok(())
 }

@@ -521,6 +521,17 @@ fn the_sites_settings_are_checked_where_they_are_written() {
     assert!(setup(out, "--force").unwrap().contains("policy.hdfs.mode"));
 }
 
+#[test]
+fn members_may_be_only_one_stage_apart() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path();
+    setup(out, THREE).unwrap();
+    fs::write(out.join(ZK1).join("site.cfg"), "portUnification=true\n").unwrap();
+    setup(out, "").unwrap();
+    fs::write(out.join(ZK1).join("site.cfg"), "portUnification=true\nsslQuorum=false\n").unwrap();
+    assert_refused(out, "", "zk1.example.com and zk2.example.com would be more than one stage apart");
+}
+
 fn inventory(out: &Path) -> serde_json::Value {
     let text = fs::read_to_string(out.join("inventory")).unwrap();
     serde_json::from_str::<serde_json::Value>(&text[text.find('{').unwrap()..]).unwrap()["oxkeeper"].take()

@@ -117,7 +117,7 @@ impl Inquiries {
         self.responder.get_or_init(|| (Handle::current(), responder));
     }
 
-    pub(super) fn identify_as(&self, me: ServerId, auth: &Arc<PeerAuth>) {
+    pub(crate) fn identify_as(&self, me: ServerId, auth: &Arc<PeerAuth>) {
         self.identity.get_or_init(|| (me, Arc::clone(auth)));
     }
 

@@ -12,6 +12,7 @@
 
 mod judge;
 mod plan;
+pub(crate) mod rolling;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

@@ -1,0 +1,213 @@
+//! `oxkeeper check --rolling-to DIR`, which tests whether a rolling restart with new files would split the quorum.
+//!
+//! During such a restart, members with the installed files and members with the new ones connect to each other in
+//! both directions. The outgoing direction is tried with the running members. They cannot be made to connect to this
+//! process, so the local member's installed files stand in for them in the incoming direction. The check is therefore
+//! complete only when it has passed on every member.
+//!
+//! # Invariants
+//!
+//! * A connection counts against the new files only if it works with the installed ones, so a repair is not refused.
+//! * If the settings for connections between members stay the same, neither a member nor the KDC is contacted.
+//!   Renewed keys alone prove nothing here: after a rotation, members reject new tickets until they have their keytabs.
+
+mod draft;
+mod handshake;
+pub(crate) mod stage;
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use super::judge::{ComparisonOutcome, EnsembleFinding};
+use crate::cli::configuration::OnDisk;
+use crate::cli::exit::ExitStatus;
+use crate::cli::output;
+use crate::config::quorum::{ConfiguredMember, Ensemble};
+use crate::config::{Invocation, LoadRequest, Settings, load};
+use crate::kerberos::configure_library;
+use crate::net::peering::auth::PeerAuthError;
+use draft::Draft;
+use handshake::Endpoint;
+use stage::StageConflict;
+
+const REFUSAL: &str = "a rolling restart with the new files would split the quorum; all members must first complete the \
+     previous stage, with working certificates and keytabs (see securing.md)";
+
+/// Why the new files could not be tried.
+#[derive(Debug, thiserror::Error)]
+enum DraftError {
+    #[error("cannot read the directory {}: {}", .0.display(), .1)]
+    Directory(PathBuf, io::Error),
+    #[error("a server cannot start with the new files: {0}")]
+    Config(String),
+    #[error("a server cannot start with the new files: {0}")]
+    Credentials(#[from] PeerAuthError),
+    #[error("cannot prepare the connections: {0}")]
+    Runtime(io::Error),
+}
+
+/// Checks the files below `root` against the configuration of `request`. This selects krb5.conf, so it must precede the
+/// start of any thread.
+pub(crate) fn run(request: &LoadRequest, root: &Path) -> ExitStatus {
+    let (lines, status) = match examine(request, root) {
+        Ok(findings) => {
+            let splits = findings.iter().any(|finding| finding.weight == ComparisonOutcome::Differs);
+            let lines = findings.iter().map(ToString::to_string).chain(splits.then(|| REFUSAL.to_owned()));
+            (lines.collect(), ExitStatus::failure_if(splits))
+        }
+        Err(error) => (vec![format!("error: {error}")], ExitStatus::Usage),
+    };
+    let out = &mut output::stdout();
+    output::report_write_error("check", writeln!(out, "{}", lines.join("\n")).and_then(|()| out.flush()));
+    status
+}
+
+fn examine(request: &LoadRequest, root: &Path) -> Result<Vec<EnsembleFinding>, DraftError> {
+    let draft = Draft::open(root).map_err(|error| DraftError::Directory(root.to_owned(), error))?;
+    let mut findings = Vec::new();
+    if let Invocation::File(file) = &request.invocation
+        && draft.replacement(file).is_none()
+    {
+        findings.push(EnsembleFinding::note(format!("{} has no new {}", root.display(), file.display())));
+    }
+    let loaded = load(request, &draft);
+    let errors: Vec<String> = loaded.findings.errors().map(ToString::to_string).collect();
+    let mut new = loaded.settings.ok_or_else(|| DraftError::Config(errors.join("; ")))?;
+    match load(request, &OnDisk).settings {
+        None => findings.push(unchecked("the installed configuration has errors")),
+        Some(installed) if peer_settings(&installed) == peer_settings(&new) => {
+            findings
+                .push(EnsembleFinding::agrees("TLS and SASL between the members stay the same".to_owned()));
+        }
+        Some(installed) => {
+            draft.redirect(&mut new);
+            findings.extend(compare(&installed, new)?);
+        }
+    }
+    Ok(findings)
+}
+
+fn unchecked(why: &str) -> EnsembleFinding {
+    EnsembleFinding::unchecked(format!("connections between members: {why}"))
+}
+
+/// Returns the settings that are in effect for handshakes between members.
+fn peer_settings(settings: &Settings) -> impl PartialEq {
+    let quorum = &settings.quorum;
+    let login = |section: &String| {
+        let module = settings.jaas.as_ref()?.section(section)?.login_module()?;
+        Some((&module.class, &module.options))
+    };
+    let logins = [&quorum.sasl.server_login_context, &quorum.sasl.learner_login_context].map(login);
+    let tls = (quorum.ssl_quorum || quorum.port_unification).then_some(&settings.tls.quorum);
+    (quorum.ssl_quorum, quorum.port_unification, tls, quorum.sasl.enable.then_some((&quorum.sasl, logins)))
+}
+
+fn compare(installed: &Settings, mut new: Settings) -> Result<Vec<EnsembleFinding>, DraftError> {
+    let ensemble = &installed.quorum.ensemble;
+    let is_member = |id: &u64| installed.quorum.is_distributed() && ensemble.members.contains_key(id);
+    let Some(id) = installed.quorum.my_id.filter(is_member) else {
+        return Ok(vec![unchecked("this server is not a member of an ensemble")]);
+    };
+    // A change of the members is a matter for `--against`.
+    new.quorum.ensemble = ensemble.clone();
+    configure_library(&new.auth).map_err(PeerAuthError::from)?;
+    let conflict = StageConflict::between(installed, &new);
+    let new = Endpoint::new(id, new)?;
+    let trial = match Endpoint::new(id, installed.clone()) {
+        Ok(installed) => Trial { id, ensemble, installed, new, conflict },
+        Err(error) => return Ok(vec![unchecked(&format!("the installed files are unusable: {error}"))]),
+    };
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(DraftError::Runtime)?;
+    let findings = runtime.block_on(trial.run());
+    // A thread may still be waiting for DNS or the KDC.
+    runtime.shutdown_background();
+    Ok(findings)
+}
+
+/// The local member before and after the change.
+struct Trial<'a> {
+    id: u64,
+    ensemble: &'a Ensemble,
+    installed: Endpoint,
+    new: Endpoint,
+    conflict: Option<StageConflict>,
+}
+
+impl Trial<'_> {
+    /// Stops at the first refusal, because repeated attempts with a wrong key can lock its account.
+    async fn run(&self) -> Vec<EnsembleFinding> {
+        let is_connected = self.is_connected().await;
+        if let Some(conflict) = self.conflict.filter(|_| is_connected) {
+            let text =
+                format!("the installed and the new settings are more than one stage apart: {conflict}");
+            return vec![EnsembleFinding::differs(text)];
+        }
+        let mut findings = Vec::new();
+        for (id, member) in self.others() {
+            let finding = self.try_outgoing(*id, member).await;
+            if finding.weight == ComparisonOutcome::Differs {
+                return vec![finding];
+            }
+            findings.push(finding);
+        }
+        findings.push(if is_connected {
+            self.try_incoming().await
+        } else {
+            EnsembleFinding::unchecked(
+                "incoming connections: this member is down, or reaches no other".to_owned(),
+            )
+        });
+        findings
+    }
+
+    fn others(&self) -> impl Iterator<Item = (&u64, &ConfiguredMember)> {
+        self.ensemble.members.iter().filter(|(id, _)| **id != self.id)
+    }
+
+    /// Returns whether the local member runs, and reaches another. If not, it may have missed a stage, and its
+    /// installed files say nothing about the others.
+    async fn is_connected(&self) -> bool {
+        let own = self.installed.reach(&self.ensemble.members[&self.id]).await;
+        if own.is_err_and(|error| error.is_unreachable()) {
+            return false;
+        }
+        for (_, member) in self.others() {
+            if self.installed.reach(member).await.is_ok() {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn try_outgoing(&self, id: u64, member: &ConfiguredMember) -> EnsembleFinding {
+        match self.new.reach(member).await {
+            Ok(()) => EnsembleFinding::agrees(format!("server.{id} accepts this member with the new files")),
+            Err(error) if !error.is_unreachable() && self.installed.reach(member).await.is_ok() => {
+                EnsembleFinding::differs(format!(
+                    "this member could no longer connect to server.{id}: {error}"
+                ))
+            }
+            Err(error) => {
+                EnsembleFinding::unchecked(format!("server.{id}, which does not answer now either: {error}"))
+            }
+        }
+    }
+
+    async fn try_incoming(&self) -> EnsembleFinding {
+        let mut finding = EnsembleFinding::agrees("the new files accept incoming connections".to_owned());
+        for host in self.ensemble.members[&self.id].addresses.iter().map(|address| &address.host) {
+            for (dialer, files) in [(&self.installed, "installed"), (&self.new, "new")] {
+                let Err(error) = dialer.rehearse(&self.new, host).await else { continue };
+                if dialer.rehearse(&self.installed, host).await.is_ok() {
+                    return EnsembleFinding::differs(format!(
+                        "members with the {files} files could no longer connect to this one: {error}"
+                    ));
+                }
+                finding = EnsembleFinding::unchecked(format!("incoming connections: {error}"));
+            }
+        }
+        finding
+    }
+}

@@ -1,0 +1,65 @@
+//! Decides from their switches for TLS and SASL whether two members can connect to each other.
+
+use crate::config::Settings;
+
+/// Why one member would refuse the connections of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum StageConflict {
+    #[error("sslQuorum differs, which works only while both have portUnification=true")]
+    Tls,
+    #[error("one has quorum.auth.learnerRequireSasl=true, and the other lacks quorum.auth.enableSasl=true")]
+    SaslNotAccepted,
+    #[error(
+        "one has quorum.auth.serverRequireSasl=true, and the other lacks quorum.auth.learnerRequireSasl=true"
+    )]
+    SaslNotUsed,
+}
+
+impl StageConflict {
+    /// Returns the first conflict in either direction, because either member may become the leader.
+    pub(crate) fn between(one: &Settings, other: &Settings) -> Option<StageConflict> {
+        Self::of_connection(one, other).or_else(|| Self::of_connection(other, one))
+    }
+
+    fn of_connection(dialer: &Settings, acceptor: &Settings) -> Option<StageConflict> {
+        let dialer = &dialer.quorum;
+        let acceptor = &acceptor.quorum;
+        if dialer.ssl_quorum != acceptor.ssl_quorum && !acceptor.port_unification {
+            Some(StageConflict::Tls)
+        } else if dialer.sasl.learner_require && !acceptor.sasl.enable {
+            Some(StageConflict::SaslNotAccepted)
+        } else if !dialer.sasl.learner_require && acceptor.sasl.server_require {
+            Some(StageConflict::SaslNotUsed)
+        } else {
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at_stages(tls: u8, sasl: u8) -> Settings {
+        let mut settings = Settings::default();
+        settings.quorum.port_unification = matches!(tls, 1 | 2);
+        settings.quorum.ssl_quorum = tls >= 2;
+        settings.quorum.sasl.enable = sasl >= 1;
+        settings.quorum.sasl.learner_require = sasl >= 2;
+        settings.quorum.sasl.server_require = sasl == 3;
+        settings
+    }
+
+    #[test]
+    fn members_may_be_one_stage_apart_for_tls_and_for_sasl() {
+        let all = || (0..=3).flat_map(|tls| (0..=3).map(move |sasl| (tls, sasl)));
+        for (tls, sasl) in all() {
+            for (other_tls, other_sasl) in all() {
+                let conflict =
+                    StageConflict::between(&at_stages(tls, sasl), &at_stages(other_tls, other_sasl));
+                let is_near = tls.abs_diff(other_tls) <= 1 && sasl.abs_diff(other_sasl) <= 1;
+                assert_eq!(conflict.is_none(), is_near, "{tls}, {sasl} and {other_tls}, {other_sasl}");
+            }
+        }
+    }
+}
