@@ -20,6 +20,7 @@ mod operations;
 pub mod quarantine;
 mod restored;
 pub mod second_site;
+mod securing;
 mod upgrade;
 pub mod wan;
 
