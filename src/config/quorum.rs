@@ -37,6 +37,14 @@ pub struct MemberAddress {
     pub election_port: u16,
 }
 
+impl MemberAddress {
+    /// Returns whether the host is `0.0.0.0` or `::`. A member may have that in its own line, to listen on all
+    /// addresses. The other members then know it by a name that its configuration does not contain.
+    pub(crate) fn is_wildcard(&self) -> bool {
+        self.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
+    }
+}
+
 /// A host and a client port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientAddress {

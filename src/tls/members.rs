@@ -210,7 +210,8 @@ impl HostCheck<'_> {
     /// Returns the hosts of `member`, or of all members if it is `None`.
     fn hosts(&self, member: Option<u64>) -> impl Iterator<Item = &str> {
         let members = self.ensemble.members.iter().filter(move |(id, _)| member.is_none_or(|m| m == **id));
-        members.flat_map(|(_, member)| member.addresses.iter().map(|address| address.host.as_str()))
+        let addresses = members.flat_map(|(_, member)| &member.addresses);
+        addresses.filter(|address| !address.is_wildcard()).map(|address| address.host.as_str())
     }
 }
 

@@ -90,7 +90,14 @@ pub(crate) fn member_addresses(
         if Some(id) == my_id && own.is_some() {
             return own.clone();
         }
-        let host = host_of(member)?;
+        let host = match (host_of(member)?, settings) {
+            // The list comes from a member that has the wildcard in its own line. Here, that address would reach the
+            // local member.
+            (host, Some(settings)) if is_wildcard(host) => {
+                host_of(settings.quorum.ensemble.members.get(&id)?)?
+            }
+            (host, _) => host,
+        };
         let listed = match transport {
             Transport::Plain => &member.client,
             Transport::Tls => &member.secure_client,

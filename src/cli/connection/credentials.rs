@@ -56,6 +56,13 @@ pub(super) fn requires_sasl(settings: &Settings) -> bool {
         || (auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl"))
 }
 
+/// Returns the second component of the server's principal.
+pub(super) fn host_of_principal(settings: &Settings) -> Option<String> {
+    let identity = ServerIdentity::from_settings(settings)?;
+    let principal = identity.readable_principal().unwrap_or(identity.principal);
+    Some(principal.split('@').next()?.split_once('/')?.1.to_owned())
+}
+
 /// The keytab and principal that a server uses to authenticate clients.
 struct ServerIdentity {
     keytab: PathBuf,

@@ -14,6 +14,7 @@
 
 mod addresses;
 mod credentials;
+mod own_name;
 pub(crate) mod probe;
 mod profile;
 pub(crate) mod survey;
@@ -37,6 +38,7 @@ use crate::config::{Secret, Settings, load};
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 pub(crate) use addresses::{Transport, identify, member_addresses};
+pub(crate) use own_name::with_own_name;
 pub(crate) use tls::TlsArgs;
 
 /// The heading of these options in `--help`.
@@ -152,7 +154,7 @@ impl ConnectionArgs {
         };
         let connection =
             ConnectionConfig::new(self.server.clone(), self.tls.clone(), login, self.auth_file.clone());
-        ConnectionConfig { settings, ..connection }
+        ConnectionConfig { settings: settings.map(with_own_name), ..connection }
     }
 }
 
@@ -200,7 +202,7 @@ impl ConnectionConfig {
     ///
     /// Fails if the configuration is invalid or `krb5.conf` cannot be selected.
     pub(crate) fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
-        self.settings = config.map(read_settings).transpose()?;
+        self.settings = config.map(read_settings).transpose()?.map(with_own_name);
         if let Some(path) = profile::path().filter(|_| config.is_none()) {
             self.complete_with(profile::read(&path)?);
         }

@@ -14,6 +14,7 @@ use super::{AuthLearner, AuthServer, HostNaming, LearnerStep, ServerStep, token_
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::jaas::LoginModuleKind;
+use crate::config::quorum::MemberAddress;
 use crate::kerberos::errors::KerberosError;
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::{keytab, keytab_of};
@@ -88,6 +89,9 @@ fn unknown_principal(settings: &Settings) -> Result<Option<String>, KerberosErro
     let mut members = allowed_principals(settings, takes.principal.as_deref())?;
     // The principal must match this member's own host, not just any host in the ensemble.
     if let Some(own) = quorum.my_id.and_then(|id| quorum.ensemble.members.get(&id)) {
+        if quorum.sasl.allowed_principals.is_empty() && own.addresses.iter().any(MemberAddress::is_wildcard) {
+            return Ok(None);
+        }
         members = members.with_hosts(own.addresses.iter().map(|address| address.host.as_str()));
     }
     Ok((!members.allows(&principal)).then(|| {
@@ -122,7 +126,9 @@ fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, Kerber
         held.iter().any(|name| without_realm(name).eq_ignore_ascii_case(without_realm(requested)))
     };
     let naming = HostNaming::of(settings);
-    for address in &own_line.addresses {
+    for address in
+        own_line.addresses.iter().filter(|address| !(address.is_wildcard() && pattern.contains("_HOST")))
+    {
         naming.refresh(&address.host);
         let principal_of = |name: &String| ServiceRule::between_servers(pattern, name, None).principal;
         let candidates: Vec<String> = naming.names(&address.host).iter().filter_map(principal_of).collect();

@@ -138,7 +138,8 @@ impl PeerAuth {
         let members = || active.members.values().chain(next.iter().flat_map(|e| e.members.values()));
         let hosts = || members().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()));
         if let Some(learner) = &self.learner {
-            learner.set_hosts(hosts());
+            let named = members().flat_map(|m| &m.addresses).filter(|a| !a.is_wildcard());
+            learner.set_hosts(named.map(|a| a.host.as_str()));
         }
         if let Some(logins) = &self.incoming_sasl {
             let changed = logins.allowed.load().with_hosts(hosts());

@@ -12,7 +12,7 @@ use crate::cli::connection::identify;
 use crate::cli::connection::probe::ProbeResult;
 use crate::cli::output::counted;
 use crate::client::ConnectString;
-use crate::config::quorum::{ConfiguredMember, Ensemble, MemberKind};
+use crate::config::quorum::{ConfiguredMember, Ensemble, MemberAddress, MemberKind};
 use crate::config::settings::Settings;
 
 /// The outcome of one comparison.
@@ -371,13 +371,12 @@ fn check_transition(
 /// Returns whether two members have the same role and the same quorum and election addresses. The client
 /// address is ignored, because it is optional in a server line of `zoo.cfg`.
 fn is_same_member(a: &ConfiguredMember, b: &ConfiguredMember) -> bool {
-    let addresses = |m: &ConfiguredMember| {
-        let mut list: Vec<_> =
-            m.addresses.iter().map(|a| (a.host.clone(), a.quorum_port, a.election_port)).collect();
-        list.sort();
-        list
+    let is_same = |a: &MemberAddress, b: &MemberAddress| {
+        (a.host == b.host || a.is_wildcard() || b.is_wildcard())
+            && (a.quorum_port, a.election_port) == (b.quorum_port, b.election_port)
     };
-    a.role == b.role && addresses(a) == addresses(b)
+    let covers = |a: &[MemberAddress], b: &[MemberAddress]| b.iter().all(|b| a.iter().any(|a| is_same(a, b)));
+    a.role == b.role && covers(&a.addresses, &b.addresses) && covers(&b.addresses, &a.addresses)
 }
 
 /// Checks that this server's `myid` belongs to a member of the running ensemble, or to a member that is about

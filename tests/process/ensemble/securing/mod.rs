@@ -76,6 +76,9 @@ fn secure_with_locks_held(origin: Origin) {
     let (code, text) = site.run(1, &["shell", "-Dzookeeper.sasl.client=false", "ls", "/"]);
     assert!(code != Some(0) && text.contains("authenticat"), "{text}");
 
+    let log = std::fs::read_to_string(site.home(1).join("log")).unwrap();
+    assert!(!log.contains("will reject") && !log.contains("zookeeper/0.0.0.0"), "{log}");
+
     if origin == Origin::Plain || size::is_full() {
         roll(site, 2, &mut [&mut secured]);
         let mut old = site.old_client(&python, "/old-again");

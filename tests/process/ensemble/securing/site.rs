@@ -19,6 +19,7 @@ const KEYS: &str = "/etc/oxkeeper-keys";
 /// What the site has before the first stage.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
+    /// No security, and `0.0.0.0` in each member's own server line, as many installation guides advise.
     Plain,
     KerberosForClients,
 }
@@ -71,13 +72,14 @@ impl StagedSite {
     /// Starts all members without any stage. Fails if Kerberos is not installed.
     pub fn start(origin: Origin) -> Result<StagedSite, String> {
         let credentials = Site::new(Security::FULL, &IDS.map(host))?;
-        let [plain_port, tls_port, quorum, election] = [(); 4].map(|()| ports::free());
+        let [plain_port, tls_port] = [ports::free(), ports::free()];
         let mut config = format!(
             "tickTime=500\ninitLimit=40\nsyncLimit=120\nmaxSessionTimeout=60000\npreAllocSize=1024\n\
              admin.enableServer=false\ndataDir={KEYS}/data\nrescue.socket={KEYS}/rescue\n\
              clientPort={plain_port}\nclientPortAddress={{host}}\n"
         );
-        config.extend(IDS.map(|id| format!("server.{id}={}:{quorum}:{election}\n", host(id))));
+        config
+            .extend(IDS.map(|id| format!("server.{id}={}:{}:{}\n", host(id), ports::free(), ports::free())));
         if origin == Origin::KerberosForClients {
             config += "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n";
             // With reconfig, `status` must read the members from the ensemble.
@@ -111,7 +113,10 @@ impl StagedSite {
     pub fn files(&self, id: usize, stage: usize) -> Files {
         let host = host(id);
         let home = self.home(id).display().to_string();
-        let config = self.stages[stage].replace(KEYS, &home).replace("{host}", &host);
+        let mut config = self.stages[stage].replace(KEYS, &home).replace("{host}", &host);
+        if self.origin == Origin::Plain {
+            config = config.replace(&format!("server.{id}={host}"), &format!("server.{id}=0.0.0.0"));
+        }
         let mut files = Files::from([("zoo.cfg", config.into())]);
         let sections: &[&str] = match self.origin {
             Origin::Plain if stage == 0 => return files,

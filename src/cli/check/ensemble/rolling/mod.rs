@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 use super::judge::{ComparisonOutcome, EnsembleFinding};
 use crate::cli::configuration::OnDisk;
+use crate::cli::connection::with_own_name;
 use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::config::quorum::{ConfiguredMember, Ensemble};
@@ -81,7 +82,7 @@ fn examine(request: &LoadRequest, root: &Path) -> Result<Vec<EnsembleFinding>, D
         }
         Some(installed) => {
             draft.redirect(&mut new);
-            findings.extend(compare(&installed, new)?);
+            findings.extend(compare(&with_own_name(installed), new)?);
         }
     }
     Ok(findings)
