@@ -133,10 +133,11 @@ bench:      ## compare speed and memory with ZooKeeper, etcd and the previous re
 	$(CARGO) build --release --locked
 	$(CARGO) bench --locked --bench bench -- $(ARGS)
 
-capacity:   ## compare the largest loads that Oxkeeper and ZooKeeper hold in 512 MiB and 4 GiB (needs root; 30 minutes)
+capacity:   ## compare the largest loads that Oxkeeper and ZooKeeper hold in 512 MiB and 4 GiB, and their sessions on slow links (needs root; 45 minutes)
 	@packaging/setup.sh all
 	$(CARGO) build --release --locked
 	python3 tests/bench/capacity.py $(OUT)/release/oxkeeper $(ARGS)
+	python3 -B tests/bench/slow_links.py $(OUT)/release/oxkeeper
 
 fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" selects targets
 	@tests/fuzz/run $(ARGS)

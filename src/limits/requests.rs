@@ -29,8 +29,8 @@ pub(crate) const OUTSTANDING_BYTES: usize = 4 << 20;
 /// path when the size of a reply is estimated.
 pub(crate) const REPLY_ITEM_BYTES: usize = 128;
 
-/// More output than flow control lets a connection accumulate with the default `jute.maxbuffer`. Only watch
-/// events and single very long replies exceed it.
+/// More replies than flow control lets a connection accumulate with the default `jute.maxbuffer`. Only
+/// single very long replies exceed it.
 pub(crate) const FLOW_CONTROLLED_BYTES: usize = 4 << 20;
 
 /// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path

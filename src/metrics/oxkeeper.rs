@@ -103,7 +103,7 @@ own! {
     memory_watch_bytes Gauge "Memory in use for watches, in bytes.";
     memory_watch_max_bytes Gauge "Memory that this server has for watches, in bytes, or 0 if it is unlimited. It falls as the tree \
          grows.";
-    memory_output_bytes Gauge "Memory in use for replies and watch events that wait for full sockets, in bytes.";
+    memory_output_bytes Gauge "Memory in use for replies, watch events and requests that wait for full sockets, in bytes.";
     memory_low Gauge "1 while znodes take more than 80% of the memory that this server has for them, otherwise 0.";
     memory_refused_writes Counter "Number of writes that this server refused because the memory for znodes was full.";
     memory_refused_watches Counter "Number of requests that this server refused because the memory for watches was full.";

@@ -100,6 +100,7 @@ impl<V: Service> DirectSend for DirectWriter<V> {
                 return false;
             }
         }
+        self.service.take_event_bytes(&self.client);
         drop(state);
         // Everything taken was written, but the task is still needed to close the connection, to handle
         // withheld output or further chunks, or to resume reading after a pause.

@@ -2,7 +2,7 @@
 //!
 //! Linux reports a full socket as writable only after a third of its buffer has drained, which can be more
 //! than a megabyte. But it accepts bytes as soon as there is any room. Trying the write is therefore what
-//! lets [`super::unread`] distinguish a slow reader from one that has stopped.
+//! lets the server distinguish a slow reader from one that has stopped.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

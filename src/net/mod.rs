@@ -32,7 +32,6 @@ pub mod frame;
 pub mod http;
 pub(crate) mod input;
 pub(crate) mod listener;
-mod output;
 pub mod peering;
 pub mod quorum;
 pub(crate) mod registry;

@@ -85,7 +85,7 @@ pub(crate) struct WordAnswer {
 }
 
 /// Describes the state of a connection's output queue after [`Service::take_outgoing`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct OutputStatus {
     /// The connection must close once the bytes just taken have been sent.
     pub close_after: bool,
@@ -307,7 +307,12 @@ pub(crate) trait Service: Send + Sync + 'static {
         0
     }
 
-    /// Restarts the timeout of the session of a client whose pings are not being read, through no fault of its own.
+    /// Returns the size of the watch events that have been queued since the last call.
+    fn take_event_bytes(&self, _client: &Self::Client) -> usize {
+        0
+    }
+
+    /// Restarts the timeout of the client's session, because bytes have arrived from it.
     fn keep_session(&self, _client: &Self::Client, _now: Now) {}
 
     /// Returns the budget for large frames, if there is one.

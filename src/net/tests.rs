@@ -1,5 +1,6 @@
 //! Tests of client connections, using in-memory streams and an echo service.
 
+mod backlog;
 mod direct;
 mod echo;
 
@@ -313,7 +314,7 @@ async fn a_server_that_does_not_serve_closes_at_the_length_of_the_connect_reques
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_stops_being_read() {
+async fn the_requests_of_a_client_that_does_not_read_wait() {
     let mut rig = TestConnection::connected(1000).await;
     let many: Vec<u8> = std::iter::repeat_n(frame(b"many"), 100).flatten().collect();
     rig.client_stream.write_all(&many).await.expect("written");
@@ -356,11 +357,11 @@ async fn over_the_output_budget_a_stopped_client_is_closed_and_a_slow_one_is_not
     assert_eq!(slow.client_stream.read_u32().await.expect("a length"), 300 << 10);
     for _ in 0..300 {
         slow.client_stream.read_exact(&mut [0; 1024]).await.expect("still connected");
-        budget.check().iter().flatten().for_each(|waker| waker.kill(KillReason::UnreadOutput));
+        budget.check();
     }
     assert!(stopped.client_stream.write_all(b"more").await.is_err());
     assert!(stopped.end().await.1.contains("not reading fast enough"));
-    assert!(budget.check().is_none(), "both backlogs are released");
+    assert_eq!(budget.used(), 0, "both backlogs are released");
 }
 
 #[tokio::test]

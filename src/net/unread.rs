@@ -1,4 +1,4 @@
-//! Limits the total output that waits because clients' sockets are full.
+//! Limits the total output that waits because clients' sockets are full, and the input that is buffered meanwhile.
 //!
 //! Each connection has its own limit, but thousands of them together could exhaust the memory. The usual cause is a
 //! saturated link, for which no client is to blame, so the server first slows down. It takes these steps as the
@@ -8,24 +8,25 @@
 //!    further requests only while its socket has accepted nearly all of its output. Each connection then holds
 //!    about one reply.
 //! 2. **Queuing.** When the allowance is exhausted, requests with large replies wait for their turn, in the order
-//!    of their arrival. Pings and small requests of other connections do not wait. The queue always has some room
-//!    of its own, because watch events can fill the allowance for minutes.
+//!    of their arrival. Pings and small requests of other connections do not wait. Replies always have some room
+//!    of their own, because watch events can fill the allowance for minutes. Throttling alone is not enough: one
+//!    listing or multi-read for each of thousands of clients exceeds the memory of a nearly full member.
 //! 3. **Closing stalled connections.** A client that has stopped reading looks just like one whose packets are being
 //!    lost on a congested link. Both are therefore left alone, unless they hold so much of the allowance, or of
-//!    the queue's room, that the queue could hardly advance. The session of a client that never reads again
-//!    expires in any case.
-//! 4. **Closing other connections.** Watch events cannot be slowed down. Above a ceiling, the connections with more
-//!    output than flow control allows are closed, largest backlog first.
+//!    the room for replies, that the queue could hardly advance.
+//! 4. **Closing other connections.** Watch events cannot be slowed down. Above a ceiling, the connections with the
+//!    largest backlogs of events are closed, stalled ones first. So are those with more replies than flow control
+//!    allows.
 //!
 //! A connection whose output is written at once is never charged to the budget.
 
-use std::cmp::Reverse;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::waker::{KillReason, TaskWaker};
 use crate::limits::{FLOW_CONTROLLED_BYTES, OUTGOING_CHUNK_BYTES, OUTGOING_HIGH_WATER};
@@ -38,19 +39,15 @@ pub(super) const THROTTLED_BYTES: usize = 8 << 10;
 /// Throttling begins at a quarter of the allowance, or at this many bytes if that is less.
 const THROTTLING_FROM_BYTES: usize = 64 << 20;
 
-/// The queue's own room is a quarter of the allowance, or this many bytes if that is less.
-const QUEUE_ROOM_BYTES: usize = 48 << 20;
+/// Replies may always take a quarter of the allowance, or this many bytes if that is less.
+const MIN_REPLY_ROOM_BYTES: usize = 48 << 20;
 
-/// Interval between two checks while connections are throttled, in milliseconds.
-const UNREAD_OUTPUT_CHECK_MS: u64 = 100;
+/// Interval between two checks while connections are throttled.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Number of those checks without progress after which a connection has stalled. Three seconds outlast several TCP
 /// retransmissions and most pauses for garbage collection.
 const STALLED_CHECKS: u32 = 30;
-
-/// Number of those checks between two attempts to write to a full socket. The last attempt comes shortly
-/// before [`STALLED_CHECKS`].
-const WRITE_RETRY_CHECKS: u32 = 7;
 
 /// How far the waiting output has filled the allowance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -64,45 +61,56 @@ pub(super) enum OutputLevel {
 
 /// The budget that the connections of both client ports share.
 pub(crate) struct OutputBudget {
-    /// Whether a task is running [`OutputBudget::enforce`]. Both flags change only while `state` is locked.
+    /// Both flags change only while `state` is locked.
     is_throttling: Arc<AtomicBool>,
     is_exhausted: AtomicBool,
+    throttling_began: Notify,
     state: Mutex<BudgetState>,
 }
 
 struct BudgetState {
     allowance: OutputAllowance,
     backlogs: HashMap<ConnId, Backlog>,
-    total: OutputSize,
+    total: BacklogSize,
     queue: VecDeque<QueuedRequest>,
-    checks: u32,
 }
 
-/// An amount of waiting output, in bytes.
+/// The memory of what is waiting on a connection, in bytes.
 #[derive(Clone, Copy, Default, Debug)]
-pub(super) struct OutputSize {
-    /// The memory that was allocated for the connection.
-    pub own: usize,
-    /// The data in the tree to which its replies refer.
+pub(super) struct BacklogSize {
+    pub replies: usize,
+    /// The data in the tree to which the replies refer.
     pub shared: usize,
-    /// The unwritten rest of a reply that has waited in the queue. It is part of the other two.
-    pub from_queue: usize,
+    pub events: usize,
+    pub input: usize,
 }
 
-impl OutputSize {
-    /// Returns the part that counts towards the allowance. Shared data takes memory only once its znode has changed.
-    /// That is not tracked, but it shows in the size of the process.
-    fn counted(self, allowance: &OutputAllowance) -> usize {
-        if allowance.is_critical { self.own + self.shared } else { self.own }
+impl BacklogSize {
+    /// Returns the memory that was allocated for the connection.
+    fn own(self) -> usize {
+        self.replies + self.events + self.input
     }
 
-    fn counted_from_queue(self, allowance: &OutputAllowance) -> usize {
-        self.counted(allowance).min(self.from_queue)
+    fn output(self) -> usize {
+        self.replies + self.shared + self.events
+    }
+
+    /// Returns what the replies count towards the allowance. Shared data takes memory only once its znode has changed.
+    /// That is not tracked, but it shows in the size of the process.
+    fn counted_replies(self, allowance: OutputAllowance) -> usize {
+        if allowance.is_critical { self.replies + self.shared } else { self.replies }
+    }
+
+    fn replace(&mut self, before: BacklogSize, after: BacklogSize) {
+        self.replies = self.replies - before.replies + after.replies;
+        self.shared = self.shared - before.shared + after.shared;
+        self.events = self.events - before.events + after.events;
+        self.input = self.input - before.input + after.input;
     }
 }
 
 struct Backlog {
-    size: OutputSize,
+    size: BacklogSize,
     /// The checks since the socket last accepted bytes. Unlike a time, this does not grow while the server
     /// itself is paused.
     idle_checks: u32,
@@ -130,18 +138,54 @@ impl QueueTicket {
     }
 }
 
+/// A connection's entry in the budget. Dropping it releases what was charged.
+pub(super) struct BudgetAccount {
+    budget: Arc<OutputBudget>,
+    id: ConnId,
+}
+
+impl BudgetAccount {
+    /// Sets the connection's backlog. Unless it `has_progressed` now and then, it counts as stalled.
+    pub(super) fn charge(&self, size: BacklogSize, has_progressed: bool) {
+        let mut state = self.budget.state.lock();
+        // The entry is missing if the budget has closed the connection.
+        let Some(backlog) = state.backlogs.get_mut(&self.id) else { return };
+        if has_progressed {
+            backlog.idle_checks = 0;
+        }
+        let before = std::mem::replace(&mut backlog.size, size);
+        state.total.replace(before, size);
+        // The events of many watchers can outgrow the reserve between two checks.
+        state.limit_events();
+        self.budget.raise_level(&state);
+    }
+
+    /// Returns how much more input all connections may buffer. Input may take half of the allowance however much
+    /// output is waiting, because it shows which clients are alive.
+    pub(super) fn input_room(&self) -> usize {
+        let state = self.budget.state.lock();
+        (state.allowance.bytes / 2).saturating_sub(state.total.input)
+    }
+}
+
+impl Drop for BudgetAccount {
+    fn drop(&mut self) {
+        self.budget.state.lock().remove(self.id);
+    }
+}
+
 impl OutputBudget {
     pub(crate) fn new(allowance: OutputAllowance) -> Arc<OutputBudget> {
         let state = BudgetState {
             allowance,
             backlogs: HashMap::new(),
-            total: OutputSize::default(),
+            total: BacklogSize::default(),
             queue: VecDeque::new(),
-            checks: 0,
         };
         Arc::new(OutputBudget {
             is_throttling: Arc::default(),
             is_exhausted: AtomicBool::new(false),
+            throttling_began: Notify::new(),
             state: Mutex::new(state),
         })
     }
@@ -150,9 +194,9 @@ impl OutputBudget {
         self.state.lock().allowance = allowance;
     }
 
-    /// Returns the memory of the waiting output, in bytes.
+    /// Returns the memory of the waiting output and input, in bytes.
     pub(crate) fn used(&self) -> usize {
-        self.state.lock().total.own
+        self.state.lock().total.own()
     }
 
     /// Returns a flag that is set while connections are throttled.
@@ -177,28 +221,15 @@ impl OutputBudget {
         if self.is_throttling.load(Relaxed) { THROTTLED_BYTES } else { OUTGOING_CHUNK_BYTES }
     }
 
-    /// Sets the backlog of a connection. `has_written` is whether its socket has accepted bytes since the
-    /// last call.
-    pub(super) fn charge(
-        self: &Arc<Self>,
-        id: ConnId,
-        waker: &Arc<TaskWaker>,
-        size: OutputSize,
-        has_written: bool,
-    ) {
-        let mut state = self.state.lock();
-        let new = || Backlog { size: OutputSize::default(), idle_checks: 0, waker: Arc::clone(waker) };
-        let backlog = state.backlogs.entry(id).or_insert_with(new);
-        if has_written {
-            backlog.idle_checks = 0;
-        }
-        let before = std::mem::replace(&mut backlog.size, size);
-        state.replace_in_total(before, size);
-        self.raise_level(&state);
+    pub(super) fn open_account(self: &Arc<Self>, id: ConnId, waker: &Arc<TaskWaker>) -> BudgetAccount {
+        let backlog = Backlog { size: BacklogSize::default(), idle_checks: 0, waker: Arc::clone(waker) };
+        let earlier = self.state.lock().backlogs.insert(id, backlog);
+        assert!(earlier.is_none(), "a connection has only one account");
+        BudgetAccount { budget: Arc::clone(self), id }
     }
 
-    /// Queues a request. The connection is woken when it is its turn, and now and then before that.
-    pub(super) fn enqueue(self: &Arc<Self>, waker: &Arc<TaskWaker>, reply_bytes: usize) -> QueueTicket {
+    /// Queues a request. The connection is woken when it is its turn.
+    pub(super) fn enqueue(&self, waker: &Arc<TaskWaker>, reply_bytes: usize) -> QueueTicket {
         let ticket = QueueTicket(Arc::default());
         let mut state = self.state.lock();
         state.queue.push_back(QueuedRequest {
@@ -210,81 +241,81 @@ impl OutputBudget {
         ticket
     }
 
-    /// Returns the bytes that are charged to a connection.
+    /// Returns the output that is charged to a connection, in bytes.
     pub(crate) fn backlog_of(&self, id: ConnId) -> usize {
-        self.state.lock().backlogs.get(&id).map_or(0, |backlog| backlog.size.own + backlog.size.shared)
-    }
-
-    pub(super) fn release(&self, id: ConnId) {
-        let mut state = self.state.lock();
-        if let Some(backlog) = state.backlogs.remove(&id) {
-            state.replace_in_total(backlog.size, OutputSize::default());
-        }
+        self.state.lock().backlogs.get(&id).map_or(0, |backlog| backlog.size.output())
     }
 
     /// Only [`OutputBudget::check`] lowers the level, so that it does not change with every write.
-    fn raise_level(self: &Arc<Self>, state: &BudgetState) {
+    fn raise_level(&self, state: &BudgetState) {
         let level = state.level();
         if level == OutputLevel::Exhausted {
             self.is_exhausted.store(true, Relaxed);
         }
         if level != OutputLevel::Low && !self.is_throttling.swap(true, Relaxed) {
-            tokio::spawn(Arc::clone(self).enforce());
+            self.throttling_began.notify_one();
         }
     }
 
-    async fn enforce(self: Arc<Self>) {
+    /// Checks the budget whenever connections are throttled. This runs for as long as the server does.
+    pub(crate) async fn enforce(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(UNREAD_OUTPUT_CHECK_MS)).await;
-            let Some(closing) = self.check() else { return };
-            closing.iter().for_each(|waker| waker.kill(KillReason::UnreadOutput));
+            self.throttling_began.notified().await;
+            while self.level() != OutputLevel::Low {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                self.check();
+            }
         }
     }
 
-    /// Advances the queue, and returns the connections to close. Returns `None` if throttling has ended.
-    pub(super) fn check(&self) -> Option<Vec<Arc<TaskWaker>>> {
+    /// Closes connections if necessary, advances the queue, and updates the level.
+    pub(super) fn check(&self) {
         let mut state = self.state.lock();
+        for backlog in state.backlogs.values_mut() {
+            backlog.idle_checks = backlog.idle_checks.saturating_add(1);
+        }
+        let allowance = state.allowance;
+        state.limit_stalled(allowance.bytes, |size| {
+            size.counted_replies(allowance) + size.events + size.input
+        });
+        if !state.queue.is_empty() {
+            let room = state.reply_room();
+            state.limit_stalled(room, |size| size.counted_replies(allowance));
+        }
+        state.limit_events();
+        state.limit_replies();
         state.advance_queue();
         let level = state.level();
         self.is_exhausted.store(level == OutputLevel::Exhausted, Relaxed);
-        if level == OutputLevel::Low {
-            self.is_throttling.store(false, Relaxed);
-            return None;
-        }
-        state.count_check();
-        Some(state.connections_to_close())
+        self.is_throttling.store(level != OutputLevel::Low, Relaxed);
     }
 }
 
 impl BudgetState {
-    fn replace_in_total(&mut self, before: OutputSize, after: OutputSize) {
-        self.total.own = self.total.own - before.own + after.own;
-        self.total.shared = self.total.shared - before.shared + after.shared;
+    fn remove(&mut self, id: ConnId) -> Option<Backlog> {
+        self.backlogs.remove(&id).inspect(|backlog| self.total.replace(backlog.size, BacklogSize::default()))
     }
 
     fn level(&self) -> OutputLevel {
-        if self.total.counted(&self.allowance) > self.allowance.bytes || !self.queue.is_empty() {
+        if self.total.counted_replies(self.allowance) > self.reply_room() || !self.queue.is_empty() {
             OutputLevel::Exhausted
-        } else if self.total.own + self.total.shared > (self.allowance.bytes / 4).min(THROTTLING_FROM_BYTES) {
+        } else if self.total.output() > (self.allowance.bytes / 4).min(THROTTLING_FROM_BYTES) {
             OutputLevel::Throttled
         } else {
             OutputLevel::Low
         }
     }
 
-    /// Returns the bytes that replies from the queue hold, and the bytes that they may hold.
-    fn queue_room(&self) -> (usize, usize) {
-        let allowance = &self.allowance;
-        let used: usize =
-            self.backlogs.values().map(|backlog| backlog.size.counted_from_queue(allowance)).sum();
-        let unused = (allowance.bytes + used).saturating_sub(self.total.counted(allowance));
-        (used, unused.max((allowance.bytes / 4).min(QUEUE_ROOM_BYTES)))
+    /// Returns the bytes that replies may take.
+    fn reply_room(&self) -> usize {
+        let unused = self.allowance.bytes.saturating_sub(self.total.events + self.total.input);
+        unused.max((self.allowance.bytes / 4).min(MIN_REPLY_ROOM_BYTES))
     }
 
-    /// Lets as many requests proceed as the queue has room for.
+    /// Lets as many requests proceed as there is room for their replies.
     fn advance_queue(&mut self) {
-        let (mut used, room) = self.queue_room();
-        while used <= room
+        let mut used = self.total.counted_replies(self.allowance);
+        while used <= self.reply_room()
             && let Some(request) = self.queue.pop_front()
         {
             if let Some(is_granted) = request.is_granted.upgrade() {
@@ -295,71 +326,52 @@ impl BudgetState {
         }
     }
 
-    fn count_check(&mut self) {
-        for backlog in self.backlogs.values_mut() {
-            backlog.idle_checks = backlog.idle_checks.saturating_add(1);
-            if backlog.idle_checks.is_multiple_of(WRITE_RETRY_CHECKS) {
-                // Only another attempt to write reveals slow progress: see `super::eager`.
-                backlog.waker.wake();
+    /// If stalled connections hold seven eighths of `room`, closes them until they hold half.
+    fn limit_stalled(&mut self, room: usize, bytes: impl Fn(BacklogSize) -> usize) {
+        let stalled = |backlog: &Backlog| if backlog.has_stalled() { bytes(backlog.size) } else { 0 };
+        let held: usize = self.backlogs.values().map(stalled).sum();
+        if held > room / 8 * 7 {
+            self.close_largest(held - room / 2, stalled);
+        }
+    }
+
+    /// Closes watchers above the ceiling. Events may always take a quarter of it, so that readers in a crowd are not
+    /// closed for a few events each.
+    fn limit_events(&mut self) {
+        let ceiling = self.allowance.ceiling;
+        let room = ceiling.saturating_sub(self.total.replies + self.total.input).max(ceiling / 4);
+        if self.total.events > room {
+            // Freeing a little more keeps the next event from sorting all connections again.
+            self.close_largest(self.total.events - room / 16 * 15, |backlog| backlog.size.events);
+        }
+    }
+
+    /// Above the ceiling, closes stalled connections and those whose replies are larger than the queue expected.
+    fn limit_replies(&mut self) {
+        let Some(excess) = self.total.own().checked_sub(self.allowance.ceiling) else { return };
+        let flow_controlled =
+            if self.allowance.is_critical { OUTGOING_HIGH_WATER } else { FLOW_CONTROLLED_BYTES };
+        self.close_largest(excess, |backlog| {
+            if backlog.has_stalled() || backlog.size.replies > flow_controlled {
+                backlog.size.own()
+            } else {
+                0
             }
-        }
-        self.checks = self.checks.wrapping_add(1);
-        if self.checks.is_multiple_of(WRITE_RETRY_CHECKS) {
-            // The pings of these clients are not being read, so their connections have to renew the sessions.
-            self.queue.iter().for_each(|request| request.waker.wake());
-        }
+        });
     }
 
-    fn connections_to_close(&self) -> Vec<Arc<TaskWaker>> {
-        let allowance = &self.allowance;
-        let mut open: Vec<_> =
-            self.backlogs.values().filter(|backlog| backlog.waker.killed().is_none()).collect();
-        let mut closing = take_stalled(&mut open, allowance.bytes, |size| size.counted(allowance));
-        if !self.queue.is_empty() {
-            let (_, room) = self.queue_room();
-            closing.extend(take_stalled(&mut open, room, |size| size.counted_from_queue(allowance)));
+    /// Closes connections until their `bytes` add up to `excess`: stalled ones first, and then by size.
+    fn close_largest(&mut self, mut excess: usize, bytes: impl Fn(&Backlog) -> usize) {
+        let all = self.backlogs.iter().map(|(id, backlog)| (backlog.has_stalled(), bytes(backlog), *id));
+        let mut candidates: BinaryHeap<_> = all.filter(|(_, bytes, _)| *bytes > 0).collect();
+        while excess > 0
+            && let Some((_, bytes, id)) = candidates.pop()
+            && let Some(backlog) = self.remove(id)
+        {
+            excess = excess.saturating_sub(bytes);
+            backlog.waker.kill(KillReason::UnreadOutput);
         }
-        let own: usize = open.iter().map(|backlog| backlog.size.own).sum();
-        if own > allowance.ceiling {
-            let flow_controlled =
-                if allowance.is_critical { OUTGOING_HIGH_WATER } else { FLOW_CONTROLLED_BYTES };
-            open.retain(|backlog| backlog.has_stalled() || backlog.size.own > flow_controlled);
-            open.sort_unstable_by_key(|backlog| Reverse((backlog.has_stalled(), backlog.size.own)));
-            closing.extend(take_until(&mut open, own - allowance.ceiling, |size| size.own));
-        }
-        closing
     }
-}
-
-/// If stalled connections hold seven eighths of `room`, takes the largest out of `open` until they hold half.
-fn take_stalled(
-    open: &mut Vec<&Backlog>,
-    room: usize,
-    bytes: impl Fn(OutputSize) -> usize,
-) -> Vec<Arc<TaskWaker>> {
-    let stalled = open.iter().filter(|backlog| backlog.has_stalled());
-    let held: usize = stalled.map(|backlog| bytes(backlog.size)).sum();
-    if held <= room / 8 * 7 {
-        return Vec::new();
-    }
-    open.sort_unstable_by_key(|backlog| Reverse((backlog.has_stalled(), bytes(backlog.size))));
-    take_until(open, held - room / 2, bytes)
-}
-
-/// Takes connections from the front of `open` until they hold `excess` bytes.
-fn take_until(
-    open: &mut Vec<&Backlog>,
-    excess: usize,
-    bytes: impl Fn(OutputSize) -> usize,
-) -> Vec<Arc<TaskWaker>> {
-    let (mut count, mut taken) = (0, 0);
-    while taken < excess
-        && let Some(backlog) = open.get(count)
-    {
-        taken += bytes(backlog.size);
-        count += 1;
-    }
-    open.drain(..count).map(|backlog| Arc::clone(&backlog.waker)).collect()
 }
 
 #[cfg(test)]
@@ -369,71 +381,91 @@ mod tests {
     const ALLOWANCE: OutputAllowance =
         OutputAllowance { bytes: 10 << 20, ceiling: 20 << 20, is_critical: false };
 
-    fn own(mebibytes: usize) -> OutputSize {
-        OutputSize { own: mebibytes << 20, ..OutputSize::default() }
+    fn replies(mebibytes: usize) -> BacklogSize {
+        BacklogSize { replies: mebibytes << 20, ..BacklogSize::default() }
+    }
+
+    fn events(mebibytes: usize) -> BacklogSize {
+        BacklogSize { events: mebibytes << 20, ..BacklogSize::default() }
     }
 
     /// Returns which clients are closed. Each is given as its backlog and whether it reads.
-    fn closed(allowance: OutputAllowance, clients: &[(OutputSize, bool)], checks: u32) -> Vec<usize> {
+    fn closed(allowance: OutputAllowance, clients: &[(BacklogSize, bool)], checks: u32) -> Vec<usize> {
         let budget = OutputBudget::new(allowance);
         let wakers: Vec<Arc<TaskWaker>> = clients.iter().map(|_| Arc::default()).collect();
+        let accounts: Vec<_> =
+            wakers.iter().zip(0..).map(|(waker, n)| budget.open_account(ConnId(n), waker)).collect();
+        let charge = || {
+            accounts.iter().zip(clients).for_each(|(account, (size, reads))| account.charge(*size, *reads))
+        };
+        charge();
         for _ in 0..checks {
-            for (n, (size, reads)) in clients.iter().enumerate() {
-                budget.charge(ConnId(n as u64), &wakers[n], *size, *reads);
-            }
-            budget.check().iter().flatten().for_each(|waker| waker.kill(KillReason::UnreadOutput));
+            budget.check();
+            charge();
         }
+        drop(accounts);
+        assert_eq!(budget.used(), 0);
         (0..clients.len()).filter(|n| wakers[*n].killed().is_some()).collect()
     }
 
-    #[tokio::test]
-    async fn stalled_connections_are_closed_only_if_they_would_block_the_queue() {
-        let clients = [(own(2), false), (own(7), false), (own(8), true)];
+    #[test]
+    fn stalled_connections_are_closed_only_if_they_would_block_the_queue() {
+        let clients = [(replies(2), false), (replies(7), false), (replies(8), true)];
         assert_eq!(closed(ALLOWANCE, &clients, 100), [1]);
         assert!(closed(ALLOWANCE, &clients, STALLED_CHECKS - 1).is_empty(), "a short pause");
         assert!(closed(ALLOWANCE, &clients[1..], 100).is_empty(), "the readers make room in time");
     }
 
-    #[tokio::test]
-    async fn shared_data_counts_only_while_the_process_is_too_large() {
-        let clients = [(OutputSize { own: 100, shared: 50 << 20, from_queue: 0 }, false)];
+    #[test]
+    fn shared_data_counts_only_while_the_process_is_too_large() {
+        let clients = [(BacklogSize { replies: 100, shared: 50 << 20, ..replies(0) }, false)];
         assert!(closed(ALLOWANCE, &clients, 100).is_empty());
         assert_eq!(closed(OutputAllowance { is_critical: true, ..ALLOWANCE }, &clients, 100), [0]);
     }
 
-    #[tokio::test]
-    async fn a_reader_is_closed_only_above_the_ceiling_and_beyond_flow_control() {
-        assert!(closed(ALLOWANCE, &[(own(2), true); 50], 100).is_empty());
-        assert_eq!(closed(ALLOWANCE, &[(own(12), true), (own(15), true)], 100), [1]);
+    #[test]
+    fn a_reader_is_closed_only_above_the_ceiling_and_beyond_flow_control() {
+        assert!(closed(ALLOWANCE, &[(BacklogSize { events: 1000, ..replies(2) }, true); 50], 100).is_empty());
+        assert_eq!(closed(ALLOWANCE, &[(replies(12), true), (replies(15), true)], 100), [1]);
     }
 
-    #[tokio::test]
-    async fn a_slow_reader_of_events_does_not_stop_the_queue_and_neither_does_a_stalled_reply() {
+    #[test]
+    fn the_largest_backlogs_of_events_are_closed_as_soon_as_they_reach_the_ceiling() {
+        assert!(closed(ALLOWANCE, &[(events(1), true); 20], 100).is_empty());
+        assert_eq!(closed(ALLOWANCE, &[(events(1), true); 21], 0).len(), 3);
+        assert_eq!(closed(ALLOWANCE, &[(replies(12), true), (events(6), true), (events(3), true)], 0), [1]);
+    }
+
+    #[test]
+    fn events_and_input_do_not_stop_the_queue_and_neither_does_a_stalled_reply() {
         let budget = OutputBudget::new(ALLOWANCE);
         let [watcher, stalled, reader] = [(); 3].map(|()| Arc::<TaskWaker>::default());
-        let is_granted_after = |ticket: &QueueTicket, checks: u32| {
+        let watching = budget.open_account(ConnId(1), &watcher);
+        let read_slowly = |checks: u32| {
             for _ in 0..checks {
-                budget.charge(ConnId(1), &watcher, own(15), true);
-                budget.check().iter().flatten().for_each(|waker| waker.kill(KillReason::UnreadOutput));
+                watching.charge(BacklogSize { input: 4 << 20, ..events(11) }, true);
+                budget.check();
             }
-            ticket.is_granted()
         };
-        assert!(is_granted_after(&budget.enqueue(&stalled, 3 << 20), 1));
-        budget.charge(ConnId(2), &stalled, OutputSize { from_queue: 3 << 20, ..own(3) }, true);
+        read_slowly(1);
+        assert_eq!((budget.level(), watching.input_room()), (OutputLevel::Throttled, 1 << 20));
+        let stalling = budget.open_account(ConnId(2), &stalled);
+        stalling.charge(replies(3), true);
         let ticket = budget.enqueue(&reader, 10_000);
-        assert!(!is_granted_after(&ticket, STALLED_CHECKS));
-        assert!(stalled.killed().is_some() && watcher.killed().is_none());
-        budget.release(ConnId(2));
-        assert!(is_granted_after(&ticket, 1));
+        read_slowly(STALLED_CHECKS - 1);
+        assert!(!ticket.is_granted());
+        read_slowly(1);
+        assert!(ticket.is_granted() && stalled.killed().is_some() && watcher.killed().is_none());
     }
 
-    #[tokio::test]
-    async fn queued_requests_proceed_in_order_as_output_drains() {
+    #[test]
+    fn queued_requests_proceed_in_order_as_output_drains() {
         let budget = OutputBudget::new(ALLOWANCE);
         let waker = Arc::default();
-        budget.charge(ConnId(1), &waker, own(3), true);
+        let account = budget.open_account(ConnId(1), &waker);
+        account.charge(replies(3), true);
         assert_eq!(budget.level(), OutputLevel::Throttled);
-        budget.charge(ConnId(1), &waker, own(11), true);
+        account.charge(replies(11), true);
         assert_eq!(budget.level(), OutputLevel::Exhausted);
         drop(budget.enqueue(&waker, 6 << 20));
         let tickets = [(); 3].map(|()| budget.enqueue(&waker, 6 << 20));
@@ -441,9 +473,8 @@ mod tests {
             budget.check();
             (tickets.each_ref().map(QueueTicket::is_granted), budget.level())
         };
-        budget.charge(ConnId(1), &waker, OutputSize { from_queue: 11 << 20, ..own(11) }, true);
         assert_eq!(granted(), ([false; 3], OutputLevel::Exhausted));
-        budget.release(ConnId(1));
+        drop(account);
         assert_eq!(granted(), ([true, true, false], OutputLevel::Exhausted));
         assert_eq!(granted(), ([true; 3], OutputLevel::Low));
     }

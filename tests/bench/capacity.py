@@ -22,7 +22,7 @@ from pathlib import Path
 
 JAVA = Path(os.environ.get("OXKEEPER_CACHE", Path.home() / ".cache/oxkeeper")) / "java"
 OPTIMIZED = "org.apache.zookeeper.server.watch.WatchManagerOptimized"
-CREATE, EXISTS, GET_DATA, SET_DATA, MULTI, SET_WATCHES = 1, 3, 4, 5, 14, 101
+CREATE, EXISTS, GET_DATA, SET_DATA, MULTI, MULTI_READ, SET_WATCHES, ADD_WATCH = 1, 3, 4, 5, 14, 22, 101, 106
 # A JVM that has not answered for this long is only collecting garbage.
 PATIENCE_SECONDS = 120
 # ZooKeeper keeps its last 500 transactions in memory, so larger multis would put it at a disadvantage.
@@ -40,6 +40,7 @@ def text(value: bytes) -> bytes:
 
 
 OPEN_ACL = number(1) + number(31) + text(b"world") + text(b"anyone")
+END_OF_MULTI = struct.pack(">i?i", -1, True, -1)
 
 
 class Client:
@@ -68,7 +69,7 @@ class Client:
     def write_all(self, op: int, indexes, tail: bytes) -> bool:
         head = struct.pack(">i?i", op, False, -1) + number(11)
         parts = (head + b"/n%09d" % index + tail for index in indexes)
-        return self.call(MULTI, b"".join(parts) + struct.pack(">i?i", -1, True, -1))
+        return self.call(MULTI, b"".join(parts) + END_OF_MULTI)
 
 
 class Server:
@@ -208,14 +209,39 @@ class Run:
             assert self.kind == "java" or Client(server).call(CREATE, text(b"/after") + text(b"") + OPEN_ACL + number(0))
         return len(clients) * WATCHED_PATHS
 
-    def crowd(self) -> int:
-        """Fills half of the limit with znodes of 10 kB, of which ever more clients read the same 40 at once."""
-        server, served = self.start(), 0
+    def fill(self, server: Server, share: float) -> Client:
+        """Fills a share of the limit with znodes of 10 kB."""
         writer = Client(server)
         batch = max(1, MULTI_BYTES[self.kind] // 10_000)
-        for first in range(0, (self.limit << 19) // 10_000, batch):
+        for first in range(0, int((self.limit << 20) * share) // 10_000, batch):
             assert writer.write_all(CREATE, range(first, first + batch), text(bytes(10_000)) + OPEN_ACL + number(0))
-        reads = b"".join(text(number(1) + number(GET_DATA) + text(b"/n%09d" % index) + b"\1") for index in range(40))
+        return writer
+
+    def stopped_watchers(self) -> int:
+        """Produces twice the limit in events for clients that do not read. Returns their number if the server survives."""
+        server = self.start()
+        writer = self.fill(server, 0.5)
+        path = text(b"/" + b"w" * 970)
+        assert writer.call(CREATE, path + text(b"") + OPEN_ACL + number(0))
+        watchers = [Client(server) for _ in range(1000)]
+        assert all(watcher.call(ADD_WATCH, path + number(0)) for watcher in watchers)
+        change = struct.pack(">i?i", SET_DATA, False, -1) + path + text(b"") + number(-1)
+        try:
+            assert all(writer.call(MULTI, change * 8 + END_OF_MULTI) for _ in range(self.limit // 4))
+        except OSError:
+            return 0
+        return len(watchers)
+
+    def crowd(self, share: float, as_multi: bool) -> int:
+        """Lets ever more clients read the same 40 znodes at once."""
+        server, served = self.start(), 0
+        self.fill(server, share)
+        parts = [text(b"/n%09d" % index) + b"\1" for index in range(40)]
+        if as_multi:
+            body = b"".join(struct.pack(">i?i", GET_DATA, False, -1) + part for part in parts) + END_OF_MULTI
+            reads, reply_bytes = text(number(1) + number(MULTI_READ) + body), 40 * 10_081 + 29
+        else:
+            reads, reply_bytes = b"".join(text(number(1) + number(GET_DATA) + part) for part in parts), 40 * 10_092
         clients = []
         try:
             for size in CROWDS:
@@ -223,7 +249,7 @@ class Run:
                 for client in clients:
                     client.socket.sendall(reads)
                 time.sleep(2)
-                read_all(clients, 40 * 10_092)
+                read_all(clients, reply_bytes)
                 served = size
         except OSError:
             pass
@@ -252,7 +278,9 @@ ROWS = {
     "large": lambda run, _: run.znodes(70_000),
     "watches": lambda run, ours: run.watches("", ours),
     "optimized": lambda run, ours: run.watches(f"watchManagerName={OPTIMIZED}\n", ours),
-    "crowd": lambda run, _: run.crowd(),
+    "crowd": lambda run, _: run.crowd(0.5, as_multi=False),
+    "multi-reads": lambda run, _: run.crowd(0.5, as_multi=True),
+    "stopped": lambda run, _: run.stopped_watchers(),
 }
 
 
@@ -273,16 +301,21 @@ def compare(binary: str, limit: int, row: str, kinds: list[str]) -> bool:
     return is_warned or held.get("oxkeeper", float("inf")) >= held.get("java", 0)
 
 
+def isolate() -> None:
+    """Continues in a network namespace of its own."""
+    if not os.environ.get("OXKEEPER_CAPACITY_ISOLATED"):
+        os.environ["OXKEEPER_CAPACITY_ISOLATED"] = "1"
+        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.abspath)
     for option, default in (("--limits", "512,4096"), ("--rows", ",".join(ROWS)), ("--servers", "oxkeeper,java")):
         parser.add_argument(option, default=default, type=lambda value: value.split(","))
     args = parser.parse_args()
-    if not os.environ.get("OXKEEPER_CAPACITY_ISOLATED"):
-        os.environ["OXKEEPER_CAPACITY_ISOLATED"] = "1"
-        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    isolate()
     # The kernel would otherwise buffer all replies of a crowd, which it cannot do on a busy host.
     for name in ("tcp_rmem", "tcp_wmem"):
         Path("/proc/sys/net/ipv4", name).write_text("4096 65536 131072")

@@ -40,6 +40,8 @@ pub(crate) struct EchoClient {
     pub close_after: AtomicBool,
     pub held: AtomicBool,
     pub busy: AtomicBool,
+    /// The time at which the session was last renewed.
+    pub renewed_ms: AtomicU64,
     pub timeout_ms: AtomicU64,
     pub waker: Mutex<Option<Arc<TaskWaker>>>,
 }
@@ -95,9 +97,10 @@ impl Service for Echo {
         &self,
         client: &Arc<EchoClient>,
         body: &[u8],
-        _: Now,
+        now: Now,
         batch: &mut Self::Batch,
     ) -> FrameOutcome {
+        self.keep_session(client, now);
         match body.get(..4) {
             Some(b"core") => batch.push(body.to_vec()),
             Some(b"many") => client.answer(&vec![b'm'; 300 << 10]),
@@ -132,6 +135,12 @@ impl Service for Echo {
     fn outgoing_len(&self, client: &EchoClient) -> usize {
         let rest = client.rest.lock().len();
         rest + client.outgoing.lock().len()
+    }
+    fn keep_session(&self, client: &EchoClient, now: Now) {
+        client.renewed_ms.store(now.mono.millis(), Relaxed);
+    }
+    fn expected_reply(&self, _: &EchoClient, body: &[u8]) -> usize {
+        body.len()
     }
     fn output_budget(&self) -> Option<&Arc<OutputBudget>> {
         self.output_budget.as_ref()

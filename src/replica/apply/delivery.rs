@@ -198,7 +198,7 @@ impl Delivery {
                 cost += conn.release_events(shared);
             }
             self.notified += 1;
-            conn.push(|out| out.extend_from_slice(&self.frame));
+            conn.push_event(&self.frame);
             conn.stats.events.fetch_add(1, Ordering::Relaxed);
             if conn.mark_for_wakeup() {
                 self.to_wake.push(conn.clone());

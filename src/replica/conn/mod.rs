@@ -261,6 +261,8 @@ pub struct Conn {
     queue: Mutex<OutgoingQueue>,
     /// A copy of the queue's length that can be read without taking its lock.
     queued: AtomicUsize,
+    /// See [`Conn::take_event_bytes`].
+    event_bytes: AtomicU32,
     wake: Arc<dyn Wake>,
     encrypted: AtomicBool,
     phase: AtomicU8,
@@ -315,6 +317,7 @@ impl Conn {
             },
             queue: Mutex::default(),
             queued: AtomicUsize::new(0),
+            event_bytes: AtomicU32::new(0),
             wake,
             encrypted: AtomicBool::new(false),
             phase: AtomicU8::new(ConnPhase::Fresh as u8),
@@ -560,6 +563,24 @@ impl Conn {
         let written = write(&mut q.bytes);
         self.queued.store(q.len(), Ordering::Relaxed);
         Some(written)
+    }
+
+    /// Appends the frame of a watch event.
+    pub(super) fn push_event(&self, frame: &[u8]) {
+        self.push(|out| {
+            out.extend_from_slice(frame);
+            self.event_bytes.fetch_add(frame.len() as u32, Ordering::Relaxed);
+        });
+    }
+
+    /// Returns the size of the watch events that have been queued since the last call.
+    #[inline]
+    pub(crate) fn take_event_bytes(&self) -> usize {
+        // Loading first avoids an atomic write for a connection without events.
+        match self.event_bytes.load(Ordering::Relaxed) {
+            0 => 0,
+            _ => self.event_bytes.swap(0, Ordering::Relaxed) as usize,
+        }
     }
 
     /// Locks the queue, or returns `None` if the connection is closing.

@@ -480,6 +480,11 @@ impl Service for ClientService {
         self.state.shared().map_or(0, |shared| expected_reply(shared, conn, body))
     }
 
+    #[inline]
+    fn take_event_bytes(&self, conn: &Conn) -> usize {
+        conn.take_event_bytes()
+    }
+
     fn keep_session(&self, conn: &Conn, now: Now) {
         conn.touch(now.mono);
     }
@@ -507,11 +512,6 @@ impl Service for ClientService {
                     && let Some(client) = self.fair_share().existing_client(conn.id)
                 {
                     client.record_reply_bytes(into.len());
-                }
-                if taken.more {
-                    // The client's pings are not processed while it reads a long reply, so count its
-                    // reading as activity.
-                    conn.touch(clock::mono());
                 }
                 OutputStatus { close_after: taken.close_after, withheld: false, has_more_chunks: taken.more }
             }

@@ -69,13 +69,13 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             ),
             DiskDone::TailSaved(Ok(path)) => {
                 info!(
-                    "the leader's history replaces some local transactions; a copy of them is in {}",
+                    "the leader's history may replace some local transactions; a copy of them is in {}",
                     path.display()
                 );
             }
             DiskDone::TailSaved(Err(why)) => {
                 warn!(
-                    "the leader's history replaces some local transactions, and saving a copy of them \
+                    "the leader's history may replace some local transactions, and saving a copy of them \
                      failed: {why}"
                 )
             }

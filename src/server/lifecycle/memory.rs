@@ -42,6 +42,7 @@ pub(crate) struct MemoryMonitor {
     meter: MemoryMeter,
     /// The capacity for znodes that was logged last.
     announced: Option<DataCapacity>,
+    was_tree_released: bool,
     low_warnings: IntervalLimiter,
     refusal_warnings: IntervalLimiter,
     watch_warnings: IntervalLimiter,
@@ -59,6 +60,7 @@ impl MemoryMonitor {
             limits,
             meter: MemoryMeter::default(),
             announced: None,
+            was_tree_released: false,
             low_warnings: IntervalLimiter::default(),
             refusal_warnings: IntervalLimiter::default(),
             watch_warnings: IntervalLimiter::default(),
@@ -90,6 +92,7 @@ impl MemoryMonitor {
                 abandon_snapshots(shared, division.minimum);
             }
             free_snapshot_leftovers(shared);
+            self.report_released_tree(shared.is_tree_released());
             self.close_excess_watchers(shared, &division);
             if count == MEASUREMENTS_PER_REPORT {
                 self.limit = self.limits.smallest();
@@ -124,6 +127,16 @@ impl MemoryMonitor {
                 conn.close_after_flush();
                 conn.wake();
             }
+        }
+    }
+
+    fn report_released_tree(&mut self, is_released: bool) {
+        match (std::mem::replace(&mut self.was_tree_released, is_released), is_released) {
+            (false, true) => {
+                info!("the tree was freed in order to rebuild it, because two trees do not fit into memory")
+            }
+            (true, false) => info!("the tree is in memory again"),
+            _ => {}
         }
     }
 

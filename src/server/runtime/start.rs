@@ -274,6 +274,7 @@ impl Starting {
         }
         tasks.push(tokio::spawn(Arc::clone(&service).close_unauthenticated()));
         tasks.push(tokio::spawn(Arc::clone(&service).release_delayed()));
+        tasks.push(tokio::spawn(Arc::clone(components.admission.output_budget()).enforce()));
         tasks.push(tokio::spawn(Arc::clone(&groups).refresh_periodically()));
         let load_reporter = Arc::new(LoadReporter::new(&roles));
         tasks.push(tokio::spawn(Arc::clone(&load_reporter).run(Arc::clone(&components.monitor))));
