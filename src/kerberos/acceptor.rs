@@ -188,9 +188,7 @@ impl GssapiExchange {
             RejectedApReq { error, request, keytab, decrypted: opened.as_ref(), service, now_ms }.explain()
         })?;
         let issued = opened.as_ref().map_or(0, |opened| opened.begins);
-        file.record_accepted_ticket(request.ticket.enctype, issued, |keys| {
-            skew::decrypt_ap_req(request, keys, service).is_some()
-        });
+        file.record_accepted_ticket(issued, |keys| skew::decrypt_ap_req(request, keys, service).is_some());
         // The server never acts on behalf of a client, so it discards any credential that the client has
         // delegated.
         drop(context.take_delegated_cred());

@@ -6,7 +6,7 @@
 //! * [`server`] authenticates clients, on the threads of [`pool`]. [`spnego`] does the same for HTTP
 //!   requests.
 //! * [`initiator`] authenticates this process to a server, with tickets that [`tickets`] keeps valid.
-//! * [`lockout`] keeps a wrong key from locking the account, and [`profile`] keeps a working krb5.conf.
+//! * [`lockout`] limits the attempts with a wrong key, and [`profile`] gives the library its krb5.conf.
 //! * [`quorum`] authenticates ensemble members to each other.
 //! * [`digest_md5`] implements the password-based SASL mechanism.
 //! * [`kdc`], [`keytab`] and [`krb5_conf`] inspect a Kerberos setup, mainly for `oxkeeper doctor`.
@@ -52,6 +52,7 @@ pub mod server;
 mod skew;
 pub(crate) mod spnego;
 mod store;
+mod ticket_key;
 pub mod tickets;
 pub mod token;
 mod unwrap;
@@ -62,9 +63,11 @@ pub(crate) use default_keytab::keytab_of;
 pub(crate) use errors::KerberosError;
 pub use ffi::use_krb5_conf;
 pub use leave::exit_immediately;
-pub(crate) use profile::{configure_library, library_warning, missing_copy_warning, poll_krb5_conf};
+pub(crate) use profile::copy::{Krb5ConfChange, krb5_conf_change, missing_copy_warning};
+pub(crate) use profile::{configure_library, library_warning};
 pub(crate) use realms::{default_realm, name_policy};
 pub(crate) use store::poll_keytabs;
+pub(crate) use ticket_key::TicketKey;
 
 /// Prepares the process for running a server. This must precede the start of any thread.
 ///
@@ -73,5 +76,11 @@ pub(crate) use store::poll_keytabs;
 /// The same as for [`use_krb5_conf`].
 pub(crate) fn configure_server(settings: &crate::config::Settings) -> Result<(), KerberosError> {
     lockout::configure(settings);
-    profile::configure_library_of_server(&settings.auth)
+    profile::copy::configure_library_of_server(&settings.auth)
+}
+
+/// Lets a member that lacks tickets try again at once, also with a key that the KDC has rejected. Does not block.
+pub(crate) fn retry_logins() {
+    lockout::end_waits();
+    quorum::retry_peer_tickets();
 }

@@ -139,14 +139,8 @@ impl KeyRotation {
 
     /// `now` is in seconds since the Unix epoch.
     pub(super) fn record_failure(&mut self, keys: &Arc<Keytab>, error: &KrbError, now: i64) {
-        if *keys != self.newest() {
-            return;
-        }
-        if error.is_wrong_key() {
+        if *keys == self.newest() && error.is_wrong_key() {
             self.verdict = Verdict::Rejected { error: error.clone(), since: now };
-        } else if !self.is_pending() && matches!(self.verdict, Verdict::Questioned) {
-            // Some principals can never authenticate. The next such ticket raises the question again.
-            self.verdict = Verdict::Unquestioned;
         }
     }
 }

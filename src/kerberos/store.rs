@@ -11,7 +11,6 @@
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -20,7 +19,8 @@ use tracing::{info, warn};
 use super::errors::KerberosError;
 use super::keytab::{self, Keytab, KeytabEntry};
 use super::krb5_ffi::{KrbError, MemoryCache, Tgt};
-use super::lockout::{self, LoginPurpose};
+use super::lockout::{self, Comparison};
+use super::quorum::refresh_peer_tickets;
 use super::rotation::KeyRotation;
 use crate::os::clock::{self, unix_seconds};
 use crate::types::problem::{Problem, ProblemKind};
@@ -41,28 +41,8 @@ pub(crate) fn poll_keytabs() -> Vec<Problem> {
     open_files().iter().flat_map(|file| file.poll()).collect()
 }
 
-/// A principal of this process, and the encryption type of its tickets.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct KeyInUse {
-    pub principal: String,
-    pub enctype: i32,
-}
-
-/// Returns the encryption type that a KDC probably uses for the tickets of `principal`. KDCs prefer AES, but
-/// keytabs from Active Directory begin with weaker keys.
-fn likely_ticket_enctype(keys: &Keytab, principal: &str) -> i32 {
-    const AES_BY_PREFERENCE: [i32; 4] = [18, 20, 17, 19];
-    let Some(first) = find_key(keys, principal) else { return 0 };
-    let name = first.principal();
-    let has = |enctype: &i32| lockout::newest_keys(&name, keys).any(|key| key.enctype == *enctype);
-    AES_BY_PREFERENCE.into_iter().find(has).unwrap_or(first.enctype)
-}
-
-pub(super) fn keys_in_use() -> Vec<KeyInUse> {
-    let mut keys: Vec<_> = open_files().iter().map(|file| file.key_in_use()).collect();
-    keys.sort();
-    keys.dedup();
-    keys
+pub(super) fn has_keytab() -> bool {
+    !open_files().is_empty()
 }
 
 /// A keytab file and its last usable contents.
@@ -72,8 +52,6 @@ pub(super) struct KeytabFile {
     /// The principal or the service name that the file must have a key for.
     principal: String,
     cached: Mutex<CachedKeys>,
-    /// The encryption type of the last ticket that was accepted. Before that, it is a guess.
-    ticket_enctype: AtomicI32,
 }
 
 #[derive(Debug)]
@@ -91,7 +69,6 @@ impl KeytabFile {
     /// Fails if the file cannot be read, is not a valid keytab, or has no key for `principal`.
     pub(super) fn open(path: &Path, principal: &str) -> Result<Arc<KeytabFile>, KerberosError> {
         let cached = load(path, principal)?;
-        let enctype = likely_ticket_enctype(&cached.keys.newest(), principal);
         let mut open = OPEN.lock();
         let is_same = |file: &Arc<KeytabFile>| file.path == path && file.principal == principal;
         if let Some(file) = open.iter().filter_map(Weak::upgrade).find(is_same) {
@@ -101,7 +78,6 @@ impl KeytabFile {
             path: path.to_owned(),
             principal: principal.to_owned(),
             cached: Mutex::new(cached),
-            ticket_enctype: AtomicI32::new(enctype),
         });
         open.retain(|file| file.strong_count() > 0);
         open.push(Arc::downgrade(&file));
@@ -134,15 +110,14 @@ impl KeytabFile {
     /// Obtains a ticket-granting ticket with the newest keys that work. Blocks on the KDC.
     pub(super) fn login(&self, principal: &str) -> Result<(MemoryCache, Tgt), KrbError> {
         let _ = self.refresh();
-        let mut versions = self.cached.lock().keys.versions().to_vec();
-        let newest = Arc::clone(&versions[0]);
-        // If only one attempt is allowed, it should go to a key that has not failed yet.
-        versions.sort_by_cached_key(|keys| lockout::is_rejected(principal, keys));
+        let versions = self.cached.lock().keys.versions().to_vec();
         let mut errors = Vec::new();
         for keys in &versions {
-            let purpose = if *keys == newest { LoginPurpose::Ticket } else { LoginPurpose::Fallback };
-            match self.present(principal, keys, purpose) {
-                Err(error) if !error.is_kdc_unreachable() => errors.push(error),
+            match lockout::login(principal, keys).inspect(|_| self.confirm(keys)) {
+                Err(error) if !error.is_kdc_unreachable() => {
+                    self.record_failure(keys, &error);
+                    errors.push(error);
+                }
                 result => return result,
             }
         }
@@ -154,7 +129,7 @@ impl KeytabFile {
         let refusal = self.refresh().err().map(|why| Problem::caused_by(ProblemKind::KeytabRejected, why));
         let due = self.cached.lock().keys.begin_test(clock::mono());
         if let Some(keys) = due {
-            let _ = self.present(&self.own_key(&keys).principal(), &keys, LoginPurpose::Diagnosis);
+            self.test(&keys);
         }
         let keys = &self.cached.lock().keys;
         let rejection = keys.rejection().map(|error| {
@@ -169,21 +144,28 @@ impl KeytabFile {
         refusal.into_iter().chain(rejection).collect()
     }
 
-    /// Authenticates with `keys`, and records the KDC's answer.
-    fn present(
-        &self,
-        principal: &str,
-        keys: &Arc<Keytab>,
-        purpose: LoginPurpose,
-    ) -> Result<(MemoryCache, Tgt), KrbError> {
-        lockout::login(principal, keys, purpose).inspect(|_| self.confirm(keys)).inspect_err(|error| {
-            let rotation = &mut self.cached.lock().keys;
-            let was_rejected = rotation.rejection().is_some();
-            rotation.record_failure(keys, error, unix_seconds());
-            if !was_rejected && rotation.rejection().is_some() && rotation.is_pending() {
-                warn!(path = %self.path.display(), principal, "the KDC rejects the changed keytab: {error}");
+    fn test(&self, keys: &Arc<Keytab>) {
+        match lockout::test(&self.own_key(keys).principal(), keys) {
+            Comparison::Same => {
+                let was_pending = self.cached.lock().keys.is_pending();
+                self.confirm(keys);
+                // The keys of all members are usually replaced together. An election should not have to find that out.
+                if was_pending {
+                    refresh_peer_tickets();
+                }
             }
-        })
+            Comparison::Different => self.record_failure(keys, &lockout::mismatch()),
+            Comparison::Unknown => {}
+        }
+    }
+
+    fn record_failure(&self, keys: &Arc<Keytab>, error: &KrbError) {
+        let rotation = &mut self.cached.lock().keys;
+        let was_rejected = rotation.rejection().is_some();
+        rotation.record_failure(keys, error, unix_seconds());
+        if !was_rejected && rotation.rejection().is_some() && rotation.is_pending() {
+            warn!(path = %self.path.display(), principal = self.principal, "the KDC rejects the changed keytab: {error}");
+        }
     }
 
     /// Makes the next poll ask the KDC whether it has replaced the key.
@@ -192,15 +174,8 @@ impl KeytabFile {
     }
 
     /// Records an accepted ticket from the time `issued`, which confirms the newest key if that `decrypts` it.
-    /// This is the only evidence for an Active Directory service principal name, which cannot authenticate by
-    /// itself.
-    pub(super) fn record_accepted_ticket(
-        &self,
-        enctype: i32,
-        issued: i64,
-        decrypts: impl FnOnce(&Keytab) -> bool,
-    ) {
-        self.ticket_enctype.store(enctype, Relaxed);
+    /// This is the only evidence for a server that holds no ticket of its own.
+    pub(super) fn record_accepted_ticket(&self, issued: i64, decrypts: impl FnOnce(&Keytab) -> bool) {
         let cached = self.cached.lock();
         if !cached.keys.learns_from_ticket(issued) {
             return;
@@ -214,7 +189,6 @@ impl KeytabFile {
         let mut keys = Keytab::clone(&newest);
         keys.entries.retain(|entry| highest.contains(&entry));
         if decrypts(&keys) {
-            lockout::record_ticket(&principal, &newest);
             self.confirm(&newest);
         }
     }
@@ -227,11 +201,6 @@ impl KeytabFile {
         if was_pending && !rotation.is_pending() {
             info!(path = %self.path.display(), principal = self.principal, "the KDC confirmed the changed keytab");
         }
-    }
-
-    fn key_in_use(&self) -> KeyInUse {
-        let keys = self.cached.lock().keys.newest();
-        KeyInUse { principal: self.own_key(&keys).principal(), enctype: self.ticket_enctype.load(Relaxed) }
     }
 
     /// Returns a key of the configured principal. `keys` must have come from this file.

@@ -51,8 +51,16 @@ impl Impact {
     }
 }
 
+/// Whether a server with a problem can be expected to work as well after a restart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RestartRisk {
+    Restartable,
+    /// The server works only with the files or tickets that it has in memory.
+    MayNotReturn,
+}
+
 macro_rules! kinds {
-    ($($kind:ident $name:literal $urgency:ident $impact:ident $what:literal, $remedy:literal;)*) => {
+    ($($kind:ident $name:literal $urgency:ident $impact:ident $risk:ident $what:literal, $remedy:literal;)*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum ProblemKind {
             $($kind,)*
@@ -74,6 +82,10 @@ macro_rules! kinds {
                 match self { $(ProblemKind::$kind => Impact::$impact,)* }
             }
 
+            pub(crate) fn endangers_restart(self) -> bool {
+                RestartRisk::MayNotReturn == match self { $(ProblemKind::$kind => RestartRisk::$risk,)* }
+            }
+
             pub(crate) fn description(self) -> &'static str {
                 match self { $(ProblemKind::$kind => $what,)* }
             }
@@ -86,109 +98,115 @@ macro_rules! kinds {
 }
 
 kinds! {
-    StorageFailed "storage_failed" Critical Unavailable
+    StorageFailed "storage_failed" Critical Unavailable Restartable
         "the storage has failed",
         "check the log; this server no longer acknowledges writes";
-    CutOff "cut_off" Critical Unavailable
+    CutOff "cut_off" Critical Unavailable Restartable
         "this member has lost contact with the ensemble",
         "check the network between the members";
-    AuthenticationUnavailable "authentication_unavailable" Critical Unavailable
+    AuthenticationUnavailable "authentication_unavailable" Critical Unavailable Restartable
         "new clients cannot authenticate",
         "run oxkeeper doctor tls on this host";
-    DiskStalled "disk_stalled" Critical Unreliable
+    DiskStalled "disk_stalled" Critical Unreliable Restartable
         "the disk is not responding",
         "check the devices that hold dataDir and dataLogDir";
-    LeaderRefused "leader_refused" Critical Unreliable
+    LeaderRefused "leader_refused" Critical Unreliable Restartable
         "the leader lacks committed transactions that this member has",
         "run oxkeeper resolve on its host to see both histories and choose one";
-    SiteUnconfirmed "site_unconfirmed" Critical Unreliable
+    SiteUnconfirmed "site_unconfirmed" Critical Unreliable Restartable
         "the other site does not respond and may have been promoted",
         "restore the connection between the sites, or run oxkeeper promote --dry-run to assess the situation";
-    MemberCertificateInvalid "member_certificate_invalid" Critical Unreliable
+    MemberCertificateInvalid "member_certificate_invalid" Critical Unreliable Restartable
         "the other members will refuse this member's certificate at the next election",
         "run oxkeeper doctor tls, and renew the certificate or the revocation list that it names";
-    Relearning "relearning" Warning Unreliable
+    PeerTicketsMissing "peer_tickets_missing" Critical Unreliable Restartable
+        "this member has no Kerberos tickets for the other members, so it cannot join a new leader",
+        "its log has the KDC's answer; after a rejected key it waits up to 31 minutes, and a reload or a restart ends the wait";
+    Relearning "relearning" Warning Unreliable Restartable
         "this member has no data that it can trust",
         "check that a majority of the other members is serving; otherwise its log says what it waits for";
-    CertificateExpired "certificate_expired" Critical Degraded
+    CertificateExpired "certificate_expired" Critical Degraded Restartable
         "a certificate has expired",
         "replace the certificate in its file; the server loads it without a restart";
-    CrlExpired "crl_expired" Critical Degraded
+    CrlExpired "crl_expired" Critical Degraded Restartable
         "a revocation list has expired, so the certificates that it covers are refused",
         "put the CA's current list in crlPath, or remove the list if the CA is retired";
-    KeytabOutdated "keytab_outdated" Critical Degraded
+    KeytabOutdated "keytab_outdated" Critical Degraded Restartable
         "the KDC issues tickets for a key that is not in the keytab",
-        "export the keytab again; the server loads it without a restart";
-    ReplayCacheFull "replay_cache_full" Critical Degraded
+        "export the keytab again, which needs no restart; if the KDC was out of date, a reload or a restart tries the key again";
+    ReplayCacheFull "replay_cache_full" Critical Degraded Restartable
         "the Kerberos replay cache is full, so no further client can authenticate with Kerberos",
         "find the client that authenticates in a loop; the cache has room again after twice the allowed clock skew";
-    AuditUnwritable "audit_unwritable" Critical Degraded
+    AuditUnwritable "audit_unwritable" Critical Degraded Restartable
         "the audit log cannot be written",
         "check the disk that holds audit.file, and the file's permissions";
-    ConfigRejected "config_rejected" Warning Degraded
+    ConfigRejected "config_rejected" Warning Degraded MayNotReturn
         "the last reload found an error, with which this server cannot start again",
         "run oxkeeper check, correct the error, and reload";
-    CertificateRejected "certificate_rejected" Warning Degraded
+    CertificateRejected "certificate_rejected" Warning Degraded MayNotReturn
         "a changed key store, trust store or revocation list was refused, and the previous one is still in use",
         "correct the file that the log names before the next restart";
-    KeytabRejected "keytab_rejected" Warning Degraded
+    KeytabRejected "keytab_rejected" Warning Degraded MayNotReturn
         "a changed keytab was refused, and the previous keys are still in use",
         "run oxkeeper doctor keytab, and correct the file before the next restart";
-    Krb5ConfRejected "krb5_conf_rejected" Warning Degraded
-        "a changed krb5.conf cannot be used",
-        "run oxkeeper doctor kerberos, and correct the file before the next restart";
-    Lagging "lagging" Warning Degraded
+    Krb5ConfRejected "krb5_conf_rejected" Warning Degraded MayNotReturn
+        "the last reload found a new mistake in krb5.conf",
+        "run oxkeeper doctor kerberos, correct the file, and reload";
+    PeerTicketsFailing "peer_tickets_failing" Warning Degraded MayNotReturn
+        "this member can no longer obtain Kerberos tickets for the other members",
+        "run oxkeeper doctor keytab, correct the cause, and reload; restart it only if that command finds no error";
+    Lagging "lagging" Warning Degraded Restartable
         "this member applies transactions more slowly than the leader commits them",
         "check its CPU and the watches of its clients";
-    MemoryLow "memory_low" Warning Degraded
+    MemoryLow "memory_low" Warning Degraded Restartable
         "the memory for znodes is nearly full; writes that add data fail once it is full",
         "find the largest subtrees on the Usage page and delete znodes, or add memory";
-    DamagedFilesKept "damaged_files_kept" Warning Degraded
+    DamagedFilesKept "damaged_files_kept" Warning Degraded Restartable
         "damaged files were set aside",
         "check the disk, then remove version-2.damaged-*";
-    HistoryIncomplete "history_incomplete" Critical Advisory
+    HistoryIncomplete "history_incomplete" Critical Advisory Restartable
         "transactions that this server once had are missing from the data that it serves",
         "check the data, unless older files were restored on purpose; the log has the zxids, and a restart ends this warning";
-    CertificateExpiring "certificate_expiring" Warning Advisory
+    CertificateExpiring "certificate_expiring" Warning Advisory Restartable
         "a certificate expires soon",
         "replace the certificate in its file; the server loads it without a restart";
-    CertificateSuspect "certificate_suspect" Warning Advisory
+    CertificateSuspect "certificate_suspect" Warning Advisory Restartable
         "clients may reject a renewed certificate",
         "check its host names and intermediate certificates; if they are right, a restart ends this warning";
-    CrlExpiring "crl_expiring" Warning Advisory
+    CrlExpiring "crl_expiring" Warning Advisory Restartable
         "a revocation list expires soon",
         "put the CA's current list in crlPath, or remove the list if the CA is retired";
-    TrustedCaRevoked "trusted_ca_revoked" Warning Advisory
+    TrustedCaRevoked "trusted_ca_revoked" Warning Advisory Restartable
         "a revoked CA is still trusted, because it is in a trust store",
         "remove its certificate from the trust store";
-    StartupFileUnusable "startup_file_unusable" Warning Advisory
+    StartupFileUnusable "startup_file_unusable" Warning Advisory MayNotReturn
         "the JAAS file or the session secret file is no longer fit for the next start",
         "run oxkeeper check, and correct the file before the next restart; its previous contents are still in use";
-    RestartPending "restart_pending" Warning Advisory
+    RestartPending "restart_pending" Warning Advisory Restartable
         "changed settings take effect only after a restart",
         "restart this server, or undo the change and reload; the log names the keys";
-    DiskLow "disk_low" Warning Advisory
+    DiskLow "disk_low" Warning Advisory Restartable
         "the disk that holds dataDir or dataLogDir is nearly full",
         "free up space; writes fail once the disk is full";
-    ZnodeNearLimit "znode_near_limit" Warning Advisory
+    ZnodeNearLimit "znode_near_limit" Warning Advisory Restartable
         "a znode or a list of children has reached 80 % of jute.maxbuffer",
         "the Usage page lists the largest znodes";
-    SiteLagging "site_lagging" Warning Advisory
+    SiteLagging "site_lagging" Warning Advisory Restartable
         "this member is behind the active site",
         "check the network between the sites and the secondSite.bandwidth setting";
-    RequestsQueued "requests_queued" Warning Advisory
+    RequestsQueued "requests_queued" Warning Advisory Restartable
         "many requests are waiting to be processed",
         "find the busiest client on the Usage page, and set a limit for it";
-    OldSessionSecret "old_session_secret" Warning Advisory
+    OldSessionSecret "old_session_secret" Warning Advisory Restartable
         "some sessions have a password from an older session secret",
         "keep that secret in sessionSecret.file until their clients have reconnected, as in a rolling restart";
-    AuditDroppedEarly "audit_dropped_early" Warning Advisory
+    AuditDroppedEarly "audit_dropped_early" Warning Advisory Restartable
         "audit records were deleted before audit.minRetentionHours had passed",
         "find the busiest client in the audit log; raise audit.file.maxCount, or set audit.whenFlooded=throttle";
-    AclsDisabled "acls_disabled" Warning Advisory
+    AclsDisabled "acls_disabled" Warning Advisory Restartable
         "ACLs are not checked, so every client has full access",
         "remove skipACL from the configuration";
-    SecretsExposed "secrets_exposed" Warning Advisory
+    SecretsExposed "secrets_exposed" Warning Advisory Restartable
         "files that contain secrets are readable by other users",
         "run the commands that oxkeeper check prints";
 }
@@ -196,17 +214,6 @@ kinds! {
 impl ProblemKind {
     pub(crate) fn parse(name: &str) -> Option<ProblemKind> {
         ProblemKind::ALL.iter().copied().find(|kind| kind.name() == name)
-    }
-
-    /// Returns whether the server works only with what it has in memory, because a file has become unusable.
-    pub(crate) fn endangers_restart(self) -> bool {
-        matches!(
-            self,
-            ProblemKind::ConfigRejected
-                | ProblemKind::CertificateRejected
-                | ProblemKind::KeytabRejected
-                | ProblemKind::StartupFileUnusable
-        )
     }
 
     /// Returns whether the problem is a missing protection, which a client should not be able to ask about.

@@ -210,3 +210,14 @@ fn a_verdict_names_the_members_whose_headroom_is_unknown() {
     let verdict = EnsembleHealth::new(&survey, Some(2)).unwrap().safe_to_stop.unwrap();
     assert!(verdict.safe && verdict.reason.ends_with("not checked: the spare memory and connections of 3"));
 }
+
+#[test]
+fn a_member_that_could_not_authenticate_after_a_restart_is_not_safe_to_stop() {
+    for kind in [ProblemKind::Krb5ConfRejected, ProblemKind::PeerTicketsFailing] {
+        let mut survey = survey("LFF", "");
+        let problem =
+            problems::MemberProblem { impact: kind.impact(), text: String::new(), kind: Some(kind) };
+        survey.reported.entry(2).or_default().problems.push(problem);
+        assert_eq!(report(&survey).can_stop, [1, 3]);
+    }
+}

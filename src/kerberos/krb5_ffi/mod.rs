@@ -51,11 +51,6 @@ impl KrbError {
         KrbError { code: PREAUTH_FAILED, text }
     }
 
-    /// The error for a request that must not be sent yet.
-    pub(super) fn postponed(text: String) -> KrbError {
-        KrbError { code: rustix::io::Errno::AGAIN.raw_os_error(), text }
-    }
-
     /// Returns whether a [`login`] failed because the KDC has another key.
     pub(crate) fn is_wrong_key(&self) -> bool {
         matches!(self.code, PREAUTH_FAILED | BAD_INTEGRITY)
@@ -446,10 +441,10 @@ pub(crate) fn read_tgt(cache: Option<&str>) -> Result<Tgt, KrbError> {
     find_tgt(&context, cache).map(|(found, principal)| found.tgt(principal))
 }
 
-/// Copies only the ticket-granting ticket of a cache into a new in-memory cache.
-pub(super) fn copy_tgt(cache: &str) -> Result<MemoryCache, KrbError> {
+/// Copies only the ticket-granting ticket of a cache into a new in-memory cache. `None` selects the default cache.
+pub(crate) fn copy_tgt(cache: Option<&str>) -> Result<MemoryCache, KrbError> {
     let context = Krb5Context::new()?;
-    let (mut found, _) = find_tgt(&context, Some(cache))?;
+    let (mut found, _) = find_tgt(&context, cache)?;
     context.store_in_memory(&mut found).map(|(copy, _)| copy)
 }
 

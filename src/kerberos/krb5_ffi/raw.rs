@@ -84,13 +84,6 @@ pub(crate) const HOST_BASED_SERVICE: i32 = 3;
 #[link(name = "krb5")]
 unsafe extern "C" {
     pub(crate) fn krb5_init_context(context: *mut *mut c_void) -> i32;
-    pub(crate) fn krb5_init_context_profile(
-        profile: *mut c_void,
-        flags: i32,
-        context: *mut *mut c_void,
-    ) -> i32;
-    pub(crate) fn krb5_get_permitted_enctypes(context: *mut c_void, out: *mut *mut i32) -> i32;
-    pub(crate) fn krb5_free_enctypes(context: *mut c_void, list: *mut i32);
     pub(crate) fn krb5_free_context(context: *mut c_void);
     pub(crate) fn krb5_get_error_message(context: *mut c_void, code: i32) -> *const c_char;
     pub(crate) fn krb5_free_error_message(context: *mut c_void, text: *const c_char);
@@ -159,17 +152,6 @@ unsafe extern "C" {
         out: *mut RawCreds,
         client: *mut c_void,
         keytab: *mut c_void,
-        start: i32,
-        service: *const c_char,
-        options: *mut c_void,
-    ) -> i32;
-    pub(crate) fn krb5_get_init_creds_password(
-        context: *mut c_void,
-        out: *mut RawCreds,
-        client: *mut c_void,
-        password: *const c_char,
-        prompter: *const c_void,
-        prompter_data: *mut c_void,
         start: i32,
         service: *const c_char,
         options: *mut c_void,

@@ -2,36 +2,21 @@
 //!
 //! Java takes the realm and its KDCs from two system properties if they are set, and it reads files that
 //! libkrb5 rejects or partly skips. In these cases, libkrb5 is given a generated file, which it calls a
-//! *profile*. A server always gives it copies, so that a later mistake in the file does no harm ([`kept`]).
+//! *profile*. A server always gives it copies, so that a later mistake in the file does no harm ([`copy`]).
 
-mod kept;
+pub(super) mod copy;
 mod private_file;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::time::Duration;
-
-use parking_lot::Mutex;
 
 use super::errors::KerberosError;
-use super::ffi::{count_threads, use_krb5_conf};
+use super::ffi::use_krb5_conf;
 use super::krb5_conf::Krb5Conf;
-use super::{krb5_ffi, store};
+use super::krb5_ffi;
 use crate::config::settings::AuthSettings;
-use crate::types::problem::{Problem, ProblemKind};
-use kept::{KeptProfile, ProfileDefect};
 use private_file::PrivateFile;
-
-/// Set in a server.
-static WATCHED: OnceLock<WatchedProfile> = OnceLock::new();
-
-struct WatchedProfile {
-    /// The site's files, for messages.
-    name: String,
-    /// After an error, libkrb5 reads the site's files itself.
-    kept: Result<Mutex<KeptProfile>, ProfileDefect>,
-}
 
 /// Set if this process needs a generated profile.
 static GENERATED: OnceLock<GeneratedProfile> = OnceLock::new();
@@ -63,58 +48,6 @@ pub(crate) fn configure_library(auth: &AuthSettings) -> Result<(), KerberosError
     };
     GENERATED.get_or_init(|| GeneratedProfile { file, defect });
     Ok(())
-}
-
-/// Like [`configure_library`], and makes the process independent of later mistakes in krb5.conf.
-pub(super) fn configure_library_of_server(auth: &AuthSettings) -> Result<(), KerberosError> {
-    auth.krb5_conf.as_deref().map_or(Ok(()), use_krb5_conf)?;
-    let mut sources = Krb5Conf::process_paths();
-    // libkrb5 ignores the files after an empty name.
-    sources.truncate(sources.iter().take_while(|path| !path.as_os_str().is_empty()).count());
-    configure_library(auth)?;
-    let name = sources.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(":");
-    WATCHED.get_or_init(|| WatchedProfile { name, kept: keep(sources, auth).map(Mutex::new) });
-    Ok(())
-}
-
-fn keep(sources: Vec<PathBuf>, auth: &AuthSettings) -> Result<KeptProfile, ProfileDefect> {
-    krb5_ffi::check_profile()?;
-    let is_corrected = GENERATED.get().is_some_and(|generated| generated.defect.is_some());
-    let tolerated = is_corrected.then(|| Krb5Conf::read(&sources));
-    let kept = KeptProfile::new(sources, &Krb5Conf::default().with_properties(auth), tolerated)?;
-    // The kernel may still list the thread that has tested the access to the copies.
-    for _ in (0..1000).take_while(|_| count_threads().is_ok_and(|threads| threads > 1)) {
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    select(&kept.paths())?;
-    Ok(kept)
-}
-
-/// Adopts a changed krb5.conf if it works, and otherwise returns the problem. May block on the KDC.
-pub(crate) fn poll_krb5_conf() -> Option<Problem> {
-    let WatchedProfile { name, kept } = WATCHED.get()?;
-    let keys = store::keys_in_use();
-    // A server without a keytab does not use Kerberos.
-    keys.first()?;
-    let cause = match kept {
-        Ok(kept) => {
-            format!("{name}: {}; the previous version is still in use", kept.lock().poll(&keys).err()?)
-        }
-        Err(_) => {
-            format!("{name}: {}; no client can authenticate with Kerberos", krb5_ffi::check_profile().err()?)
-        }
-    };
-    Some(Problem::caused_by(ProblemKind::Krb5ConfRejected, cause))
-}
-
-/// Returns a warning if a server that uses Kerberos has no copy of krb5.conf to fall back on.
-pub(crate) fn missing_copy_warning() -> Option<String> {
-    let WatchedProfile { name, kept } = WATCHED.get()?;
-    let defect = kept.as_ref().err().filter(|_| !store::keys_in_use().is_empty())?;
-    Some(format!(
-        "the server keeps no copy of {name}, because {defect}; a mistake in that file will stop Kerberos \
-         authentication at once, so test each change on one member first"
-    ))
 }
 
 /// Returns a warning, including the remedy, if [`configure_library`] has found a problem.

@@ -9,7 +9,6 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::io::{DupFlags, dup3};
 use rustix::process::{DumpableBehavior, dumpable_behavior, set_dumpable_behavior};
 
 use crate::os::entropy;
@@ -37,11 +36,6 @@ impl PrivateFile {
 
     pub(super) fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
-    }
-
-    /// Atomically gives this file's path the contents of `other`. libkrb5 notices that within a second.
-    pub(super) fn replace_with(&mut self, other: &PrivateFile) -> io::Result<()> {
-        Ok(dup3(&other.0, &mut self.0, DupFlags::CLOEXEC)?)
     }
 
     /// Fails unless all threads can open the file. Once a process has forbidden core dumps, Linux before 3.12

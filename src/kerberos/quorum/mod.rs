@@ -37,6 +37,7 @@ pub(crate) use host_names::HostNaming;
 pub use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};
 pub use members::AllowedPrincipals;
-pub(crate) use prefetch::LearnerLogin;
+pub(crate) use prefetch::{LearnerLogin, peer_ticket_problems};
+pub(super) use prefetch::{refresh_peer_tickets, retry_peer_tickets};
 pub use server::LearnerAdmission;
 pub(crate) use server::{AuthServer, ServerStep, TokenVerdict, TokenVerifier};

@@ -20,9 +20,10 @@ use super::HostNaming;
 use super::held_tickets::{HeldTickets, TicketId};
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::{Conversation, Initiator, ServiceRule, TicketOffer};
-use crate::kerberos::tickets::{ServiceTicket, ValidTicket};
+use crate::kerberos::tickets::{ServiceTicket, Tickets, ValidTicket};
 use crate::limits::TICKET_REPLACE_PAUSE_S;
 use crate::os::clock::unix_seconds;
+use crate::types::problem::{Problem, ProblemKind};
 
 /// Number of times per ticket lifetime that a member replaces its tickets for the other members. With four,
 /// elections work during a KDC outage of up to three quarters of that lifetime.
@@ -30,6 +31,30 @@ const PEER_TICKET_RENEWALS: i64 = 4;
 
 /// Maximum interval between two checks of those tickets, and between two attempts to obtain one, in seconds.
 const PEER_TICKET_CHECK_MAX_S: u64 = 60;
+
+/// The tickets that this process keeps ready, and the channel to their prefetch thread.
+static RUNNING: Mutex<(Weak<PeerTickets>, Weak<SyncSender<()>>)> = Mutex::new((Weak::new(), Weak::new()));
+
+/// Returns the problems of this member's tickets. Does not block.
+pub(crate) fn peer_ticket_problems() -> Vec<Problem> {
+    let tickets = RUNNING.lock().0.upgrade();
+    tickets.map(|tickets| tickets.problems()).unwrap_or_default()
+}
+
+/// Requests new tickets for all members. Does not block.
+pub(in crate::kerberos) fn refresh_peer_tickets() {
+    if let Some(requests) = RUNNING.lock().1.upgrade() {
+        // If the channel is full, new tickets have already been requested.
+        let _ = requests.try_send(());
+    }
+}
+
+/// Like [`refresh_peer_tickets`], but only after a failure.
+pub(in crate::kerberos) fn retry_peer_tickets() {
+    if !peer_ticket_problems().is_empty() {
+        refresh_peer_tickets();
+    }
+}
 
 /// Maps the host of a member to its principal.
 #[derive(Debug)]
@@ -68,6 +93,10 @@ struct HostTickets {
     held: HeldTickets<ServiceTicket>,
     /// When to obtain the next ticket, in seconds since the Unix epoch.
     due: i64,
+    /// Whether the member has refused a ticket since the last one was obtained.
+    has_refused: bool,
+    /// Why the latest attempt to obtain a ticket has failed.
+    failure: Option<AuthRefusal>,
 }
 
 /// A ticket that is being sent to a member.
@@ -93,6 +122,7 @@ impl Drop for MemberOffer {
         let Some(id) = self.pending else { return };
         if let Some(host) = self.tickets.by_host.lock().get_mut(&self.host) {
             host.held.record_refusal(id);
+            host.has_refused = true;
         }
         if let Some(requests) = self.requests.upgrade() {
             // This may run on a thread of the async runtime, so it must not block. If the channel is full, new
@@ -109,6 +139,8 @@ struct PeerTickets {
     naming: MemberNaming,
     /// The host of every member, with its tickets.
     by_host: Mutex<BTreeMap<String, HostTickets>>,
+    /// Why the latest attempt to replace the ticket-granting ticket has failed.
+    login_failure: Mutex<Option<AuthRefusal>>,
 }
 
 /// Authenticates this member to other members.
@@ -125,7 +157,12 @@ impl LearnerLogin {
     pub(super) fn new(initiator: Initiator, naming: MemberNaming) -> LearnerLogin {
         let (sender, receiver) = sync_channel(1);
         LearnerLogin {
-            tickets: Arc::new(PeerTickets { initiator, naming, by_host: Mutex::default() }),
+            tickets: Arc::new(PeerTickets {
+                initiator,
+                naming,
+                by_host: Mutex::default(),
+                login_failure: Mutex::default(),
+            }),
             requests: Arc::new(sender),
             unstarted: Mutex::new(Some(receiver)),
         }
@@ -183,6 +220,7 @@ impl LearnerLogin {
         drop(by_host);
         if let Some(requests) = self.unstarted.lock().take() {
             let tickets = Arc::downgrade(&self.tickets);
+            *RUNNING.lock() = (Weak::clone(&tickets), Arc::downgrade(&self.requests));
             let thread = std::thread::Builder::new().name("peer-tickets".to_owned());
             if let Err(e) = thread.spawn(move || run_prefetch_thread(&tickets, &requests)) {
                 warn!(
@@ -229,28 +267,72 @@ impl PeerTickets {
         let now = unix_seconds();
         let overdue = backoff.unwrap_or(1);
         let wait = |host: &HostTickets| if host.due > now { host.due.abs_diff(now) } else { overdue };
-        self.by_host.lock().values().map(wait).fold(PEER_TICKET_CHECK_MAX_S, u64::min)
+        self.by_host.lock().values().map(wait).fold(backoff.unwrap_or(PEER_TICKET_CHECK_MAX_S), u64::min)
     }
 
-    /// Obtains the tickets that are missing or due. A failure for one member does not affect the others.
-    fn fetch_due(&self, replace_all: bool) -> Result<(), AuthRefusal> {
+    /// A failure for a minority of the hosts is only logged. It concerns their principals, and would otherwise make
+    /// every member look unreliable because of one that has been retired.
+    fn problems(&self) -> Vec<Problem> {
         let now = unix_seconds();
+        let login_failure = self.login_failure.lock().clone();
         let by_host = self.by_host.lock();
-        let due = by_host.iter().filter(|(_, tickets)| replace_all || tickets.due <= now);
-        let is_renewal = due.clone().any(|(_, tickets)| tickets.held.latest().is_some());
-        let due: Vec<String> = due.map(|(host, _)| host.clone()).collect();
-        drop(by_host);
-        let Some(source) = self.initiator.tickets().filter(|_| !due.is_empty()) else { return Ok(()) };
-        due.iter().for_each(|host| self.naming.hosts.refresh(host));
-        if is_renewal {
-            // A service ticket expires no later than the ticket-granting ticket that it was obtained with.
-            // If that one cannot be replaced, it may still be good for a new service ticket.
-            let _ = source.replace();
+        let is_half = |count: usize| 2 * count >= by_host.len();
+        let failures: Vec<_> = by_host.values().filter_map(|host| host.failure.as_ref()).collect();
+        let widespread = failures.first().copied().filter(|_| is_half(failures.len()));
+        let Some(cause) = login_failure.as_ref().or(widespread) else { return Vec::new() };
+        let mut kinds = Vec::new();
+        if is_half(by_host.values().filter(|host| host.held.best(now).is_none()).count()) {
+            kinds.push(ProblemKind::PeerTicketsMissing);
         }
-        let granting = source.ready()?;
+        // A member that has never had a ticket loses nothing by a restart.
+        if by_host.values().any(|host| host.held.latest().is_some()) {
+            kinds.push(ProblemKind::PeerTicketsFailing);
+        }
+        kinds.into_iter().map(|kind| Problem::caused_by(kind, &cause.detail)).collect()
+    }
+
+    fn hosts(&self, is_selected: impl Fn(&HostTickets) -> bool) -> Vec<String> {
+        self.by_host
+            .lock()
+            .iter()
+            .filter(|(_, tickets)| is_selected(tickets))
+            .map(|(host, _)| host.clone())
+            .collect()
+    }
+
+    /// Obtains the tickets that are missing or due, or whose last attempt has failed.
+    fn fetch_due(&self, replace_all: bool) -> Result<(), AuthRefusal> {
+        let Some(source) = self.initiator.tickets() else { return Ok(()) };
+        let now = unix_seconds();
+        let is_all_due = replace_all || self.login_failure.lock().is_some();
+        let is_due = |host: &HostTickets| is_all_due || host.due <= now || host.failure.is_some();
+        if replace_all {
+            // An election may be waiting for these, so they precede DNS and the login. A failure is retried below.
+            let _ = self.fetch_each(source, &self.hosts(|host| host.has_refused));
+        }
+        let due = self.hosts(is_due);
+        due.iter().for_each(|host| self.naming.hosts.refresh(host));
+        // A service ticket expires no later than the ticket-granting ticket that it was obtained with. If that one
+        // cannot be replaced, it may still be good for a new service ticket.
+        let is_renewal =
+            self.by_host.lock().values().any(|host| is_due(host) && host.held.latest().is_some());
+        let login = if is_renewal { source.replace() } else { Ok(()) };
+        *self.login_failure.lock() = login.clone().err();
+        login.and(self.fetch_each(source, &due))
+    }
+
+    /// A failure for one member does not affect the others.
+    fn fetch_each(&self, source: &Tickets, hosts: &[String]) -> Result<(), AuthRefusal> {
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let granting = source.ready();
         let mut outcome = Ok(());
-        for host in due {
-            if let Err(refusal) = self.fetch(&granting, &host) {
+        for host in hosts {
+            if let Err(refusal) = granting.clone().and_then(|granting| self.fetch(&granting, host)) {
+                if let Some(tickets) = self.by_host.lock().get_mut(host) {
+                    tickets.failure = Some(refusal.clone());
+                }
                 outcome = Err(refusal);
             }
         }
@@ -266,6 +348,8 @@ impl PeerTickets {
         let interval = (ticket.ends() - now) / PEER_TICKET_RENEWALS;
         // The displaced ticket is dropped after the lock is released, because that reads krb5.conf.
         let _displaced = self.by_host.lock().get_mut(host).and_then(|host| {
+            host.has_refused = false;
+            host.failure = None;
             host.due = now + interval.max(TICKET_REPLACE_PAUSE_S.cast_signed());
             host.held.add(ticket.clone(), ticket.key_version, ticket.ends())
         });

@@ -11,8 +11,6 @@ const BASE: i32 = -1_765_328_384;
 /// `ENOENT` and `EACCES`, which libkrb5 returns for a keytab that it cannot open.
 const NO_FILE: i32 = 2;
 const NO_ACCESS: i32 = 13;
-/// `EAGAIN`, the code of [`KrbError::postponed`].
-const POSTPONED: i32 = 11;
 
 /// The errors that have a specific remedy. Each code is given as an offset from [`BASE`].
 const KNOWN: &[(i32, Reason, &str)] = &[
@@ -20,7 +18,7 @@ const KNOWN: &[(i32, Reason, &str)] = &[
         6,
         Reason::KrbOther,
         "the KDC does not know this principal; compare its name, case and realm with the output of \
-         listprincs in kadmin",
+         listprincs in kadmin (Active Directory: it must be the account's userPrincipalName)",
     ),
     (
         7,
@@ -29,6 +27,11 @@ const KNOWN: &[(i32, Reason, &str)] = &[
          or --server-principal",
     ),
     (14, Reason::KrbEnctype, "create AES keys for this principal and export its keytab again"),
+    (
+        18,
+        Reason::KrbOther,
+        "the account is locked, disabled or expired; replace any outdated keytab of it, and then unlock it at the KDC",
+    ),
     (
         23,
         Reason::KrbOther,
@@ -59,7 +62,6 @@ pub(crate) fn failure(error: &KrbError, what: &str) -> AuthRefusal {
         None if matches!(error.code, NO_FILE | NO_ACCESS) => {
             (Reason::KrbKeytab, "check that the file exists and that this user can read it")
         }
-        None if error.code == POSTPONED => (Reason::KrbWrongKey, "export the keytab again"),
         None => (Reason::KrbOther, "set KRB5_TRACE=/dev/stderr and retry to see each step"),
     };
     AuthRefusal::new(reason, format!("{what}: {error}; {remedy}"))
@@ -75,6 +77,7 @@ mod tests {
         assert_eq!(of(-1_765_328_347).reason, Reason::KrbSkew);
         assert_eq!(of(-1_765_328_203).reason, Reason::KrbKeytab);
         assert_eq!(of(NO_FILE).reason, Reason::KrbKeytab);
+        assert!(of(BASE + 18).detail.contains("unlock"));
         let other = of(7777);
         assert_eq!(other.reason, Reason::KrbOther);
         assert!(other.detail.starts_with("trying: text (7777); "));

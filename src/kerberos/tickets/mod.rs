@@ -17,9 +17,9 @@ mod plan;
 pub(crate) use failure::failure;
 pub(crate) use plan::{TicketAction, TicketLifetime};
 
-use super::krb5_ffi::{self, IssuedTicket, MemoryCache, Tgt};
+use super::krb5_ffi::{self, IssuedTicket, KrbError, MemoryCache, Tgt};
 use super::store::KeytabFile;
-use super::{names, token};
+use super::{lockout, names, token};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::limits::TICKET_CHECK_MIN_S;
@@ -155,7 +155,12 @@ impl Tickets {
         Ok(ready)
     }
 
-    /// Obtains a new ticket-granting ticket now, and keeps the current one if that fails. Blocks on the KDC.
+    /// Obtains a new ticket-granting ticket now, and renews or keeps the current one if that fails. Blocks on the
+    /// KDC.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a keytab yields no ticket, even if the renewal succeeds, because a restart would need the keytab.
     pub(crate) fn replace(&self) -> Result<(), AuthRefusal> {
         self.inner.replace()
     }
@@ -215,20 +220,16 @@ impl SharedTickets {
     /// that the old tickets are still good for.
     fn replace(&self) -> Result<(), AuthRefusal> {
         let own = self.lock().own.as_ref().map(|(cache, _)| Arc::clone(cache));
-        let renewed = |cache: Option<&str>| {
-            let renewed = krb5_ffi::renew(cache).map(|(cache, tgt)| (Arc::new(cache), tgt));
-            renewed.map_err(|e| failure(&e, "renewing the ticket-granting ticket"))
-        };
-        let renewed_own =
-            |refusal: AuthRefusal| own.as_ref().and_then(|own| renewed(Some(own.name())).ok()).ok_or(refusal);
-        // Fall back to renewing the in-memory ticket. Renewal needs no long-term key, so it works even if
-        // this host's keytab is out of date.
         let fresh = match &self.source {
-            TicketSource::Keytab { .. } => self.login().or_else(renewed_own),
-            TicketSource::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
+            TicketSource::Keytab { .. } => self.login().map(Some),
+            TicketSource::Cache { name, .. } => Ok(renew_cache(name.as_deref()).ok()),
         };
-        self.lock().own = Some(fresh?);
-        Ok(())
+        // Renewal needs no long-term key, so it works even if this host's keytab is out of date.
+        let next = fresh.clone().ok().flatten().or_else(|| renew_cache(Some(own?.name())).ok());
+        if next.is_some() {
+            self.lock().own = next;
+        }
+        fresh.map(drop)
     }
 
     /// Reads the ticket from the external cache. Returns `None` if the source is a keytab.
@@ -322,8 +323,8 @@ impl SharedTickets {
             (TicketSource::Cache { name, .. }, _) => name.clone(),
             (TicketSource::Keytab { .. }, _) => None,
         };
-        match krb5_ffi::renew(from.as_deref()) {
-            Ok((cache, tgt)) => state.own = Some((Arc::new(cache), tgt)),
+        match renew_cache(from.as_deref()) {
+            Ok(renewed) => state.own = Some(renewed),
             Err(e) => match &self.source {
                 TicketSource::Keytab { .. } => self.login_or_keep(state, now)?,
                 TicketSource::Cache { name, .. } => {
@@ -358,6 +359,12 @@ impl SharedTickets {
             (_, None) => None,
         }
     }
+}
+
+fn renew_cache(name: Option<&str>) -> Result<(Arc<MemoryCache>, Tgt), KrbError> {
+    let (cache, tgt) = krb5_ffi::renew(name)?;
+    lockout::record_renewal(&tgt.principal, &cache);
+    Ok((Arc::new(cache), tgt))
 }
 
 fn life(tgt: &Tgt) -> TicketLifetime {

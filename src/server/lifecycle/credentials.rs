@@ -14,7 +14,8 @@ use tracing::warn;
 
 use super::{jaas_file, session_secrets};
 use crate::config::Settings;
-use crate::kerberos::{missing_copy_warning, poll_keytabs, poll_krb5_conf};
+use crate::kerberos::quorum::peer_ticket_problems;
+use crate::kerberos::{missing_copy_warning, poll_keytabs};
 use crate::os::clock;
 use crate::os::secrecy::exposed;
 use crate::replica::{close_if_denied, survey_idle_clients};
@@ -50,13 +51,13 @@ pub(crate) fn watch(
         problems.extend(jaas.as_ref().and_then(jaas_file::JaasFile::problem));
         problems
     })];
-    tasks.push(repeat(monitor, ProblemSource::Keytabs, poll_keytabs));
-    tasks.push(repeat(monitor, ProblemSource::Krb5Conf, || {
+    tasks.push(repeat(monitor, ProblemSource::PeerTickets, peer_ticket_problems));
+    tasks.push(repeat(monitor, ProblemSource::Keytabs, || {
         static WARNED: Once = Once::new();
         if let Some(warning) = missing_copy_warning() {
             WARNED.call_once(|| warn!("{warning}"));
         }
-        poll_krb5_conf().into_iter().collect()
+        poll_keytabs()
     }));
     tasks.extend(logins.map(|logins| repeat(monitor, ProblemSource::Kerberos, move || logins.problems())));
     tasks

@@ -21,6 +21,7 @@ use super::session_secrets;
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
 use crate::error::Code;
+use crate::kerberos::{self, Krb5ConfChange};
 use crate::os::clock;
 use crate::replica::{close_if_denied, survey_idle_clients};
 use crate::server::admin::roles::AdminRoles;
@@ -110,6 +111,8 @@ impl Reloader {
         let fresh = read();
         let pending = self.apply_config(&fresh, mode, &mut verdict);
         self.reload_credentials(&mut verdict);
+        self.check_krb5_conf(&mut verdict);
+        kerberos::retry_logins();
         info!("reloaded");
         if let Some(audit) = &self.audit {
             let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
@@ -162,6 +165,24 @@ impl Reloader {
             Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),
             Some(Err(why)) => reject(verdict, why.to_string()),
         }
+    }
+
+    fn check_krb5_conf(&self, verdict: &mut ReloadVerdict) {
+        let mut problems = Vec::new();
+        match kerberos::krb5_conf_change() {
+            None => {}
+            Some(Krb5ConfChange::NeedsRestart { file }) => {
+                warn!("reload: the changes to {file} take effect only after a restart");
+                verdict.need_restart.push(file);
+            }
+            Some(Krb5ConfChange::Damaged { cause }) => {
+                let warning = format!("correct krb5.conf before the next restart: {cause}");
+                warn!("reload: {warning}");
+                verdict.warnings.push(warning);
+                problems.push(Problem::caused_by(ProblemKind::Krb5ConfRejected, cause));
+            }
+        }
+        self.monitor.record_problems(ProblemSource::Krb5Conf, problems);
     }
 
     /// Rereads `sessionSecret.file`, which counts as applied only if other secrets are now in effect.

@@ -20,6 +20,7 @@ use crate::types::problem::{Problem, Urgency};
 pub(crate) enum ProblemSource {
     Files,
     Keytabs,
+    PeerTickets,
     Krb5Conf,
     Kerberos,
     Connections,

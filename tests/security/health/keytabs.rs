@@ -72,12 +72,17 @@ fn a_bad_keytab_is_reported_everywhere_while_the_old_keys_work() {
 }
 
 #[test]
-fn a_server_whose_key_was_replaced_at_the_kdc_reports_it_and_stays_ready() {
+fn a_server_whose_key_was_replaced_at_the_kdc_stays_ready_and_presents_no_key() {
     let site = need!("an outdated keytab", Site::new("ZK.TEST", &["alice"]));
     let observed = Observed::start(&site);
+    site.realm.kadmin(&format!("modprinc +requires_preauth {SERVICE}")).unwrap();
+    site.realm.kadmin("modprinc +requires_preauth alice").unwrap();
     site.realm.bump_key(SERVICE).unwrap();
     let client = Process::start(shell(&site, &observed.server), &site.realm.path("shell.log")).unwrap();
-    observed.expect("keytab_outdated", "a key that is not in the keytab", true);
+    observed.server.logged("KRB_NO_KEY");
+    // The keytab is checked once a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert!(!site.realm.kdc_log().contains("PREAUTH_FAILED"));
     assert!(observed.is_ready());
     drop(client);
     site.realm.export(SERVICE, site.keytab()).unwrap();
@@ -86,7 +91,7 @@ fn a_server_whose_key_was_replaced_at_the_kdc_reports_it_and_stays_ready() {
 }
 
 #[test]
-fn a_key_that_the_kdc_rejects_is_reported_until_the_kdc_has_it() {
+fn the_previous_key_stays_until_a_ticket_for_the_new_one_arrives() {
     let site = need!("a lagging KDC", Site::new("ZK.TEST", &["alice"]));
     let observed = Observed::start(&site);
     let change = format!("cpw -pw rotated-password {SERVICE}");
@@ -94,10 +99,10 @@ fn a_key_that_the_kdc_rejects_is_reported_until_the_kdc_has_it() {
     primary.principals(&[SERVICE]).unwrap();
     primary.kadmin(&change).unwrap();
     fs::write(site.keytab(), fs::read(primary.keytab(&[SERVICE]).unwrap()).unwrap()).unwrap();
-    observed.expect("keytab_rejected", "a changed keytab was refused", true);
+    observed.server.logged("loaded the changed keytab");
     assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
+    assert!(!observed.server.log().contains("the KDC confirmed"));
     site.realm.kadmin(&change).unwrap();
     assert!(can_authenticate(&site, &observed.server));
-    observed.expect("keytab_rejected", "a changed keytab was refused", false);
-    assert_eq!(observed.server.log().matches("the KDC rejects the changed keytab").count(), 1);
+    observed.server.logged("the KDC confirmed the changed keytab");
 }

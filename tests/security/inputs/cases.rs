@@ -96,6 +96,7 @@ impl Input {
 
     pub fn report(self, damage: Damage) -> Report {
         Report::Problem(match (self, damage) {
+            (Input::Krb5Conf, Damage::Stale) => "restart_pending",
             (Input::Krb5Conf, _) => "krb5_conf_rejected",
             (Input::Keytab, Damage::Stale) => "keytab_outdated",
             (Input::Keytab, _) => "keytab_rejected",

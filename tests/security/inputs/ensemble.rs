@@ -155,6 +155,10 @@ impl Ensemble {
     /// Rewrites the members' `/etc/group`, and makes them look it up now instead of within a minute.
     pub fn set_groups(&mut self, contents: &[u8]) {
         fs::write(Input::Groups.path(self), contents).unwrap();
+        self.reload();
+    }
+
+    pub fn reload(&mut self) {
         self.group.members.iter_mut().for_each(|member| member.signal(Signal::HUP));
     }
 
@@ -232,7 +236,8 @@ impl Ensemble {
 
     /// Returns whether any member reports a problem with one of the inputs.
     pub fn has_problem(&self) -> bool {
-        let prefixes = ["krb5_", "keytab_", "startup_file", "certificate_", "crl_"];
+        let prefixes =
+            ["krb5_", "restart_", "peer_tickets_", "keytab_", "startup_file", "certificate_", "crl_"];
         self.running().any(|member| {
             member.ask("hlth").map_or(true, |list| prefixes.iter().any(|kind| list.contains(kind)))
         })

@@ -44,9 +44,14 @@ impl Outcome {
 
 fn run(ensemble: &mut Ensemble, inputs: &[Input], damage: Damage) -> Outcome {
     let is_ours = ensemble.kind() == Kind::Oxkeeper;
+    // Only a reload looks at krb5.conf.
+    let needs_reload = is_ours && inputs.contains(&Input::Krb5Conf);
     let logged = ensemble.log_lengths();
     for input in inputs {
         input.damage(ensemble, damage);
+    }
+    if needs_reload {
+        ensemble.reload();
     }
     if !is_ours {
         sleep(inputs.iter().map(|input| input.cached_by_java()).fold(RELOAD, Duration::max));
@@ -60,6 +65,9 @@ fn run(ensemble: &mut Ensemble, inputs: &[Input], damage: Damage) -> Outcome {
     let elects = within(patience, || ensemble.is_serving()) && ensemble.authenticates();
     for input in inputs {
         input.repair(ensemble);
+    }
+    if needs_reload {
+        ensemble.reload();
     }
     ensemble.launch(killed);
     let recovers = within(2 * PATIENCE, || ensemble.is_serving() && !(is_ours && ensemble.has_problem()))

@@ -4,6 +4,8 @@ use std::fs;
 use std::thread::sleep;
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 use crate::need;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
@@ -60,21 +62,22 @@ fn install_future_key(group: &Group) -> String {
 }
 
 #[test]
-fn a_stale_keytab_costs_one_failure_for_each_member_across_restarts() {
+fn a_stale_keytab_costs_one_failure_for_each_start() {
     need!("a stale keytab", available());
     let mut group = members("+requires_preauth");
     realm(&group).bump_key(ACCOUNT).unwrap();
-    for _ in 0..2 {
+    realm(&group).kadmin("modpol -maxfailure 10 site").unwrap();
+    for starts in 1..=2 {
         group.members.iter_mut().for_each(|member| member.kill());
         launch_all(&mut group);
         all_report(&group, "keytab_outdated", true);
         sleep(Duration::from_secs(2));
-        assert_eq!(failures(&group), 3, "{}", group.logs());
+        assert_eq!(failures(&group), 3 * starts, "{}", group.logs());
     }
     export_keytab(&group);
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
     all_report(&group, "keytab_", false);
-    assert!(group.members.iter().all(|member| !member.data_dir().join("krb5.rejected").exists()));
+    all_report(&group, "peer_tickets_", false);
 }
 
 #[test]
@@ -120,23 +123,53 @@ fn members_do_not_pause_if_the_kdc_cannot_count_their_failures() {
 }
 
 #[test]
-fn members_try_a_rejected_key_again_after_the_pause() {
+fn a_reload_or_a_restart_ends_the_wait_for_a_rejected_key() {
     need!("a lagging KDC", available());
     let mut group = members("+requires_preauth");
     let change = install_future_key(&group);
     launch_all(&mut group);
-    all_report(&group, "keytab_outdated", true);
+    all_report(&group, "peer_tickets_missing", true);
     realm(&group).kadmin(&change).unwrap();
-    // Backdate the failures, so that the pause of 31 minutes ends a few seconds after the restart.
-    for member in &mut group.members {
-        member.kill();
-        let file = member.data_dir().join("krb5.rejected");
-        let mut saved: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-        saved[format!("{ACCOUNT}@{REALM}")]["since"] =
-            (oxkeeper::os::clock::wall_ms() / 1000 - 31 * 60 + 5).into();
-        fs::write(file, saved.to_string()).unwrap();
-    }
+    sleep(Duration::from_secs(3));
+    all_report(&group, "peer_tickets_missing", true);
+    group.member(1).signal(Signal::HUP);
+    group.member(2).signal(Signal::HUP);
+    group.member(3).kill();
+    // Release 0.3.0 may have left this file behind.
+    let since = oxkeeper::os::clock::wall_ms() / 1000;
+    let leftover =
+        format!(r#"{{"{ACCOUNT}@{REALM}":{{"failures":1,"since":{since},"keys":[[1,"rejected"]]}}}}"#);
+    fs::write(group.member(3).data_dir().join("krb5.rejected"), leftover).unwrap();
+    group.launch(3).expect("a process");
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    all_report(&group, "peer_tickets_", false);
+    assert_eq!(failures(&group), 3);
+}
+
+#[test]
+fn members_that_live_on_renewals_report_it_and_present_no_outdated_key() {
+    need!("renewed tickets", available());
+    let mut group = members("+requires_preauth -maxlife 12s -maxrenewlife 1h");
     launch_all(&mut group);
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-    assert_eq!(failures(&group), 3);
+    realm(&group).bump_key(ACCOUNT).unwrap();
+    all_report(&group, "peer_tickets_failing", true);
+    sleep(Duration::from_secs(15));
+    assert_eq!(failures(&group), 0);
+    export_keytab(&group);
+    all_report(&group, "peer_tickets_", false);
+}
+
+#[test]
+fn an_expired_password_is_reported_until_it_is_valid_again() {
+    need!("an expired password", available());
+    let mut group = members("+requires_preauth -maxlife 12s -maxrenewlife 0");
+    launch_all(&mut group);
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    all_report(&group, "peer_tickets_", false);
+    realm(&group).kadmin(&format!("modprinc -pwexpire yesterday {ACCOUNT}")).unwrap();
+    all_report(&group, "peer_tickets_failing", true);
+    all_report(&group, "peer_tickets_missing", true);
+    realm(&group).kadmin(&format!("modprinc -pwexpire never {ACCOUNT}")).unwrap();
+    all_report(&group, "peer_tickets_", false);
 }
