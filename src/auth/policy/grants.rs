@@ -82,6 +82,7 @@ impl Grants {
         generation: u64,
         client: &Client<'_>,
         groups: &[String],
+        deniable_groups: &[String],
         group_lookup: GroupLookup,
     ) -> Grants {
         let settings = &rules.settings;
@@ -90,7 +91,7 @@ impl Grants {
         let is_anonymous = !is_super && !client.is_authenticated();
         let restriction =
             settings.anonymous.as_ref().filter(|rule| is_anonymous && !rule.exempt.iter().any(matches));
-        let denies = |selector: &Selector| client.is_denied_by(selector, settings, groups);
+        let denies = |selector: &Selector| client.is_denied_by(selector, settings, deniable_groups);
         let denial = settings.denied.iter().find(|(_, clients)| clients.iter().any(denies));
         // Report mode must not lift a requirement that ZooKeeper's settings already enforce.
         let mode = restriction

@@ -25,7 +25,7 @@ mod tests;
 
 pub(crate) use client::Client;
 pub(crate) use grants::{Grants, Verdict};
-pub(crate) use system_groups::GroupLookup;
+pub(crate) use system_groups::{GroupLookup, lower_case_account};
 
 use crate::config::access::{AccessSettings, PolicyMode};
 use crate::config::selector::Selector;
@@ -76,8 +76,7 @@ impl AccessControl {
 
     /// Records the groups that the operating system reports for a user.
     pub fn set_system_groups(&self, user: &str, groups: &[String]) {
-        let previous = self.system_groups.write().by_account.insert(user.to_owned(), groups.into());
-        if previous.as_deref().unwrap_or_default() != groups {
+        if self.system_groups.write().set(user, groups) {
             self.generation.fetch_add(1, Ordering::Release);
         }
     }
@@ -141,10 +140,10 @@ impl AccessControl {
         // The generation is read first, so a concurrent change makes the result outdated instead of wrong.
         let generation = self.generation();
         let accounts = client.system_accounts();
-        let (groups, lookup) = {
+        let (groups, deniable_groups, lookup) = {
             let known = self.system_groups.read();
-            (known.groups_of(&accounts), known.lookup_of(&accounts))
+            (known.groups_of(&accounts), known.groups_of_any_spelling(&accounts), known.lookup_of(&accounts))
         };
-        Grants::new(self.rules(), generation, client, &groups, lookup)
+        Grants::new(self.rules(), generation, client, &groups, &deniable_groups, lookup)
     }
 }

@@ -219,3 +219,15 @@ fn a_mistake_is_an_error_that_shows_no_password_hash() {
         assert!(!errors[0].1.to_string().contains("SECRET"), "{text}");
     }
 }
+
+#[test]
+fn only_rules_that_deny_ignore_the_case_of_a_system_account() {
+    let access = control("access.deny.left=group:former\npolicy.a.path=/a\npolicy.a.all=group:staff");
+    for (account, group) in [("eve", "former"), ("Mallory", "former"), ("ann", "staff")] {
+        access.set_system_groups(account, &[group.to_owned()]);
+    }
+    for (id, is_denied) in [("sasl:EVE/h@R", true), ("sasl:mallorY", true), ("sasl:EVE@OTHER", false)] {
+        assert_eq!(grants(&access, id).denied_by().is_some(), is_denied, "{id}");
+    }
+    assert!(may(&access, "sasl:ann", "/a", CREATE) && !may(&access, "sasl:Ann", "/a", CREATE));
+}

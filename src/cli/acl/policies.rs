@@ -1,10 +1,12 @@
 //! Applies the access rules of a zoo.cfg for `acl can` and `acl audit`, with the server's own code.
 
+use std::collections::BTreeMap;
+
 use super::access::AclSubject;
 use super::survey::open_permissions;
 use super::text::PERMISSIONS;
 use crate::auth::enforce::Enforcement;
-use crate::auth::policy::{AccessControl, Client, Grants, Verdict};
+use crate::auth::policy::{AccessControl, Client, Grants, Verdict, lower_case_account};
 use crate::auth::{AclCaller, Providers};
 use crate::cli::doctor::context::DoctorContext;
 use crate::config::access::AccessSettings;
@@ -37,22 +39,27 @@ pub(super) fn grants_of(subject: &AclSubject, context: &DoctorContext) -> Grants
         required_schemes: enforcement.schemes.as_deref(),
     };
     let access = AccessControl::new(&settings.access);
-    for account in client.system_accounts() {
-        access.set_system_groups(&account, &system_groups(&account, &settings.access));
-    }
+    look_up_groups(&access, client.system_accounts(), &settings.access);
     access.grants(&client)
 }
 
-/// Returns the groups of `user` among those that the rules name.
-fn system_groups(user: &str, settings: &AccessSettings) -> Vec<String> {
-    let keys = settings.keys();
-    let named = keys.values().flatten().filter_map(|item| item.strip_prefix("group:"));
-    let is_member = |name: &&str| {
-        accounts::group(name).is_some_and(|(id, members)| {
-            members.contains(user) || accounts::group_ids(user).is_some_and(|ids| ids.contains(&id))
-        })
-    };
-    named.filter(is_member).map(str::to_owned).collect()
+/// Records the members of the groups that the rules name, as a server does for a client with these `users` as accounts.
+fn look_up_groups(access: &AccessControl, mut users: Vec<String>, settings: &AccessSettings) {
+    let others: Vec<_> = users.iter().filter_map(|user| lower_case_account(user)).collect();
+    users.extend(others);
+    let mut groups_by_user: BTreeMap<String, Vec<String>> =
+        users.iter().map(|user| (user.clone(), Vec::new())).collect();
+    for name in settings.keys().values().flatten().filter_map(|item| item.strip_prefix("group:")) {
+        let Some((id, listed)) = accounts::group(name) else { continue };
+        let by_id =
+            users.iter().filter(|user| accounts::group_ids(user).is_some_and(|ids| ids.contains(&id)));
+        for user in by_id.cloned().chain(listed) {
+            groups_by_user.entry(user).or_default().push(name.to_owned());
+        }
+    }
+    for (user, groups) in groups_by_user {
+        access.set_system_groups(&user, &groups);
+    }
 }
 
 /// Returns what the policies permit a client that has authenticated, but that no rule names.

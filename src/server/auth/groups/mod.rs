@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::auth::AclCaller;
-use crate::auth::policy::{AccessControl, Client};
+use crate::auth::policy::{AccessControl, Client, lower_case_account};
 use crate::config::Settings;
 use crate::config::fair_share::LimitSubject;
 use crate::config::selector::Selector;
@@ -244,7 +244,7 @@ impl SystemGroups {
         while let Some(subject) = self.next_subject() {
             let generation = self.access.generation();
             match &subject {
-                Subject::User(user) => self.look_up_user(user),
+                Subject::User(user) => self.look_up_spellings(user),
                 Subject::Group(name) => match accounts::group(name) {
                     Some((id, members)) => self.set_group(name, Some(Group { id, members })),
                     None => warn!(
@@ -278,6 +278,15 @@ impl SystemGroups {
 
     fn report_unknown_groups(&self, cache: &Cache) {
         self.access.set_has_unknown_groups(cache.unknown_groups().next().is_some());
+    }
+
+    fn look_up_spellings(&self, user: &str) {
+        self.look_up_user(user);
+        if !self.access.rules().settings.denied.is_empty()
+            && let Some(other) = lower_case_account(user)
+        {
+            self.look_up_user(&other);
+        }
     }
 
     fn look_up_user(&self, user: &str) {
