@@ -7,55 +7,41 @@
 use crate::config::report::KeyReport;
 use crate::config::settings::{Settings, TlsSide};
 use crate::config::{ConfigLocation, LoadedConfig};
-use crate::os::clock;
 use crate::tls::material::Material;
+use crate::tls::notice::TlsNotice;
 use crate::tls::quorum::QuorumTls;
 
 /// Adds the warnings about the key and trust stores of the TLS ports.
 pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let mut reported = Vec::new();
-    let missing_lists = missing_lists(settings);
     for (prefix, notice) in notices(settings) {
         if !reported.contains(&notice) {
-            let (location, key) = key_for_notice(&loaded.keys, prefix, &notice);
-            if missing_lists.contains(&notice) {
-                loaded.findings.error(&location, &key, notice.clone(), "");
-            } else {
-                loaded.findings.warn(&location, &key, notice.clone(), "");
+            let text = notice.to_string();
+            let (location, key) = key_for_notice(&loaded.keys, prefix, &text);
+            match notice {
+                TlsNotice::MissingList { .. } => loaded.findings.error(&location, &key, text, ""),
+                TlsNotice::Warning(_) => loaded.findings.warn(&location, &key, text, ""),
             }
             reported.push(notice);
         }
     }
 }
 
-/// Returns the notices about CA keys without a revocation list. They fail the check, because the server refuses
-/// the certificates that those keys have signed.
-fn missing_lists(settings: &Settings) -> Vec<String> {
-    let now = clock::wall_ms().div_euclid(1000);
-    let sides = [(&settings.tls.client, "ssl."), (&settings.tls.quorum, "ssl.quorum.")];
-    sides
-        .into_iter()
-        .filter(|(side, _)| !side.crl_path.is_empty())
-        .filter_map(|(side, prefix)| Some(Material::load(side, prefix).ok()?.coverage_notices(prefix, now)))
-        .flatten()
-        .collect()
-}
-
 /// Returns each warning together with the prefix of the configuration keys that it concerns.
-fn notices(settings: &Settings) -> Vec<(&'static str, String)> {
+fn notices(settings: &Settings) -> Vec<(&'static str, TlsNotice)> {
     let client = &settings.client;
     let mut found = Vec::new();
     if client.secure_client_port.is_some() || client.port_unification {
         found.extend(notices_of_side(&settings.tls.client, "ssl."));
     }
-    if let Ok(Some((_, notices))) = QuorumTls::new(settings) {
+    if let Ok(Some((_, notices))) = QuorumTls::load(settings) {
         found.extend(notices.into_iter().map(|notice| ("ssl.quorum.", notice)));
     }
     found
 }
 
-fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, String)> {
+fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, TlsNotice)> {
     let notices = Material::load(side, prefix).map(|material| material.notices).unwrap_or_default();
     notices.into_iter().map(|notice| (prefix, notice)).collect()
 }

@@ -53,7 +53,7 @@ impl ClientTls {
         let current = ArcSwap::from_pointee(configure(side, role, &material)?);
         let timeout = Duration::from_millis(TLS_HANDSHAKE_MS);
         let tls = ClientTls { side: side.clone(), role: role.clone(), current, timeout };
-        Ok((tls, material.notices))
+        Ok((tls, material.notice_texts()))
     }
 
     pub(super) fn with_timeout(self, timeout: Duration) -> ClientTls {

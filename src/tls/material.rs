@@ -17,6 +17,7 @@ use super::engine::Engine;
 use super::error::TlsError;
 use super::expiry::{self, ListFreshness, ListStatus};
 use super::keys::OwnKeys;
+use super::notice::TlsNotice;
 use super::purpose::Purpose;
 use super::revocation::Revocations;
 use super::store;
@@ -40,7 +41,7 @@ pub(crate) struct Material {
     /// The certificate revocation lists.
     pub crls: Vec<CertificateRevocationListDer<'static>>,
     /// Warnings for the operator, one line each.
-    pub notices: Vec<String>,
+    pub notices: Vec<TlsNotice>,
 }
 
 impl Material {
@@ -65,13 +66,18 @@ impl Material {
             roots: Arc::new(roots),
             trusted: Arc::new(trusted),
             crls,
-            notices,
+            notices: Vec::new(),
         };
         let now = clock::wall_ms().div_euclid(1000);
-        material.notices.extend(material.expiry_notices(prefix, now));
-        material.notices.extend(material.revocation_notices(prefix, now));
+        notices.extend(material.expiry_notices(prefix, now));
+        notices.extend(material.revocation_notices(prefix, now));
+        material.notices.extend(notices.into_iter().map(TlsNotice::Warning));
         material.notices.extend(material.coverage_notices(prefix, now));
         Ok(material)
+    }
+
+    pub(crate) fn notice_texts(&self) -> Vec<String> {
+        self.notices.iter().map(ToString::to_string).collect()
     }
 
     /// Returns the certificates in the trust store and in the server's own chain.
@@ -80,21 +86,16 @@ impl Material {
     }
 
     /// Describes each CA whose certificates are refused because only another of its keys has a revocation list.
-    pub(crate) fn coverage_notices(&self, prefix: &str, now: i64) -> BTreeSet<String> {
+    pub(super) fn coverage_notices(&self, prefix: &str, now: i64) -> Vec<TlsNotice> {
         let algorithms = self.engine.provider.signature_verification_algorithms;
         let Ok(lists) = Revocations::new(&self.crls, &self.trusted, algorithms) else {
-            return BTreeSet::new();
+            return Vec::new();
         };
         let is_uncovered =
             |ca: &Certificate<'_>| ca.is_ca() && now <= ca.not_after && lists.has_only_other_keys_list(ca);
-        let notice = |ca: Certificate<'_>| {
-            format!(
-                "{prefix}crlPath: one key of the CA {} has no revocation list, so the certificates that it has signed \
-                 are refused; add that key's list, or remove its certificate if the key is retired",
-                ca.display_name()
-            )
-        };
-        self.known_certificates().filter(is_uncovered).map(notice).collect()
+        let names: BTreeSet<_> =
+            self.known_certificates().filter(is_uncovered).map(|ca| ca.display_name()).collect();
+        names.into_iter().map(|ca| TlsNotice::MissingList { prefix: prefix.to_owned(), ca }).collect()
     }
 
     fn revocation_notices(&self, prefix: &str, now: i64) -> Vec<String> {

@@ -49,6 +49,7 @@ mod keys;
 pub(crate) mod material;
 pub(crate) mod members;
 pub mod name;
+pub(crate) mod notice;
 mod path;
 pub(crate) mod peers;
 mod policies;

@@ -33,6 +33,7 @@ use tokio_rustls::TlsStream;
 use super::client::ClientTls;
 use super::error::TlsError;
 use super::members::{self, LapseDetector};
+use super::notice::TlsNotice;
 use super::renewal::{Audience, ReloadOutcome};
 use super::revocable::Revocable;
 use super::server::{ServerTls, TlsRole, X509Identity};
@@ -62,6 +63,12 @@ impl QuorumTls {
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn new(settings: &Settings) -> Result<Option<(QuorumTls, Vec<String>)>, TlsError> {
+        let loaded = QuorumTls::load(settings)?;
+        Ok(loaded.map(|(tls, notices)| (tls, notices.iter().map(ToString::to_string).collect())))
+    }
+
+    /// Like [`QuorumTls::new`], but keeps the kind of each notice.
+    pub(crate) fn load(settings: &Settings) -> Result<Option<(QuorumTls, Vec<TlsNotice>)>, TlsError> {
         let quorum = &settings.quorum;
         let side = &settings.tls.quorum;
         if !quorum.ssl_quorum && !quorum.port_unification {
@@ -73,7 +80,8 @@ impl QuorumTls {
         let connector = quorum.ssl_quorum.then(|| ClientTls::new(side, &role)).transpose()?;
         let (acceptor, mut notices) = ServerTls::new(side, role)?;
         if quorum.ssl_quorum {
-            notices.extend(members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?);
+            let warnings = members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?;
+            notices.extend(warnings.into_iter().map(TlsNotice::Warning));
         }
         // The connector's warnings are dropped because it reads the same files as the acceptor.
         let own = quorum

@@ -171,7 +171,7 @@ impl Renewal {
         match error {
             None => {
                 let doubt = self.doubt().map(|why| format!("clients may reject the new certificate: {why}"));
-                ReloadOutcome::Reloaded(self.in_use.notices.iter().cloned().chain(doubt).collect())
+                ReloadOutcome::Reloaded(self.in_use.notice_texts().into_iter().chain(doubt).collect())
             }
             Some(_) if previous == Some(kept) => ReloadOutcome::Unchanged,
             Some(error) => ReloadOutcome::Failed(error),

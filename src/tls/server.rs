@@ -30,6 +30,7 @@ use super::error::TlsError;
 use super::fips::FIPS;
 use super::hosts;
 use super::material::Material;
+use super::notice::TlsNotice;
 use super::peers::{ClientVerifier, MemberIdentities};
 use super::purpose::Purpose;
 use super::refusal;
@@ -167,7 +168,7 @@ impl ServerTls {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub(crate) fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<String>), TlsError> {
+    pub(crate) fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<TlsNotice>), TlsError> {
         let hosts = ArcSwap::from_pointee(role.hosts(side)?);
         let renewal = Renewal::load(side, role.prefix())?;
         let material = Arc::clone(renewal.in_use());

@@ -155,7 +155,7 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
                     check_expiry(&format!("trusted {name}"), authority.not_after, report);
                 }
             }
-            material.notices.iter().for_each(|notice| report.add_fact("notice", notice));
+            material.notice_texts().iter().for_each(|notice| report.add_fact("notice", notice));
         }
         Err(why) => report.add_finding(Finding::error(Doc::TlsStore, why.to_string())),
     }

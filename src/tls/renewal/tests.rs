@@ -9,6 +9,7 @@ use rcgen::{
 use super::*;
 use crate::config::Settings;
 use crate::tls::expiry::{ListFreshness, ListStatus};
+use crate::tls::notice::TlsNotice;
 
 const HOST: &str = "zk1.example";
 
@@ -250,7 +251,7 @@ fn an_expired_intermediate_counts_only_if_the_chain_needs_it() {
         assert_eq!(port.replace("key.pem", &padded), (3, false));
         assert!(port.renewal.in_use().limiting_issuer().is_none());
         let started = Port::new(Audience::Clients, &broken, trust);
-        assert!(started.renewal.in_use().notices.concat().contains("CN=issuing has expired"));
+        assert!(started.renewal.in_use().notice_texts().concat().contains("CN=issuing has expired"));
     }
 }
 
@@ -317,7 +318,9 @@ fn each_key_of_a_renewed_ca_needs_its_own_list() {
         std::fs::write(&port.renewal.side.crl_path[0], old.revoke(8) + &own_list).unwrap();
         let material = Material::load(&port.renewal.side, "ssl.").unwrap();
         assert!(chain_defect(&material, &[Purpose::CLIENT], now).is_some(), "{report}");
-        assert!(material.notices.concat().contains(report));
+        assert!(material.notice_texts().concat().contains(report));
+        let is_missing = |notice: &TlsNotice| matches!(notice, TlsNotice::MissingList { .. });
+        assert_eq!(material.notices.iter().any(is_missing), own_list.is_empty());
     }
 
     assert_eq!(port.replace("crl.pem", &(old.revoke(8) + &new.revoke(9))), (1, false));
@@ -334,7 +337,10 @@ fn a_revoked_ca_in_the_trust_store_is_reported() {
     port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
     for (serial, is_reported) in [(6, false), (5, true)] {
         port.replace("crl.pem", &root.revoke(serial));
-        assert_eq!(port.renewal.in_use().notices.concat().contains("CN=issuing is revoked"), is_reported);
+        assert_eq!(
+            port.renewal.in_use().notice_texts().concat().contains("CN=issuing is revoked"),
+            is_reported
+        );
     }
 }
 
@@ -344,7 +350,7 @@ fn the_latest_list_of_a_ca_is_reported_before_and_after_its_expiry() {
     let mut port = Port::new(Audience::Clients, &ca.issue(1, |_| ()), &ca.pem);
     port.renewal.side.crl_path = vec![port.home.path().join("crl.pem")];
     port.replace("crl.pem", &ca.revoke_until(9, 2026));
-    assert!(port.renewal.in_use().notices.concat().contains("list of CN=ca has expired"));
+    assert!(port.renewal.in_use().notice_texts().concat().contains("list of CN=ca has expired"));
     port.replace("crl.pem", &(ca.revoke_until(9, 2026) + &ca.revoke_until(9, 2200)));
     let material = port.renewal.in_use();
     for (minutes, expected) in [
