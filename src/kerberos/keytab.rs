@@ -133,17 +133,6 @@ impl Keytab {
         spelled.or_else(|| self.entries.iter().find(|e| name(e).eq_ignore_ascii_case(principal)))
     }
 
-    /// Returns the other principals that have a key in common with `principal`.
-    pub(crate) fn principals_sharing_key(&self, principal: &str) -> Vec<String> {
-        let own: Vec<&KeytabEntry> = self.entries.iter().filter(|e| e.principal() == principal).collect();
-        let shares = |e: &KeytabEntry| own.iter().any(|o| (o.enctype, &o.key) == (e.enctype, &e.key));
-        let mut names = self.principals();
-        names.retain(|name| {
-            name != principal && self.entries.iter().any(|e| e.principal() == *name && shares(e))
-        });
-        names
-    }
-
     /// Returns the distinct principals, in file order.
     pub fn principals(&self) -> Vec<String> {
         let mut names = Vec::new();

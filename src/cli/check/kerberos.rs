@@ -29,6 +29,17 @@ pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
             warn_about_key(loaded, "security.auth_to_local", warning.to_string(), "");
         }
     }
+    let sasl = &settings.quorum.sasl;
+    if sasl.enable && sasl.learner_require && conf.bool_setting("canonicalize", false) {
+        let what = "krb5.conf sets canonicalize, with which Active Directory puts the account's name into this \
+                    member's tickets, and the other members may refuse that name";
+        loaded.findings.note(
+            &ConfigLocation::whole("Kerberos"),
+            "",
+            what,
+            "test it with oxkeeper doctor keytab",
+        );
+    }
     if settings.accepts_kerberos() {
         note_realms(loaded, &conf, &policy);
     }

@@ -1,11 +1,11 @@
 //! `oxkeeper doctor client <connect string>`, which shows the service principal that each kind of client
-//! would request a ticket for, and checks it against the keytab and the KDC.
+//! would request a ticket for, requests that ticket, and decrypts it if it has the keytab.
 //!
 //! The principal is derived in the same way as in the real clients. The Java client uses
 //! `SaslServerPrincipal`. The C client and kazoo use libkrb5's host-based service names.
 
 use std::net::{IpAddr, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -13,13 +13,16 @@ use clap::Args;
 use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::kdc::Kdc;
-use super::kdcs;
+use super::principals::{KeytabPrincipal, creation_remedy, refused_ticket};
 use super::report::{DoctorReport, Finding};
+use super::tickets::{self, DoctorTickets, LoginOutcome};
+use super::{kdcs, login_details};
 use crate::auth::reason::Reason;
 use crate::client::{ConnectString, HostPort};
 use crate::kerberos::initiator::ServiceRule;
-use crate::kerberos::{kdc::addresses, keytab, krb5_ffi, resolver};
+use crate::kerberos::kdc::{addresses, code};
+use crate::kerberos::keytab::{Keytab, KeytabEntry};
+use crate::kerberos::{krb5_ffi, resolver};
 
 /// Timeout for a DNS lookup or a connection attempt.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,22 +57,37 @@ pub(crate) fn run(
     let Some(realm) = here.krb5.default_realm() else { return Ok(()) };
     let keytab = args.keytab.clone().or_else(|| here.keytab());
     let held = keytab.as_ref().and_then(|file| super::keytab::open(file, report));
-    let held = held.map(|keytab: keytab::Keytab| keytab.principals());
-    let kdc = kdcs::find(here, realm);
-    if kdc.is_none() && kdcs::located_by_dns(here, realm) {
-        report.add_skipped("names at the KDC", "not checked: the KDCs are located through DNS");
-    } else if kdc.is_none() {
-        let what =
-            format!("the principals were not checked against the KDC, because no KDC of {realm} answers");
-        report
-            .add_finding(Finding::warning(Doc::KdcUnreachable, what).with_remedy("oxkeeper doctor kerberos"));
-    }
+    let keytab = keytab.as_deref().zip(held.as_ref());
+    let tickets = granting_ticket(keytab, here, report);
     let rule = java_service_rule(properties);
     for server in report.limit_items(&servers, MAX_SERVERS, "servers") {
-        ServiceNameCheck { server, realm, keytab_principals: held.as_deref(), kdc, rule: &rule, here }
-            .run(report);
+        ServiceNameCheck { server, realm, keytab, tickets: &tickets, rule: &rule, here }.run(report);
     }
     Ok(())
+}
+
+/// Takes the user's ticket, or else authenticates with the first principal in the keytab that can.
+fn granting_ticket(
+    keytab: Option<(&Path, &Keytab)>,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> DoctorTickets {
+    let mut tickets = DoctorTickets::of_user();
+    let Some((file, keytab)) = keytab else { return tickets };
+    for name in keytab.principals() {
+        if tickets.is_empty()
+            && !kdcs::are_down(here, tickets::realm_of(&name))
+            && let LoginOutcome::Failed(error) = tickets.log_in(&name, file)
+            && error.is_wrong_key()
+        {
+            report.add_finding(login_details::failure(
+                &KeytabPrincipal::new(&name, keytab, file),
+                &error,
+                here,
+            ));
+        }
+    }
+    tickets
 }
 
 /// Builds the Java client's rule for the service principal from the `-D` properties.
@@ -91,9 +109,9 @@ fn java_service_rule(properties: &[String]) -> ServiceRule {
 struct ServiceNameCheck<'a> {
     server: &'a HostPort,
     realm: &'a str,
-    /// The principals in the server's keytab, if it could be read.
-    keytab_principals: Option<&'a [String]>,
-    kdc: Option<Kdc>,
+    /// The server's keytab, if it could be read.
+    keytab: Option<(&'a Path, &'a Keytab)>,
+    tickets: &'a DoctorTickets,
     rule: &'a ServiceRule,
     here: &'a DoctorContext,
 }
@@ -134,35 +152,42 @@ impl ServiceNameCheck<'_> {
 
     /// Adds a finding if the keytab or the KDC lacks the principal `name` that `clients` would request.
     fn check_principal(&self, clients: &str, name: &str, report: &mut DoctorReport) {
-        let (local, realm) = name.rsplit_once('@').unwrap_or((name, self.realm));
-        let held = self.keytab_principals.map(|held| held.iter().any(|h| h == name));
-        let known = self.kdc.and_then(|kdc| kdc.knows(local, realm));
-        let what = match (held, known) {
-            (Some(false), _) => {
-                format!(
-                    "{}: {clients} clients request a ticket for {name}, which is not in the keytab",
-                    self.server
-                )
-            }
-            (None, Some(false)) => format!(
-                "{}: {clients} clients request a ticket for {name}, which the KDC does not know (Server \
-                 not found in Kerberos database)",
-                self.server
-            ),
-            (Some(true), Some(false)) => {
-                format!(
-                    "{}: the keytab contains {name}, but the KDC does not know that principal",
-                    self.server
-                )
-            }
-            _ => return,
+        let realm = tickets::realm_of(name);
+        // The server tries every key of its service, and Active Directory gives all names of an account the same keys.
+        let service = name.split(['/', '@']).next().unwrap_or(name);
+        let entries = self.keytab.iter().flat_map(|(_, keytab)| &keytab.entries);
+        let keys: Vec<_> =
+            entries.filter(|key| key.primary().eq_ignore_ascii_case(service)).cloned().collect();
+        let ticket = if kdcs::are_down(self.here, realm) {
+            report.add_finding(kdcs::not_checked(name, realm));
+            None
+        } else {
+            self.tickets.request(name, &keys)
         };
+        let held = self.keytab.and_then(|(file, keytab)| {
+            Some(KeytabPrincipal::new(&keytab.find_principal(name)?.principal(), keytab, file))
+        });
+        let label = format!("ticket for {clients} at {}", self.server);
+        match (ticket, held) {
+            (Some(Ok(key)), _) if key.is_held => report.add_fact(label, "issued, and the keytab decrypts it"),
+            (_, None) if self.keytab.is_some() => {
+                self.report_wrong_service(clients, name, "is not in the keytab", report)
+            }
+            (Some(Ok(key)), Some(held)) => report.add_finding(held.undecryptable(key)),
+            (Some(Ok(_)), None) => report.add_fact(label, "issued"),
+            (Some(Err(error)), None) if error.kdc_code() == Some(code::SERVICE_UNKNOWN) => {
+                self.report_wrong_service(clients, name, &format!("the KDC does not know: {error}"), report);
+            }
+            (Some(Err(error)), _) => report.add_finding(refused_ticket(name, &error)),
+            (None, _) => report.add_skipped(label, "not requested; run kinit first"),
+        }
+    }
+
+    fn report_wrong_service(&self, clients: &str, name: &str, which: &str, report: &mut DoctorReport) {
+        let what = format!("{}: {clients} clients request a ticket for {name}, which {which}", self.server);
         let finding = Finding::error(Reason::KrbWrongService, what);
         report.add_finding(match (self.likely_server_principal(), clients) {
-            (None, _) => finding.with_remedy(format!(
-                "on the KDC, run kadmin.local -q 'addprinc -randkey {name}', then add the principal to \
-                 the server's keytab with ktadd"
-            )),
+            (None, _) => finding.with_remedy(creation_remedy(name)),
             (Some(better), "Java") => finding.with_remedy(format!("-Dzookeeper.server.principal={better}")),
             (Some(better), _) => {
                 let host = better.split(['/', '@']).nth(1).unwrap_or_default();
@@ -172,8 +197,7 @@ impl ServiceNameCheck<'_> {
                 };
                 finding.with_remedy(format!(
                     "connect to {host} (add to /etc/hosts: {address} {host}; set in krb5.conf: \
-                     dns_canonicalize_hostname = false), or add the principal to the server's keytab \
-                     with ktadd -norandkey {name}"
+                     dns_canonicalize_hostname = false), or add {name} to the server's keytab"
                 ))
             }
         });
@@ -182,13 +206,13 @@ impl ServiceNameCheck<'_> {
     /// Returns the principal that the server probably uses. This is the first `zookeeper/` principal in the
     /// keytab, or else the conventional name on FusionInsight and MRS if the KDC knows it.
     fn likely_server_principal(&self) -> Option<String> {
-        let of_service = |name: &&String| name.starts_with("zookeeper/");
-        if let Some(name) = self.keytab_principals.and_then(|held| held.iter().find(of_service)) {
-            return Some(name.clone());
-        }
-        let mrs = format!("zookeeper/hadoop.{}", self.realm.to_lowercase());
-        let known = self.kdc?.knows(&mrs, self.realm) == Some(true);
-        known.then(|| format!("{mrs}@{}", self.realm))
+        let mut names =
+            self.keytab.iter().flat_map(|(_, keytab)| &keytab.entries).map(KeytabEntry::principal);
+        names.find(|name| name.starts_with("zookeeper/")).or_else(|| {
+            let mrs = format!("zookeeper/hadoop.{}@{}", self.realm.to_lowercase(), self.realm);
+            (!kdcs::are_down(self.here, self.realm) && self.tickets.request(&mrs, &[])?.is_ok())
+                .then_some(mrs)
+        })
     }
 }
 

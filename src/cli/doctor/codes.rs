@@ -75,6 +75,9 @@ codes! {
     PrincipalUnknown "DOC_PRINCIPAL_UNKNOWN"
         "the KDC does not know the principal",
         "compare the spelling, case and realm of the principal with the output of kadmin listprincs";
+    PrincipalRenamed "DOC_PRINCIPAL_RENAMED"
+        "the KDC puts another name into this member's tickets, which the other members refuse",
+        "give the server a krb5.conf without canonicalize = true, which may come from an included file";
     PrincipalLocked "DOC_PRINCIPAL_LOCKED"
         "the principal is locked or disabled at the KDC",
         "unlock it: kadmin modprinc -unlock +allow_tix <principal>";

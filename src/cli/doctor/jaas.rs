@@ -13,7 +13,9 @@ use clap::{Args, ValueEnum};
 use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
+use super::principals::{self, KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
+use super::tickets::realm_of;
 use super::{kdcs, keytab};
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
@@ -74,11 +76,44 @@ pub(crate) fn run(
         let key = if wanted == auth.sasl_serverconfig { "serverconfig" } else { "clientconfig" };
         report_missing_section(wanted, key, &jaas, &file, report);
     }
+    let mut testable: Vec<KeytabPrincipal> = Vec::new();
     for section in &jaas.sections {
-        let server = section.name == auth.sasl_serverconfig || section.name.ends_with("Server");
-        SectionCheck { file: &file, section, server, vendor: args.vendor, here }.run(report);
+        let usage = Usage::of_section(section, here);
+        SectionCheck { file: &file, section, server: usage == Usage::Service, vendor: args.vendor, here }
+            .run(report);
+        let Some(principal) = keytab_principal(section, here, report) else { continue };
+        match testable.iter_mut().find(|known| known.name == principal.name && known.file == principal.file) {
+            Some(known) => known.usages.push(usage),
+            None => testable.push(KeytabPrincipal { usages: vec![usage], ..principal }),
+        }
     }
+    principals::check(&testable, here, report);
     Ok(())
+}
+
+/// Returns the principal of `section`, if its keytab has a key that can be tested at a KDC.
+fn keytab_principal(
+    section: &JaasSection,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Option<KeytabPrincipal> {
+    let kerberos = section.kerberos()?;
+    let file = keytab_of(&kerberos)?;
+    let name = keytab::qualified(&kerberos.principal?, here);
+    // `open` adds a finding if the keytab is unreadable. In that case, Java itself only reports "Unable
+    // to obtain password from user".
+    let keytab = keytab::open(&file, report)?;
+    // Java matches principal names in a keytab case-insensitively.
+    let Some(entry) = keytab.find_principal(&name) else {
+        keytab::report_missing_principal(&name, &keytab, &file, report);
+        return None;
+    };
+    let name = entry.principal();
+    if kdcs::are_down(here, realm_of(&name)) {
+        report.add_skipped(format!("{name} at the KDC"), "not checked: no KDC answers");
+        return None;
+    }
+    Some(KeytabPrincipal::new(&name, &keytab, &file))
 }
 
 fn read(file: &Path, report: &mut DoctorReport) -> Option<Jaas> {
@@ -254,7 +289,7 @@ impl SectionCheck<'_> {
             keytab::check_host_part(principal, report);
         }
         match (&keytab_of(kerberos), principal) {
-            (Some(file), Some(principal)) => self.check_keytab(file, principal, report),
+            (Some(_), Some(_)) => {}
             (Some(file), None) => {
                 let what = format!(
                     "{at}: a keytab is set but no principal (Java reports: Unable to obtain Principal Name)"
@@ -311,35 +346,6 @@ impl SectionCheck<'_> {
                  with ktadd, then set principal=\"{service}/<host>@{realm}\""
             );
             report.add_finding(Finding::warning(Doc::ServerNoHost, what).with_remedy(remedy));
-        }
-    }
-
-    /// Checks that the keytab has a key for `principal` and that the KDC knows the principal.
-    fn check_keytab(&self, file: &Path, principal: &str, report: &mut DoctorReport) {
-        let name = keytab::qualified(principal, self.here);
-        // `open` adds a finding if the keytab is unreadable. In that case, Java itself only reports "Unable
-        // to obtain password from user".
-        let Some(keytab) = keytab::open(file, report) else { return };
-        // Java matches principal names in a keytab case-insensitively.
-        let name = match keytab.find_principal(&name) {
-            Some(entry) => entry.principal(),
-            None => {
-                keytab::report_missing_principal(&name, &keytab, file, report);
-                name
-            }
-        };
-        let Some((local, realm)) = name.rsplit_once('@') else { return };
-        let Some(kdc) = kdcs::find(self.here, realm) else {
-            return report.add_skipped(format!("{name} at the KDC"), "not checked: no KDC was found");
-        };
-        match kdc.knows(local, realm) {
-            // Active Directory reports a service principal name as an unknown client. That is not an error if
-            // the keytab also contains the account that the name belongs to.
-            Some(false) if keytab::account_of(&name, &keytab, self.here).is_some() => {}
-            Some(false) => keytab::report_unknown_principal(&name, &kdc, report),
-            Some(true) => report
-                .add_fact(format!("{name} at the KDC"), "known; check its keys with oxkeeper doctor keytab"),
-            None => {}
         }
     }
 }

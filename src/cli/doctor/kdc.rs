@@ -29,23 +29,6 @@ impl Kdc {
         let message = question.encode(now() + self.offset);
         ask(self.address, self.transport, &message, TIMEOUT).answer
     }
-
-    /// Returns whether the realm's database contains the principal `name`, or `None` if the KDC gives no
-    /// conclusive answer.
-    pub(crate) fn knows(&self, name: &str, realm: &str) -> Option<bool> {
-        let krbtgt = format!("krbtgt/{realm}");
-        let enctypes = &super::enctypes::ALL;
-        let question =
-            AsRequest { client: name, service: &krbtgt, realm, enctypes, preauth: None, filler: 0 };
-        // Error 6 is `KDC_ERR_C_PRINCIPAL_UNKNOWN` and error 68 is `KDC_ERR_WRONG_REALM`. Any other reply,
-        // such as a demand for pre-authentication, is taken to mean that the principal exists.
-        match self.ask(&question) {
-            Ok(KdcResponse::Error(e)) if e.code == 6 => Some(false),
-            Ok(KdcResponse::Error(e)) if e.code == 68 => None,
-            Ok(_) => Some(true),
-            Err(_) => None,
-        }
-    }
 }
 
 /// Returns the current Unix time in seconds.

@@ -14,7 +14,7 @@ use super::kdc::{Kdc, TIMEOUT, now};
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
 use crate::kerberos::kdc::{
-    AES, AsRequest, KdcEntry, KdcProbeResult, KdcResponse, KdcTransport, addresses, ask, error_text, listed,
+    AES, AsRequest, KdcEntry, KdcProbeResult, KdcResponse, KdcTransport, addresses, ask, code, listed,
 };
 
 /// Maximum number of KDCs to probe per realm.
@@ -66,8 +66,21 @@ pub(crate) fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorRepo
 
 /// Returns whether the realm's KDCs are located through DNS. This is usual for Active Directory domains,
 /// which have no `kdc` lines.
-pub(crate) fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
+fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
     listed(&here.krb5, realm).is_empty() && here.krb5.bool_setting("dns_lookup_kdc", true)
+}
+
+/// Returns whether krb5.conf lists KDCs for `realm`, and none answers. libkrb5 takes much longer to give up.
+pub(super) fn are_down(here: &DoctorContext, realm: &str) -> bool {
+    !listed(&here.krb5, realm).is_empty() && find(here, realm).is_none()
+}
+
+pub(super) fn not_checked(name: &str, realm: &str) -> Finding {
+    Finding::warning(
+        Doc::KdcUnreachable,
+        format!("{name} was not checked, because no KDC of {realm} answers"),
+    )
+    .with_remedy(format!("oxkeeper doctor kerberos --realm {realm}"))
 }
 
 /// Returns a KDC of `realm` that answers, without reporting on any of them. The result is cached.
@@ -149,8 +162,10 @@ fn report_probe(
     let KdcEntry { host, port } = &probe.named;
     let kdc = format!("{host}:{port}");
     let said = |asked: &Option<KdcProbeResult>| match asked {
-        Some(KdcProbeResult { answer: Ok(KdcResponse::Error(e)), elapsed: took }) if e.code == 68 => {
-            format!("{} ms, but {}", took.as_millis(), error_text(68))
+        Some(KdcProbeResult { answer: Ok(KdcResponse::Error(e)), elapsed: took })
+            if e.code == code::WRONG_REALM =>
+        {
+            format!("{} ms, but this KDC does not serve the realm", took.as_millis())
         }
         Some(KdcProbeResult { answer: Ok(_), elapsed: took }) => format!("{} ms", took.as_millis()),
         Some(KdcProbeResult { answer: Err(why), .. }) => why.clone(),

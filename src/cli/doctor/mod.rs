@@ -22,9 +22,12 @@ mod kdcs;
 mod kerberos;
 pub(in crate::cli) mod keytab;
 mod link;
+mod login_details;
 mod map;
+mod principals;
 mod report;
 mod sessions;
+mod tickets;
 mod tls;
 
 use std::path::PathBuf;

@@ -87,6 +87,10 @@ impl DoctorReport {
         self.findings.push(finding);
     }
 
+    pub(super) fn add_findings(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(findings);
+    }
+
     /// Adds what `oxkeeper check` finds about the service's files.
     pub(super) fn add_assessment(&mut self, assessment: &Assessment) {
         self.add_fact("checked as", &assessment.checked_as);

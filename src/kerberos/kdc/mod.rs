@@ -1,17 +1,17 @@
 //! Probes a KDC with an AS request (RFC 4120), mainly for `oxkeeper doctor`.
 //!
-//! The reply shows whether a principal exists, which encryption types its keys have, the time on the KDC's
-//! clock, and whether a key in a keytab matches the KDC's. A ticket in the reply is only inspected and then
-//! discarded. Real authentication always goes through libkrb5.
+//! The reply shows what libkrb5 does not: the time on the KDC's clock, the encryption types of a principal's keys,
+//! and when its password expires. A ticket in the reply is only inspected and then discarded. Real authentication
+//! always goes through libkrb5.
 //!
 //! # Invariants
 //!
-//! * A probe does not modify any principal. Each request presents at most one key, so that diagnosing a wrong
-//!   key does not lock out the principal.
+//! * A probe does not modify any principal. Each request presents at most one key.
 //! * Replies are limited to `KDC_ANSWER_BYTES`, and parsing them never panics.
 //! * Keys are never printed, and decrypted data is zeroed when it is dropped.
 
 mod ask;
+pub(crate) mod code;
 mod encode;
 mod listed;
 mod reply;
@@ -19,7 +19,6 @@ mod reply;
 pub(crate) use ask::{KdcProbeResult, KdcTransport, addresses, ask};
 pub(super) use listed::skips_preauthentication;
 pub(crate) use listed::{KdcEntry, listed};
-pub(crate) use reply::{AsReply, KdcError, TicketTimes};
 pub use reply::{KdcResponse, read};
 
 use super::ffi::{self, KeyUsage};
@@ -109,24 +108,6 @@ fn encrypted_timestamp(entry: &KeytabEntry, kdc_time: i64) -> Option<Vec<u8>> {
     let stamp = sequence(&[field(0, time(kdc_time)), field(1, integer(0))]);
     let cipher = ffi::encrypt(entry.enctype, &entry.key, KeyUsage::Timestamp, &stamp)?;
     Some(sequence(&[field(0, integer(i64::from(entry.enctype))), field(2, octets(&cipher))]))
-}
-
-/// Describes a KDC error code (RFC 4120, section 7.5.9) for an operator.
-pub(crate) fn error_text(code: i64) -> &'static str {
-    match code {
-        6 => "client not found in the Kerberos database",
-        7 => "service not found in the Kerberos database",
-        12 => "the KDC's policy rejects the request",
-        14 => "the KDC supports none of the encryption types",
-        18 => "the principal is locked or disabled",
-        23 => "the principal's key or password has expired",
-        24 => "pre-authentication failed: the key does not match the KDC's",
-        25 => "pre-authentication is required",
-        37 => "the clocks differ too much",
-        52 => "the reply is too large for UDP",
-        68 => "this KDC does not serve the realm",
-        _ => "the KDC returned an unexpected error",
-    }
 }
 
 #[cfg(test)]

@@ -17,8 +17,6 @@ use super::super::token::{Encrypted, encrypted};
 const ETYPE_INFO2: i64 = 19;
 /// The maximum number of encryption types that are taken from one response.
 const MAX_ENCTYPES: usize = 32;
-/// The `renewable` flag of `TicketFlags`.
-const RENEWABLE: u32 = 0x0080_0000;
 
 /// A KDC's response to an AS-REQ.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,28 +60,16 @@ impl fmt::Debug for AsReply {
     }
 }
 
-/// The times in the encrypted part of an AS-REP, in seconds since the Unix epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TicketTimes {
-    /// When the client's key or password expires, or `None` if the KDC reports no expiry.
-    pub key_ends: Option<i64>,
-    /// When the ticket was issued, according to the KDC's clock.
-    pub authenticated: i64,
-    /// When the ticket expires.
-    pub ends: i64,
-    /// The deadline for renewing the ticket, or `None` if it is not renewable.
-    pub renew_till: Option<i64>,
-}
-
 impl AsReply {
-    /// Decrypts the client's part of the reply. Returns `None` if `key` is not the key that the KDC used.
-    pub(crate) fn decrypt(&self, key: &KeytabEntry) -> Option<TicketTimes> {
+    /// Returns when the client's password expires, in seconds since the Unix epoch. Returns `None` if it does not, or
+    /// if `key` is not the key that the KDC used.
+    pub(crate) fn key_expiry(&self, key: &KeytabEntry) -> Option<i64> {
         let data = Encrypted { enctype: self.client_enctype, kvno: self.client_kvno, cipher: &self.cipher };
         if key.enctype != self.client_enctype {
             return None;
         }
         let plain: Zeroizing<Vec<u8>> = ffi::decrypt(&key.key, KeyUsage::AsReply, &data)?;
-        parse_ticket_times(DerReader(&plain))
+        parse_key_expiry(DerReader(&plain))
     }
 }
 
@@ -164,33 +150,17 @@ fn parse_as_reply(mut fields: DerReader<'_>) -> Option<AsReply> {
 }
 
 /// Parses an `EncASRepPart`. The tag of `EncTGSRepPart` is accepted too, because some KDCs use it here.
-fn parse_ticket_times(mut der: DerReader<'_>) -> Option<TicketTimes> {
+fn parse_key_expiry(mut der: DerReader<'_>) -> Option<i64> {
     let mut fields = match der.element()? {
         (t, inside) if t == tag::application(25) || t == tag::application(26) => inside,
         _ => return None,
     }
     .expect(tag::SEQUENCE)?;
-    let mut key_ends = None;
-    let mut authenticated = 0;
-    let mut ends = 0;
-    let mut renew = None;
-    let mut flags = 0_u32;
-    while !fields.0.is_empty() {
-        let (t, mut inside) = fields.element()?;
-        match t {
-            _ if t == tag::context(3) => key_ends = Some(inside.time()?).filter(|&t| t != 0),
-            _ if t == tag::context(4) => {
-                let bits = inside.expect(tag::BIT_STRING)?.0.get(1..5)?;
-                flags = u32::from_be_bytes(bits.try_into().ok()?);
-            }
-            _ if t == tag::context(5) => authenticated = inside.time()?,
-            _ if t == tag::context(7) => ends = inside.time()?,
-            _ if t == tag::context(8) => renew = Some(inside.time()?),
-            _ => {}
-        }
+    // Skip the session key, the times of the last requests, and the nonce.
+    for field in 0..=2 {
+        fields.expect(tag::context(field))?;
     }
-    let renew_till = renew.filter(|_| flags & RENEWABLE != 0);
-    Some(TicketTimes { key_ends, authenticated, ends, renew_till })
+    fields.optional(tag::context(3))?.time().filter(|time| *time != 0)
 }
 
 #[cfg(test)]

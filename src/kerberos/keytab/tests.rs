@@ -47,7 +47,7 @@ fn keys_holes_and_long_numbers_are_read() {
 }
 
 #[test]
-fn names_that_share_a_key_or_differ_in_case_are_found() {
+fn names_that_differ_in_case_are_found() {
     let file = [
         &VERSION[..],
         &key_of(&["ZK1$"], 3, 18, None),
@@ -55,8 +55,6 @@ fn names_that_share_a_key_or_differ_in_case_are_found() {
         &key_of(&["ZOOKEEPER", "zk1"], 3, 17, None),
     ];
     let keytab = parse(&file.concat()).unwrap();
-    assert_eq!(keytab.principals_sharing_key("zookeeper/zk1@ZK.TEST"), ["ZK1$@ZK.TEST"]);
-    assert!(keytab.principals_sharing_key("ZOOKEEPER/zk1@ZK.TEST").is_empty(), "a key of another type");
     let named = |name: &str| keytab.find_principal(name).map(KeytabEntry::principal);
     assert_eq!(named("ZOOKEEPER/zk1").as_deref(), Some("ZOOKEEPER/zk1@ZK.TEST"), "as it is written");
     assert_eq!(named("zookeeper/ZK1@zk.test").as_deref(), Some("zookeeper/zk1@ZK.TEST"));

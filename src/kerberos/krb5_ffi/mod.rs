@@ -56,6 +56,19 @@ impl KrbError {
         matches!(self.code, PREAUTH_FAILED | BAD_INTEGRITY)
     }
 
+    /// Returns whether a [`login`] failed because the keytab has no key of a type that the KDC offers.
+    pub(crate) fn is_missing_key(&self) -> bool {
+        const KT_NOTFOUND: i32 = -1_765_328_203;
+        const NO_PREAUTH_POSSIBLE: i32 = -1_765_328_174;
+        matches!(self.code, KT_NOTFOUND | NO_PREAUTH_POSSIBLE)
+    }
+
+    /// Returns the [code in the protocol](super::kdc::code), unless the error is the library's own.
+    pub(crate) fn kdc_code(&self) -> Option<i64> {
+        const FIRST: i64 = -1_765_328_384;
+        Some(i64::from(self.code) - FIRST).filter(|code| (0..128).contains(code))
+    }
+
     /// Returns whether either the client or the KDC could not decrypt the other's message.
     pub(super) fn is_undecryptable(&self) -> bool {
         self.code == BAD_INTEGRITY

@@ -47,22 +47,30 @@ fn a_key_version_that_the_keytab_lacks() {
     diagnose(&realm, &keytab).assert_healthy();
 }
 
-/// Active Directory issues tickets for an account's service principal names, but only the account itself can
-/// log in. Doctor must not report that as a fault.
 #[test]
-fn a_service_name_that_cannot_log_in_is_not_reported() {
-    let realm = need!("doctor: names of an account", Realm::start("ZK.TEST"));
-    let keytab = healthy_keytab(&realm, "ZK1$");
-    realm.share_keys("ZK1$", &[SERVICE]).unwrap();
-    realm.export(SERVICE, &keytab).unwrap();
-    realm.kadmin(&format!("delprinc -force {SERVICE}")).unwrap();
-    let diagnosis = diagnose(&realm, &keytab);
-    diagnosis.assert_healthy();
-    assert!(
-        diagnosis.text().contains("a service principal name of the account ZK1$@ZK.TEST"),
-        "{}",
-        diagnosis.text()
-    );
+fn one_run_causes_at_most_one_rejected_login() {
+    let realm = need!("doctor: several stale keys", Realm::start("ZK.TEST"));
+    let names = [SERVICE, "HTTP/localhost", "alice"];
+    let keytab = realm.keytab(&names).unwrap();
+    for name in names {
+        realm.kadmin(&format!("modprinc +requires_preauth {name}")).unwrap();
+        realm.bump_key(name).unwrap();
+    }
+    diagnose(&realm, &keytab).assert_finding("6", "DOC_KEYTAB_STALE", "ktadd -norandkey");
+    assert_eq!(realm.kdc_log().matches("PREAUTH_FAILED").count(), 1);
+}
+
+#[test]
+fn a_key_that_authenticates_but_does_not_decrypt_tickets() {
+    let realm = need!("doctor: type of the tickets", Realm::start("ZK.TEST"));
+    realm
+        .kadmin(&format!("addprinc -pw unchanged -e aes128-cts:normal +requires_preauth {SERVICE}"))
+        .unwrap();
+    let keytab = healthy_keytab(&realm, SERVICE);
+    realm.kadmin(&format!("cpw -pw unchanged -e aes256-cts:normal,aes128-cts:normal {SERVICE}")).unwrap();
+    diagnose(&realm, &keytab).assert_finding("4", "KRB_NO_KEY", "msDS-SupportedEncryptionTypes");
+    realm.kadmin(&format!("cpw -pw unchanged -e aes256-cts:normal {SERVICE}")).unwrap();
+    diagnose(&realm, &keytab).assert_finding("4", "KRB_NO_KEY", "ktadd -norandkey");
 }
 
 /// Case 5: "KDC has no support for encryption type".
@@ -96,6 +104,8 @@ fn keys_that_expire() {
     let realm = need!("doctor: expiry", Realm::start("ZK.TEST"));
     let keytab = healthy_keytab(&realm, "alice");
     realm.kadmin("modprinc -pwexpire \"5 days\" alice").unwrap();
+    diagnose(&realm, &keytab).assert_finding("7", "DOC_KEY_EXPIRES", "Machine-Machine");
+    realm.kadmin("modprinc +requires_preauth alice").unwrap();
     diagnose(&realm, &keytab).assert_finding("7", "DOC_KEY_EXPIRES", "Machine-Machine");
     realm.kadmin("modprinc -pwexpire yesterday alice").unwrap();
     diagnose(&realm, &keytab).assert_finding(

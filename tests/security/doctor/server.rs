@@ -39,7 +39,9 @@ fn services_that_are_not_in_the_keytab() {
     );
     diagnosis.assert_finding("1", "KRB_WRONG_SERVICE", "hadoop.zk.test (add to /etc/hosts");
     // Without access to the keytab, doctor must derive the same remedy from the names that the KDC knows.
-    let diagnosis = doctor(&realm.env(), &["client", &address]);
+    assert!(doctor(&realm.env(), &["client", &address]).text().contains("run kinit first"));
+    let tickets = realm.kinit_keytab("alice", &realm.keytab(&["alice"]).unwrap(), &[]).unwrap();
+    let diagnosis = doctor(&realm.env_with(&tickets), &["client", &address]);
     diagnosis.assert_finding(
         "1",
         "KRB_WRONG_SERVICE",
