@@ -12,11 +12,11 @@ PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, runbooks)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, realms, runbooks)"
 
 # What `quick` installs before it compiles.
 SETUP = build
@@ -105,6 +105,10 @@ faults:     ## compare outages, sessions and locks with ZooKeeper and the previo
 inputs:     ## damage each Kerberos and TLS file of running members, kill the leader, and compare with ZooKeeper (20 minutes)
 	@packaging/setup.sh all
 	OXKEEPER_INPUTS=$${OXKEEPER_INPUTS:-all} $(PLAIN) --test security inputs:: -- --nocapture
+
+realms: quick ## test domain accounts and key changes against real Samba and MIT KDCs (needs root and Debian; 15 minutes)
+	@packaging/setup.sh realms
+	python3 -B tests/security/realms/run.py $(OX) $(ARGS)
 
 runbooks:   ## empty, copy, restore and prune data files in 360 drawn sequences, and compare the results with ZooKeeper's
 	@packaging/setup.sh all

@@ -7,6 +7,7 @@
 #   packaging/setup.sh test           all software to test against, including Hadoop, Kafka and Chromium, and the linters
 #   packaging/setup.sh all            build and test, for `make test-extended` (default)
 #   packaging/setup.sh bench          all, and etcd for `make bench`
+#   packaging/setup.sh realms         all, and Samba for `make realms`
 #   packaging/setup.sh docs           mdBook, for `make docs`; `test` and `all` include it
 #   packaging/setup.sh advisories     cargo-deny, for `make advisories`; `test` and `all` include it
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
@@ -39,12 +40,12 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|run|core|test|all|bench|docs|advisories|package|package-test) ;; *) sed -n '4,13p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|run|core|test|all|bench|realms|docs|advisories|package|package-test) ;; *) sed -n '4,14p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
 # The list concerns only the tests, so the other modes leave it unchanged.
-for_all_tests() { [[ $MODE =~ ^(test|all|bench|package-test)$ ]]; }
+for_all_tests() { [[ $MODE =~ ^(test|all|bench|realms|package-test)$ ]]; }
 for_tests() { [ "$MODE" = core ] || for_all_tests; }
 ! for_tests || : > "$NOT_HAD"
 
@@ -386,6 +387,25 @@ etcd_server() {
     rm -rf "$tmp"
 }
 
+# --- Samba's domain controller: Debian's packages, unpacked into the cache, because installing them starts services ---
+
+samba_server() {
+    local tmp
+    [ -d "$CACHE/samba/usr" ] && return 0
+    [ $FAMILY = debian ] || { not_had samba "it is fetched as Debian packages"; return 0; }
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had samba "offline"; return 0; }
+    say "fetching Samba"
+    tmp=$(mktemp -d "$CACHE/.samba.XXXXXX") || return 1
+    if (cd "$tmp" && mkdir partial &&
+        timeout 600 apt-get -qy install --download-only --reinstall --no-install-recommends -o Dir::Cache::Archives="$tmp" \
+            samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldb-tools &&
+        for package in ./*.deb; do dpkg -x "$package" all || exit 1; done) < /dev/null > "$CACHE/samba.log" 2>&1
+    then rm -rf "$CACHE/samba" && mv "$tmp/all" "$CACHE/samba"
+    else not_had samba "its packages could not be fetched, see $CACHE/samba.log"
+    fi
+    rm -rf "$tmp"
+}
+
 # --- Prometheus and promtool: Debian's package, unpacked into the cache and never started ---------------
 
 prometheus_tools() {
@@ -563,6 +583,7 @@ if for_all_tests; then
     prometheus_tools
     old_kerberos
     [ "$MODE" != bench ] || etcd_server
+    [ "$MODE" != realms ] || samba_server
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"
     [ -x /usr/lib/zookeeper/bin/cli_mt ]     || not_had c-client "Debian's zookeeper-bin package is not installed"
 fi
