@@ -65,6 +65,12 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
         let ticket =
             principal.requested_name().and_then(|service| tickets.request(&service, &principal.keys));
         principal.report_login(&login, ticket.as_ref(), here, report);
+        if !is_decrypted(ticket.as_ref())
+            && let Some(finding) = principal.wrong_case(&tickets)
+        {
+            report.add_finding(finding);
+            continue;
+        }
         match ticket {
             Some(Ok(key)) if key.is_held => {
                 let value = format!("the keytab decrypts them ({})", enctype_name(key.enctype));
@@ -75,6 +81,10 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
             None => {}
         }
     }
+}
+
+fn is_decrypted(ticket: Option<&Result<TicketKey, KrbError>>) -> bool {
+    matches!(ticket, Some(Ok(key)) if key.is_held)
 }
 
 impl KeytabPrincipal {
@@ -171,15 +181,19 @@ impl KeytabPrincipal {
         }
     }
 
+    /// Returns a finding if the principal works, but in another spelling than the one that clients request.
+    fn wrong_case(&self, tickets: &DoctorTickets) -> Option<Finding> {
+        let requested = self.requested_name().filter(|name| *name != self.name)?;
+        let what = format!(
+            "{}: clients request the host name in lower case, and this KDC distinguishes case",
+            self.name
+        );
+        is_decrypted(tickets.request(&self.name, &self.keys).as_ref())
+            .then(|| Finding::error(Doc::HostName, what).with_remedy(requested))
+    }
+
     fn report_refused_ticket(&self, error: &KrbError, report: &mut DoctorReport) {
-        let is_unknown = error.kdc_code() == Some(code::SERVICE_UNKNOWN);
-        if let Some(requested) = self.requested_name().filter(|name| is_unknown && *name != self.name) {
-            let what = format!(
-                "{}: clients request the host name in lower case, which the KDC does not know",
-                self.name
-            );
-            report.add_finding(Finding::error(Doc::HostName, what).with_remedy(requested));
-        } else if self.usages.contains(&Usage::Service) {
+        if self.usages.contains(&Usage::Service) {
             report.add_finding(refused_ticket(&self.name, error));
         } else {
             report.add_fact(format!("{} tickets", self.name), format!("not issued: {error}"));
