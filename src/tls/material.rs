@@ -179,7 +179,12 @@ fn load_trust_store(
 ) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
     let mut roots = RootCertStore::empty();
     let Some(file) = &store.location else { return Ok((roots, Vec::new())) };
-    let trusted = store::load(store, file)?.trusted;
+    let store::Entries { mut trusted, keys, .. } = store::load(store, file)?;
+    // Sites with one shared key use its key store as the trust store too. Java then trusts the key's own certificate,
+    // but not its issuers.
+    if trusted.is_empty() {
+        trusted.extend(keys.iter().filter_map(|key| key.chain.first().cloned()));
+    }
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))
         {

@@ -456,6 +456,25 @@ async fn a_self_signed_authority_in_the_trust_store_may_be_the_peer_itself() {
 }
 
 #[tokio::test]
+async fn a_store_with_only_a_key_trusts_that_key() {
+    let bench = TlsFixture::new();
+    let key = KeyPair::generate().unwrap();
+    let certificate =
+        CertificateParams::new(vec!["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let store = openssl::pkcs12::Pkcs12::builder()
+        .pkey(&openssl::pkey::PKey::private_key_from_der(&key.serialize_der()).unwrap())
+        .cert(&openssl::x509::X509::from_der(certificate.der()).unwrap())
+        .build2("")
+        .unwrap();
+    let mut side = bench.side("shared.p12");
+    std::fs::write(side.key_store.location.as_ref().unwrap(), store.to_der().unwrap()).unwrap();
+    side.trust_store = side.key_store.clone();
+    let (there, here) = handshake(&side, &side).await;
+    assert!(there.unwrap().is_some());
+    here.unwrap();
+}
+
+#[tokio::test]
 async fn changed_files_are_reloaded_unless_they_are_broken() {
     let bench = TlsFixture::new();
     let client = ClientTls::new(&bench.client(), &TlsRole::Client).unwrap().0;
