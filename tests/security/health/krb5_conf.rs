@@ -28,9 +28,9 @@ impl Edited {
     }
 
     /// Reloads with a changed file, checks the server's problems, and returns the command's output.
-    fn reload(&self, text: &str, problem: Option<&str>) -> String {
+    fn reload(&mut self, text: &str, problem: Option<&str>) -> String {
         fs::write(&self.file, text).unwrap();
-        let (code, output) = run(ox::command(&["reload", "--pid", &self.server.pid().to_string()]));
+        let (code, output) = run(ox::command(&["reload", "--pid", &self.server.process().pid().to_string()]));
         assert_eq!(code, 0, "{output}");
         let reported = self.server.ask("hlth");
         for kind in [DAMAGED, PENDING] {
@@ -44,7 +44,7 @@ impl Edited {
 fn no_change_affects_a_running_server_and_a_reload_reports_each() {
     let site = need!("mistakes in krb5.conf", Site::new("ZK.TEST", &["alice"]));
     let good = fs::read_to_string(site.realm.krb5_conf()).unwrap();
-    let edited = Edited::start(&site, &good);
+    let mut edited = Edited::start(&site, &good);
     let with = |line: &str| good.replace("[libdefaults]\n", &format!("[libdefaults]\n{line}\n"));
     let port = |port: u16| format!(":{port}\n");
     for (text, problem, message) in [
@@ -67,7 +67,7 @@ fn no_change_affects_a_running_server_and_a_reload_reports_each() {
 fn a_mistake_that_the_start_has_tolerated_does_not_count_against_a_change() {
     let site = need!("an indented krb5.conf", Site::new("ZK.TEST", &["alice"]));
     let indented = format!(" {}", fs::read_to_string(site.realm.krb5_conf()).unwrap());
-    let edited = Edited::start(&site, &indented);
+    let mut edited = Edited::start(&site, &indented);
     edited.reload(&indented, None);
     edited.reload(&format!("{indented}[libdefaults]\nclockskew = 200\n"), Some(PENDING));
     assert!(can_authenticate(&site, &edited.server));
