@@ -20,7 +20,6 @@ use super::errors::KerberosError;
 use super::keytab::{self, Keytab, KeytabEntry};
 use super::krb5_ffi::{KrbError, MemoryCache, Tgt};
 use super::lockout::{self, Comparison};
-use super::quorum::refresh_peer_tickets;
 use super::rotation::KeyRotation;
 use crate::os::clock::{self, unix_seconds};
 use crate::types::problem::{Problem, ProblemKind};
@@ -37,8 +36,10 @@ fn open_files() -> Vec<Arc<KeytabFile>> {
 
 /// Reloads the keytabs in use, and returns their problems. Without this, a keytab that is needed only for
 /// elections would not be read until it is too late. May block on the KDC.
-pub(crate) fn poll_keytabs() -> Vec<Problem> {
-    open_files().iter().flat_map(|file| file.poll()).collect()
+///
+/// Calls `on_new_key` when a test shows that the KDC uses the key of a changed keytab.
+pub(crate) fn poll_keytabs(on_new_key: fn()) -> Vec<Problem> {
+    open_files().iter().flat_map(|file| file.poll(on_new_key)).collect()
 }
 
 pub(super) fn has_keytab() -> bool {
@@ -125,11 +126,11 @@ impl KeytabFile {
     }
 
     /// Reloads the file, tests its keys if they are in question, and returns its problems.
-    fn poll(&self) -> Vec<Problem> {
+    fn poll(&self, on_new_key: fn()) -> Vec<Problem> {
         let refusal = self.refresh().err().map(|why| Problem::caused_by(ProblemKind::KeytabRejected, why));
         let due = self.cached.lock().keys.begin_test(clock::mono());
         if let Some(keys) = due {
-            self.test(&keys);
+            self.test(&keys, on_new_key);
         }
         let keys = &self.cached.lock().keys;
         let rejection = keys.rejection().map(|error| {
@@ -144,14 +145,13 @@ impl KeytabFile {
         refusal.into_iter().chain(rejection).collect()
     }
 
-    fn test(&self, keys: &Arc<Keytab>) {
+    fn test(&self, keys: &Arc<Keytab>, on_new_key: fn()) {
         match lockout::test(&self.own_key(keys).principal(), keys) {
             Comparison::Same => {
                 let was_pending = self.cached.lock().keys.is_pending();
                 self.confirm(keys);
-                // The keys of all members are usually replaced together. An election should not have to find that out.
                 if was_pending {
-                    refresh_peer_tickets();
+                    on_new_key();
                 }
             }
             Comparison::Different => self.record_failure(keys, &lockout::mismatch()),

@@ -13,10 +13,10 @@ use clap::{Args, ValueEnum};
 use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::principals::{self, KeytabPrincipal, Usage};
+use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
-use super::{kdcs, keytab};
+use super::{kdcs, keytab, principals};
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
 };

@@ -9,7 +9,7 @@ use super::context::DoctorContext;
 use super::enctypes::{ALL, WEAK, format_types, permitted};
 use super::kdc::now;
 use super::kdcs;
-use super::principals::KeytabPrincipal;
+use super::keytab_principal::KeytabPrincipal;
 use super::report::Finding;
 use super::tickets::DoctorTickets;
 use crate::auth::reason::Reason;

@@ -21,6 +21,7 @@ mod kdc;
 mod kdcs;
 mod kerberos;
 pub(in crate::cli) mod keytab;
+mod keytab_principal;
 mod link;
 mod login_details;
 mod map;

@@ -42,7 +42,7 @@ pub(crate) fn peer_ticket_problems() -> Vec<Problem> {
 }
 
 /// Requests new tickets for all members. Does not block.
-pub(in crate::kerberos) fn refresh_peer_tickets() {
+pub(crate) fn refresh_peer_tickets() {
     if let Some(requests) = RUNNING.lock().1.upgrade() {
         // If the channel is full, new tickets have already been requested.
         let _ = requests.try_send(());

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::{jaas_file, session_secrets};
 use crate::config::Settings;
-use crate::kerberos::quorum::peer_ticket_problems;
+use crate::kerberos::quorum::{peer_ticket_problems, refresh_peer_tickets};
 use crate::kerberos::{missing_copy_warning, poll_keytabs};
 use crate::os::clock;
 use crate::os::secrecy::exposed;
@@ -57,7 +57,8 @@ pub(crate) fn watch(
         if let Some(warning) = missing_copy_warning() {
             WARNED.call_once(|| warn!("{warning}"));
         }
-        poll_keytabs()
+        // The keys of all members are usually replaced together. An election should not have to find that out.
+        poll_keytabs(refresh_peer_tickets)
     }));
     tasks.extend(logins.map(|logins| repeat(monitor, ProblemSource::Kerberos, move || logins.problems())));
     tasks
