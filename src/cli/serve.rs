@@ -173,6 +173,7 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> Exit
     // and a failure to select it is reported afterwards.
     let mut loaded = args.load(additions);
     super::check::garbled::refuse_directory_in_use(&mut loaded);
+    super::check::garbled::claim(&loaded);
     let chosen = loaded.settings.as_ref().map_or(Ok(()), configure_server);
     let time_zone = loaded.settings.as_ref().and_then(|settings: &Settings| settings.time_zone.as_deref());
     let is_zone_known = crate::os::zone::select(time_zone);

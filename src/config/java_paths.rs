@@ -21,6 +21,10 @@ use super::sources::ConfigFileReader;
 use crate::types::Charset;
 use crate::types::text::shell_quote;
 
+/// An empty file that marks a garbled directory as Oxkeeper's. With a separate `dataLogDir`, all other evidence in
+/// `dataDir` is inside `version-2`, which a restore, a repair or an operator replaces.
+const CLAIM: &str = "oxkeeper.claim";
+
 /// What ZooKeeper's spellings of a configured directory hold.
 enum Spelling {
     /// Data that is ignored, because the configured directory is in use.
@@ -78,6 +82,12 @@ pub(crate) struct GarbledDirectory {
     pub remedy: String,
 }
 
+impl GarbledDirectory {
+    pub(crate) fn claim_file(&self) -> PathBuf {
+        self.path.join(CLAIM)
+    }
+}
+
 impl Spelling {
     fn find(configured: &Path, files: &dyn ConfigFileReader) -> Option<Spelling> {
         let mut found = java_spellings(configured);
@@ -93,7 +103,7 @@ impl Spelling {
         Some(match found.next() {
             _ if holds_data(configured) => Spelling::Leftover(first),
             Some(second) => Spelling::Ambiguous(first, second),
-            None if is_ours && !has_own_files(configured, files) => Spelling::Oxkeepers(first),
+            None if is_ours && !files.has_entries(&configured.join("oxkeeper")) => Spelling::Oxkeepers(first),
             None => Spelling::Unclaimed(first),
         })
     }
@@ -131,9 +141,10 @@ impl Spelling {
 
 /// Oxkeeper has a directory beside its logs, and single files among its snapshots.
 fn has_own_files(directory: &Path, files: &dyn ConfigFileReader) -> bool {
-    let exists = |name: &&str| matches!(files.read(&directory.join("version-2").join(name), 0), Ok(Some(_)));
+    // The user of a tool may lack the right to read them.
+    let exists = |name: &&str| files.read(&directory.join(name), 0) != Ok(None);
     files.has_entries(&directory.join("oxkeeper"))
-        || ["oxkeeper.has-log-dir", "oxkeeper.lineage"].iter().any(exists)
+        || [CLAIM, "version-2/oxkeeper.has-log-dir", "version-2/oxkeeper.lineage"].iter().any(exists)
 }
 
 fn move_remedy(garbled: &Path, configured: &Path, files: &dyn ConfigFileReader) -> String {

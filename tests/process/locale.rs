@@ -1,7 +1,8 @@
 //! Tests what ZooKeeper's users expect on a host in China, and from the keys that ease a migration.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use oxkeeper::types::{Acl, Id};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::raw_client::Wire;
-use crate::support::{Kind, Server, Spec, java, ox, process};
+use crate::support::{Kind, Server, Spec, java, ox, platform, process};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -194,4 +195,36 @@ fn a_garbled_directory_is_used_only_if_it_is_oxkeepers_and_idle() {
     let command = refusal.lines().find_map(|line| line.split_once("and run: ")?.1.strip_suffix(')')).unwrap();
     assert!(Command::new("bash").args(["-c", command]).status().unwrap().success(), "{command}");
     assert!(!serve().log().contains("ZooKeeper reads this path as"));
+}
+
+#[test]
+fn a_garbled_directory_without_logs_is_found_by_other_users_and_after_a_restore() {
+    let base = Dir::new("garbled");
+    let home = base.path().display();
+    let spec = |name: &str| {
+        Spec::new().cfg(&format!("dataDir={home}/{name}")).cfg(&format!("dataLogDir={home}/logs"))
+    };
+    let mut server = ox::start(&spec("???")).unwrap();
+    assert_eq!(Wire::connect(server.port(), 10_000).unwrap().create("/kept", b"x", 0).unwrap(), 0);
+    server.stop();
+    let config = base.write("zoo.cfg", &spec("数").zoo_cfg(base.path(), server.port()));
+    let succeed = |mut command: Command| {
+        command.arg("--config").arg(&config);
+        let (status, output) = process::run(command, None, LIMIT).unwrap();
+        assert!(status.success(), "{output}");
+    };
+
+    let witness = base.path().join("???/version-2/oxkeeper.has-log-dir");
+    fs::set_permissions(&witness, Permissions::from_mode(0o000)).unwrap();
+    let mut check = platform::as_ordinary_user(ox::binary());
+    check.args(["check", "--directories"]);
+    succeed(check);
+    fs::set_permissions(&witness, Permissions::from_mode(0o600)).unwrap();
+
+    ox::start(&spec("数")).unwrap().stop();
+    let backup = format!("{home}/backup");
+    succeed(ox::command(&["backup", "--to", &backup]));
+    succeed(ox::command(&["restore", "--from", &backup, "--force"]));
+    let server = ox::start(&spec("数")).unwrap();
+    assert_eq!(Wire::connect(server.port(), 10_000).unwrap().get("/kept").unwrap(), Some(b"x".to_vec()));
 }

@@ -1,4 +1,4 @@
-//! Keeps a server out of a directory with a garbled name while a ZooKeeper is using it.
+//! Claims a directory with a garbled name for a server, unless a ZooKeeper is using it.
 //!
 //! Another Oxkeeper is kept out by the directory's lock. ZooKeeper takes no lock, so it is recognized by its open log
 //! or its PID file, as far as this user can see its process.
@@ -16,6 +16,14 @@ pub(crate) fn refuse_directory_in_use(loaded: &mut LoadedConfig) {
     let location = ConfigLocation::whole(&directory.path.display().to_string());
     loaded.findings.error(&location, "", "a running ZooKeeper is using this directory", &directory.remedy);
     loaded.settings = None;
+}
+
+/// Marks the directories in which a server is about to start, so that it finds them after `version-2` was replaced.
+pub(crate) fn claim(loaded: &LoadedConfig) {
+    for directory in loaded.garbled_directories.iter().filter(|_| loaded.settings.is_some()) {
+        // The file may exist, and a full disk must not prevent the start.
+        let _ = fs::File::create_new(directory.claim_file());
+    }
 }
 
 fn is_in_use(directory: &Path) -> bool {
