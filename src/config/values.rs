@@ -200,7 +200,7 @@ fn check_class(text: &str, known: &[&str], strict: bool) -> ValueCheck {
 
 /// Parses an integer like Java's `Integer.decode`: an optional sign followed by a decimal number, a
 /// hexadecimal number after `0x` or `#`, or an octal number after a leading `0`.
-fn decode(text: &str) -> Option<i64> {
+pub(crate) fn decode(text: &str) -> Option<i64> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(text)),

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::need;
+use crate::support::ensemble::group::{Group, Plan};
 use crate::support::raw_client::Wire;
 use crate::support::readiness::{self, Readiness};
 use crate::support::{Kind, Server, Spec, java};
@@ -68,4 +69,19 @@ fn limits_that_would_appear_or_disappear_are_reported() {
     let text = String::from_utf8_lossy(&output.stdout);
     let is_noisy = ["-Xmx", "jaasLoginRenew", "was skipped"].iter().any(|word| text.contains(word));
     assert!(output.status.success() && !is_noisy, "{text}");
+}
+
+#[test]
+fn an_observer_without_a_log_and_a_default_in_hexadecimal_need_no_action() {
+    need!("an observer without a log", java::classpath(Kind::Java381));
+    let lines = ["syncEnabled=false", "jute.maxbuffer=0xfffff", "fips-mode=false"].map(String::from).into();
+    let plan = Plan { observers: vec![Kind::Java381], lines, ..Plan::of(&[Kind::Oxkeeper; 3]) };
+    let mut group = Group::start(&plan).unwrap();
+    let mut client = Wire::connect(group.member(4).port(), 10_000).unwrap();
+    for path in ["/a", "/b", "/c"] {
+        assert_eq!(client.create(path, b"", 0).unwrap(), 0);
+    }
+    group.wait_in_sync().unwrap();
+    let report = Readiness::of(readiness::command(&group.member(4).config(), &group.addresses())).unwrap();
+    assert!(report.passed, "{report:?}");
 }

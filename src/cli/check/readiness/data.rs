@@ -11,6 +11,7 @@ use super::live_tree::{TreeComparison, TreeDifference};
 use super::release::Release;
 use crate::cli::connection::probe::ProbeResult;
 use crate::cli::service::ServiceResources;
+use crate::config::quorum::MemberKind;
 use crate::config::{Settings, keys};
 use crate::os::disk::RealDisk;
 use crate::os::memory;
@@ -65,8 +66,7 @@ impl Member<'_> {
         let rules =
             StorageRules { trust_empty_snapshot: true, self_repair: false, ..StorageRules::of(storage) };
         let mut loader = BoundedLoader::new(self.settings, memory::available() / 2);
-        // The files of a member that is down are expected to lag.
-        if self.is_running || !self.settings.quorum.is_distributed() {
+        if !self.may_lag() {
             loader.comparison = TreeComparison::with(self.servers);
         }
         let mut outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
@@ -84,6 +84,13 @@ impl Member<'_> {
         }
         self.judge(&found, difference, report);
         (difference.is_none() && (is_compared || found.partial_log.is_none())).then(|| loader.finish())
+    }
+
+    /// Returns whether the files are expected to be outdated, because the member is down or logs no transactions.
+    fn may_lag(&self) -> bool {
+        let quorum = &self.settings.quorum;
+        let keeps_no_log = quorum.peer_type == MemberKind::Observer && !quorum.sync_enabled;
+        quorum.is_distributed() && (!self.is_running || keeps_no_log)
     }
 
     /// Returns whether both directories can be listed.

@@ -14,7 +14,7 @@ use crate::cli::systemd::host::memory_directive;
 use crate::config::keys::{self, ConfigValueKind, Key, KeySupport};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::{COMMAND_LINE, SettingName};
-use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Settings, load};
+use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Settings, load, values};
 use crate::os::memory::LimitSource;
 
 /// Reports the differences. Returns the settings with which the process runs, if they can be determined.
@@ -157,7 +157,10 @@ fn check_ignored_line(process: &JavaProcess, line: &KeyReport, report: &mut Read
 }
 
 fn report_gained_flag(line: &KeyReport, key: &Key, report: &mut Readiness) {
-    if line.written().reveal().eq_ignore_ascii_case(key.default) {
+    let written = line.written().reveal();
+    // ZooKeeper's manual gives the default of jute.maxbuffer as 0xfffff.
+    let is_default_number = values::decode(written).is_some_and(|number| number.to_string() == key.default);
+    if is_default_number || written.eq_ignore_ascii_case(key.default) {
         return;
     }
     let problem =
