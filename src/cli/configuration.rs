@@ -121,6 +121,8 @@ fn find_config(dirs: &[&str]) -> PathBuf {
     if found.is_absolute()
         && name == "zoo.cfg"
         && let Some(file) = service_config().filter(|file| file != Path::new("/etc/oxkeeper/zoo.cfg"))
+        // The path may contain a variable that only systemd expands, or be closed to this user.
+        && file.exists()
     {
         return file;
     }

@@ -1,7 +1,9 @@
 //! Tests that commands take the configuration, the environment and the rights from `oxkeeper.service`.
 
+use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::process::Command;
 use std::time::Duration;
 
 use crate::need;
@@ -69,4 +71,32 @@ fn the_callers_directory_and_variables_do_not_count() {
     host.expect_check(2, " /site.secret");
     host.drop_in("d", &format!("Environment=ZOOKEEPER_HOME={dir}"));
     host.expect_check(0, "can start");
+}
+
+#[test]
+fn a_path_that_only_systemd_expands_does_not_hide_the_installed_file() {
+    let host = Host::new("");
+    host.drop_in("c", "ExecStart=\nExecStart=/usr/bin/oxkeeper serve /etc/oxkeeper/${NAME}.cfg");
+    host.0.write("installed/zoo.cfg", "dataDir=/installed\n");
+    let run = |words: &[&OsStr]| {
+        let mut command = Command::new("bwrap");
+        command.args([
+            "--unshare-user",
+            "--ro-bind",
+            "/",
+            "/",
+            "--dev",
+            "/dev",
+            "--tmpfs",
+            "/etc",
+            "--ro-bind",
+        ]);
+        command.arg(host.0.path().join("installed")).args(["/etc/oxkeeper", "--chdir", "/"]).args(words);
+        command.env("SYSTEMD_UNIT_PATH", host.0.path());
+        let (status, output) = process::run(command, None, Duration::from_secs(60))?;
+        if status.success() { Ok(output) } else { Err(output) }
+    };
+    need!("a private /etc", run(&["true".as_ref()]));
+    let output = run(&[ox::binary().as_os_str(), "check".as_ref(), "--directories".as_ref()]).unwrap();
+    assert!(output.contains("/installed\n"), "{output}");
 }
