@@ -15,14 +15,16 @@ fi
 # hidden_script: prints the script that this one's link in /usr/bin hides on PATH, and fails if there is none.
 hidden_script() {
     local directories directory script is_hidden=false
-    [ -L "$0" ] && [ "$(dirname -- "$0")" -ef /usr/bin ] || return 1
+    # After `sh zkServer.sh`, $0 lacks the directory in which the shell has found the script.
+    local link=${BASH_SOURCE[${#BASH_SOURCE[@]} - 1]}
+    [ -L "$link" ] && [ "$(dirname -- "$link")" -ef /usr/bin ] || return 1
     IFS=: read -ra directories <<< "$PATH"
     for directory in "${directories[@]}"; do
         script=${directory:-.}/${0##*/}
         if [ "$directory" -ef /usr/bin ]; then
             is_hidden=true
         elif $is_hidden && [ -f "$script" ] && [ -x "$script" ]; then
-            [ ! "$script" -ef "$0" ] && echo "$script"
+            [ ! "$script" -ef "$link" ] && echo "$script"
             return
         fi
     done

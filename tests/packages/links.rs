@@ -60,6 +60,7 @@ fn a_link_runs_the_hidden_script_until_oxkeeper_is_configured_or_used() {
     for (preparation, expected) in [
         ("", "site: print-cmd \n"),
         ("export ZOOCFGDIR=/etc/zk", "site: "),
+        ("exec bash --posix zkServer.sh print-cmd", "site: "),
         (drop_in, "site: "),
         (&enabled, "Using config: /etc/zk/zoo.cfg"),
         ("export ZOOCFGDIR=/etc/zk; mkdir -p /var/lib/zk/oxkeeper", "Using config: /etc/zk/zoo.cfg"),
