@@ -10,7 +10,7 @@
 
 mod account;
 pub(crate) mod inspection;
-mod paths;
+pub(crate) mod paths;
 mod sandbox;
 mod working_directory;
 
@@ -112,6 +112,12 @@ impl ServiceArgs {
             adopt_command(&unit, &mut request);
         }
         request
+    }
+
+    /// Returns a setting of the unit that runs a server with `file`.
+    pub(crate) fn unit_setting(&self, file: &Path, key: &str) -> Option<String> {
+        let unit = self.select_unit(&Invocation::File(file.to_owned()), &mut Vec::new())?;
+        unit.value(key).map(str::to_owned)
     }
 
     /// Loads and judges a configuration. This selects krb5.conf, so it must precede the start of any thread.

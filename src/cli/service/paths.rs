@@ -16,7 +16,7 @@ use crate::tls::material;
 use crate::types::text::shell_quote;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(crate) enum Need {
     /// A part of the configuration, without which no server starts.
     Configuration,
     /// Keys, certificates or krb5.conf. Whether a server starts without them is decided by loading them.
@@ -26,7 +26,7 @@ pub(super) enum Need {
     Output,
 }
 
-pub(super) fn needed(settings: &Settings) -> Vec<(PathBuf, Need)> {
+pub(crate) fn needed(settings: &Settings) -> Vec<(PathBuf, Need)> {
     let storage = &settings.storage;
     let configuration = [&settings.auth.login_config, &settings.quorum.dynamic_config_file];
     let myid = settings.quorum.is_distributed().then(|| storage.data_dir.join("myid"));

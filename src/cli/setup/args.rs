@@ -29,8 +29,8 @@ pub(crate) struct SetupArgs {
     /// The members' fully qualified host names, as clients use them
     #[arg(value_name = "HOST", requires = "realm", conflicts_with = "task")]
     pub(super) hosts: Vec<Host>,
-    /// The Kerberos realm
-    #[arg(long, requires = "hosts")]
+    /// The Kerberos realm; without hosts, it prepares an adopted site for Kerberos
+    #[arg(long)]
     realm: Option<Realm>,
     /// The output directory: a new or empty one, or that of an earlier run
     #[arg(long, value_name = "DIR")]
@@ -80,7 +80,7 @@ pub(crate) struct SetupArgs {
     /// Write certificate signing requests for your own certificate authority instead of creating a new
     /// authority
     #[arg(long, help_heading = CERTIFICATES)]
-    csr: bool,
+    pub(super) csr: bool,
     /// The certificate of your own authority; with --rotate-ca start, that of the new authority
     #[arg(long, value_name = "FILE", help_heading = CERTIFICATES)]
     pub(super) ca: Option<PathBuf>,
@@ -113,6 +113,12 @@ pub(crate) struct SetupArgs {
     /// For install.sh: the directory with the stores that are in use
     #[arg(long, value_name = "DIR", requires = "stores", hide = true)]
     pub(super) installed: Option<PathBuf>,
+    /// For the playbook migrate: describe the member on this host, including its keys
+    #[arg(long, value_name = "ZOO_CFG", group = "task", hide = true)]
+    pub(super) describe: Option<PathBuf>,
+    /// For the playbook migrate: create the directory from the descriptions of all members
+    #[arg(long, value_name = "FILE", num_args = 1.., group = "task", hide = true)]
+    pub(super) adopt: Vec<PathBuf>,
 }
 
 const MEMBERS: &str = "Member options";
@@ -133,25 +139,22 @@ impl SetupArgs {
     pub(super) fn plan(&self, saved: Option<SetupPlan>) -> Result<SetupPlan, SetupError> {
         let mut plan = match (saved, &self.realm) {
             (Some(saved), _) => saved,
-            (None, Some(realm)) => SetupPlan {
-                realm: realm.clone(),
+            (None, Some(realm)) if !self.hosts.is_empty() => SetupPlan {
+                realm: Some(realm.clone()),
                 preset: self.preset.unwrap_or(Preset::Standard),
                 issuer: if self.csr { Issuer::Site } else { Issuer::Generated },
                 reconfig: self.reconfig,
                 admin: self.admin.clone(),
-                remote_metrics: false,
-                console: false,
-                key_type: None,
-                days: None,
-                observers: Vec::new(),
-                rotation: None,
                 policies: GeneratedPolicies::Enforce,
                 session_secret: true,
-                backups: None,
+                ..SetupPlan::default()
             },
-            (None, None) if self.add.is_some() => return Err(SetupError::NothingToAddTo(self.out.clone())),
-            (None, None) => return Err(SetupError::NoEnsemble(self.out.clone())),
+            (None, _) if self.add.is_some() => return Err(SetupError::NothingToAddTo(self.out.clone())),
+            (None, _) => return Err(SetupError::NoEnsemble(self.out.clone())),
         };
+        if plan.adopted.is_some() {
+            self.extend_adopted(&mut plan)?;
+        }
         if let Some(option) = self.contradiction(&plan) {
             return Err(SetupError::FixedOption(option));
         }
@@ -164,10 +167,26 @@ impl SetupArgs {
         Ok(plan)
     }
 
+    /// Applies the options that an adopted site had no first run to choose.
+    fn extend_adopted(&self, plan: &mut SetupPlan) -> Result<(), SetupError> {
+        for (option, value) in [("--console", self.console), ("--remote-metrics", self.remote_metrics)] {
+            if value.is_some() {
+                return Err(SetupError::OptionOfPresets(option));
+            }
+        }
+        plan.realm = plan.realm.take().or_else(|| self.realm.clone());
+        plan.admin = plan.admin.take().or_else(|| self.admin.clone());
+        Ok(())
+    }
+
+    pub(super) fn changes_certificates(&self) -> bool {
+        self.renew.is_some() || self.rotate_ca.is_some() || self.ca.is_some() || !self.import.is_empty()
+    }
+
     /// Returns an option that only the first run can choose, and to which this run gives another value.
     fn contradiction(&self, plan: &SetupPlan) -> Option<&'static str> {
         [
-            ("--realm", self.realm.as_ref().is_some_and(|realm| *realm != plan.realm)),
+            ("--realm", self.realm.as_ref().is_some_and(|realm| Some(realm) != plan.realm.as_ref())),
             ("--preset", self.preset.is_some_and(|preset| preset != plan.preset)),
             ("--admin", self.admin.is_some() && self.admin != plan.admin),
             ("--csr", self.csr && plan.issuer != Issuer::Site),

@@ -40,13 +40,14 @@ pub(crate) struct CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    pub(crate) fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
+    pub(crate) fn generate(realm: Option<&Realm>) -> Result<Self, ErrorStack> {
         let key = KeyType::default().generate()?;
         // Two authorities share a trust store during a rotation, and Java's PEM reader keeps only one
         // certificate per subject.
         let mut tag = BigNum::new()?;
         tag.rand(32, MsbOption::ONE, false)?;
-        let name = subject(&format!("Oxkeeper CA {} of {realm}", tag.to_hex_str()?))?;
+        let site = realm.map(|realm| format!(" of {realm}")).unwrap_or_default();
+        let name = subject(&format!("Oxkeeper CA {}{site}", tag.to_hex_str()?))?;
         let mut builder = begin_certificate(&name, &name, &key, AUTHORITY_DAYS)?;
         builder.append_extension(BasicConstraints::new().critical().ca().pathlen(0).build()?)?;
         builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
@@ -70,11 +71,16 @@ impl CertificateAuthority {
     }
 
     /// Issues a certificate for a member and returns it in PEM format.
-    pub(crate) fn issue(&self, host: &Host, key: &PKey<Private>, days: u16) -> Result<Vec<u8>, ErrorStack> {
-        let name = subject(host.as_str())?;
+    pub(crate) fn issue(
+        &self,
+        hosts: &[&Host],
+        key: &PKey<Private>,
+        days: u16,
+    ) -> Result<Vec<u8>, ErrorStack> {
+        let name = subject(hosts[0].as_str())?;
         let mut builder = begin_certificate(&name, self.certificate.subject_name(), key, days)?;
         let context = builder.x509v3_context(Some(&self.certificate), None);
-        let mut extensions = member_extensions(host, key, &context)?;
+        let mut extensions = member_extensions(hosts, key, &context)?;
         extensions.push(AuthorityKeyIdentifier::new().keyid(false).build(&context)?);
         for extension in extensions {
             builder.append_extension(extension)?;
@@ -124,13 +130,13 @@ impl KeyType {
 }
 
 /// Returns a certificate signing request for a member, in PEM format.
-pub(crate) fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
+pub(crate) fn signing_request(hosts: &[&Host], key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
     let mut builder = X509Req::builder()?;
-    let name = subject(host.as_str())?;
+    let name = subject(hosts[0].as_str())?;
     builder.set_subject_name(&name)?;
     builder.set_pubkey(key)?;
     let mut extensions = Stack::new()?;
-    for extension in member_extensions(host, key, &builder.x509v3_context(None))? {
+    for extension in member_extensions(hosts, key, &builder.x509v3_context(None))? {
         extensions.push(extension)?;
     }
     builder.add_extensions(&extensions)?;
@@ -139,15 +145,17 @@ pub(crate) fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8
 }
 
 fn member_extensions(
-    host: &Host,
+    hosts: &[&Host],
     key: &PKey<Private>,
     context: &X509v3Context<'_>,
 ) -> Result<Vec<X509Extension>, ErrorStack> {
     let mut names = SubjectAlternativeName::new();
-    if host.is_address() {
-        names.ip(host.as_str());
-    } else {
-        names.dns(host.as_str());
+    for host in hosts {
+        if host.is_address() {
+            names.ip(host.as_str());
+        } else {
+            names.dns(host.as_str());
+        }
     }
     let mut usage = KeyUsage::new();
     usage.critical().digital_signature();

@@ -70,7 +70,8 @@ fn is_due(
 
 fn issue(directory: &mut Directory, plan: &SetupPlan, member: &Member) -> Result<(), SetupError> {
     let key = create_key(directory, plan, member, KEY)?;
-    let certificate = trust::issuer(directory, plan)?.issue(&member.host, &key, plan.days())?;
+    let certificate =
+        trust::issuer(directory, plan)?.issue(&plan.names_of(&member.host), &key, plan.days())?;
     directory.put(File::public(member.folder().join(CERTIFICATE), certificate));
     Ok(())
 }
@@ -82,7 +83,10 @@ fn request(directory: &mut Directory, plan: &SetupPlan, member: &Member) -> Resu
     match chain::stored_key(directory, &folder.join(name))? {
         Some(key) if plan.key_type.is_none_or(|wanted| wanted.matches(&key)) => {
             if !directory.read(folder.join(REQUEST))?.is_some_and(|request| is_request_for(&request, &key)) {
-                directory.put(File::public(folder.join(REQUEST), signing_request(&member.host, &key)?));
+                directory.put(File::public(
+                    folder.join(REQUEST),
+                    signing_request(&plan.names_of(&member.host), &key)?,
+                ));
             }
         }
         _ => drop(create_key(directory, plan, member, name)?),
@@ -102,7 +106,10 @@ fn create_key(
 ) -> Result<PKey<Private>, SetupError> {
     let key = plan.key_type.unwrap_or_default().generate()?;
     directory.put(File::private(member.folder().join(name), key.private_key_to_pem_pkcs8()?));
-    directory.put(File::public(member.folder().join(REQUEST), signing_request(&member.host, &key)?));
+    directory.put(File::public(
+        member.folder().join(REQUEST),
+        signing_request(&plan.names_of(&member.host), &key)?,
+    ));
     Ok(key)
 }
 

@@ -55,29 +55,55 @@ const COMPONENTS: [Component; 4] = [
     },
 ];
 
-/// Returns the JVM flags that a client needs to connect to the ensemble.
-pub(crate) fn connection_flags(plan: &SetupPlan, trust_store: &str) -> Vec<String> {
-    match plan.preset {
-        Preset::Standard => vec![
-            "-Dzookeeper.client.secure=true".to_owned(),
-            format!("-Dzookeeper.ssl.trustStore.location={trust_store}"),
-            "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
+/// How clients reach the ensemble.
+pub(super) struct ClientAccess {
+    pub connect_string: String,
+    pub tls: bool,
+    /// The servers' principal, if they all have the same one.
+    pub shared_principal: Option<String>,
+    /// The first component of the servers' principals, if it is not `zookeeper`.
+    pub service: Option<String>,
+}
+
+impl ClientAccess {
+    pub(super) fn of_preset(plan: &SetupPlan, members: &[Member]) -> Self {
+        ClientAccess {
+            connect_string: plan.connect_string(members),
+            tls: plan.preset == Preset::Standard,
+            shared_principal: (plan.preset == Preset::Mrs).then(|| plan.mrs_service()),
+            service: None,
+        }
+    }
+
+    /// Returns the JVM flags that a client needs to connect to the ensemble.
+    pub(super) fn flags(&self, trust_store: &str) -> Vec<String> {
+        let mut flags = Vec::new();
+        if self.tls {
+            flags.extend([
+                "-Dzookeeper.client.secure=true".to_owned(),
+                format!("-Dzookeeper.ssl.trustStore.location={trust_store}"),
+                "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
+            ]);
+        }
+        flags.push(match &self.shared_principal {
+            Some(principal) => format!("-Dzookeeper.server.principal={principal}"),
             // The server principals use the host names from the connect string, so the client must not
             // replace those names with the result of a reverse DNS lookup.
-            "-Dzookeeper.sasl.client.canonicalize.hostname=false".to_owned(),
-        ],
-        Preset::Mrs => vec![format!("-Dzookeeper.server.principal={}", plan.mrs_service())],
+            None => "-Dzookeeper.sasl.client.canonicalize.hostname=false".to_owned(),
+        });
+        flags.extend(self.service.as_ref().map(|name| format!("-Dzookeeper.sasl.client.username={name}")));
+        flags
     }
 }
 
-pub(super) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
-    let realm = plan.realm.to_string();
-    let connect_string = plan.connect_string(members);
-    let flags = connection_flags(plan, &format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
-    let (client_host, kafka_tls) = match plan.preset {
-        Preset::Standard => ("$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(), "true"),
-        Preset::Mrs => (plan.mrs_pseudo_host(), "false"),
+pub(super) fn files(plan: &SetupPlan, access: &ClientAccess) -> Vec<File> {
+    let realm = plan.realm().to_string();
+    let flags = access.flags(&format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
+    let client_host = match plan.preset {
+        Preset::Standard => "$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(),
+        Preset::Mrs => plan.mrs_pseudo_host(),
     };
+    let tls = access.tls.to_string();
     let for_users = include_str!("templates/user-jaas.conf");
     let mut files = vec![File::public(Path::new(CLIENTS).join("hbase/user-jaas.conf"), for_users)];
     for component in &COMPONENTS {
@@ -87,10 +113,10 @@ pub(super) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
             ("folder", component.folder),
             ("user", component.user),
             ("realm", &*realm),
-            ("connect_string", &*connect_string),
+            ("connect_string", &*access.connect_string),
             ("flags", &*flags),
             ("client_host", &*client_host),
-            ("tls", kafka_tls),
+            ("tls", &*tls),
         ];
         let folder = Path::new(CLIENTS).join(component.folder);
         for (name, template) in [

@@ -179,8 +179,14 @@ impl Directory {
     }
 
     pub(super) fn plan(&self) -> Result<Option<SetupPlan>, SetupError> {
-        let parsed = self.read(PLAN)?.map(|text| serde_json::from_slice(&text));
-        parsed.transpose().map_err(|why| SetupError::unusable(&self.path(PLAN), why))
+        let Some(text) = self.read(PLAN)? else { return Ok(None) };
+        match serde_json::from_slice(&text) {
+            Ok(SetupPlan { realm: None, adopted: None, .. }) => {
+                Err(SetupError::unusable(&self.path(PLAN), "it has no realm"))
+            }
+            Ok(plan) => Ok(Some(plan)),
+            Err(why) => Err(SetupError::unusable(&self.path(PLAN), why)),
+        }
     }
 
     pub(super) fn put_plan(&mut self, plan: &SetupPlan) {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use openssl::error::ErrorStack;
 
+use super::adopted::KEYS;
 use super::names::Host;
 use crate::cli::exit::ExitStatus;
 use crate::tls::TlsError;
@@ -19,7 +20,7 @@ pub(crate) enum SetupError {
     )]
     Address(Host),
     #[error("cannot add another member, because the highest allowed server ID is {0}")]
-    TooManyMembers(u8),
+    TooManyMembers(u64),
     #[error("--admin cannot be used with --preset mrs, where the super user is the servers' own principal")]
     AdminWithMrs,
     #[error("{0} is the last voter; add another one before you remove it")]
@@ -96,6 +97,27 @@ pub(crate) enum SetupError {
          security.md describes", .0.display()
     )]
     SeveralSecrets(PathBuf),
+    #[error("cannot adopt {}: {why}", path.display())]
+    Unadoptable { path: PathBuf, why: String },
+    #[error("{0} differs between the members; make it the same on all of them, and adopt them together")]
+    MembersDiffer(String),
+    #[error("setup cannot manage the host {0}; use a DNS name or an IPv4 address in its server line")]
+    UnsupportedHost(String),
+    #[error("setup.json does not describe {0}; delete its folder in hosts, and add it with --add")]
+    NotAdopted(Host),
+    #[error("{0} does not apply to an adopted site; put the settings into site.cfg")]
+    OptionOfPresets(&'static str),
+    #[error(
+        "the settings name a generated JAAS file or keytab; first run setup with --realm, and then kadmin.sh"
+    )]
+    NoRealm,
+    #[error("the settings name {KEYS}/{name}, but the site has its own file; change {} instead", path.display())]
+    OwnFile { name: &'static str, path: PathBuf },
+    #[error(
+        "no setting names {KEYS}/server.pem, so setup manages no certificates; replace the site's own stores in \
+         hosts/HOST, or follow securing.md"
+    )]
+    NoCertificates,
     #[error("{0} (--force overrides this check)")]
     Refused(Box<SetupError>),
     #[error("cannot create a key or certificate: {0}")]
@@ -105,6 +127,10 @@ pub(crate) enum SetupError {
 impl SetupError {
     pub(crate) fn unusable(path: &Path, why: impl ToString) -> Self {
         SetupError::Unusable { path: path.to_owned(), why: why.to_string() }
+    }
+
+    pub(crate) fn unadoptable(path: &Path, why: impl ToString) -> Self {
+        SetupError::Unadoptable { path: path.to_owned(), why: why.to_string() }
     }
 
     /// Returns 2 for a usage error, like every other command, and 1 otherwise.

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use super::clients;
+use super::clients::ClientAccess;
 use super::directory::{Directory, File};
 use super::error::SetupError;
+use super::installer::Installer;
 use super::layout::InstallLayout;
 use super::plan::{GeneratedPolicies, MRS_PORT, Member, Preset, SetupPlan, TLS_PORT};
 use super::session_secret::SESSION_SECRET;
 use super::site_settings;
 use super::template::fill;
-use crate::config::keys;
 
 /// Returns the Kerberos services that each host provides, and the names of their keytabs.
 pub(super) fn services(plan: &SetupPlan) -> Vec<(&'static str, &'static str)> {
@@ -31,7 +31,7 @@ pub(super) fn files(
     let folder = member.folder();
     let layout = InstallLayout::of(plan.preset);
     let principal = plan.server_principal(&member.host);
-    let jaas = fill(include_str!("templates/jaas.conf"), &[("conf", layout.conf), ("principal", &principal)]);
+    let jaas = jaas(layout.conf, &principal);
     let mut config = settings(plan, layout, member);
     if plan.session_secret {
         config += "\n# Session passwords derive from this secret, which must be the same on all members.\n";
@@ -48,7 +48,7 @@ pub(super) fn files(
     let mut files = vec![
         File::private(folder.join("zoo.cfg"), format!("{config}\n{membership}")),
         File::private(folder.join("jaas.conf"), jaas),
-        File::public(folder.join("install.sh"), install_script(plan, layout, member)),
+        File::public(folder.join("install.sh"), Installer::of_preset(plan).script(plan, member)),
     ];
     if plan.reconfig {
         let values = [("options", layout.serve_options), ("data", layout.data)];
@@ -80,7 +80,7 @@ pub(super) fn admin_scripts(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
         Preset::Mrs => "$folder/zookeeper.keytab",
     };
     let port = plan.client_port().to_string();
-    let flags = clients::connection_flags(plan, "\"$dir/clients/ca.pem\"").join(" \\\n    ");
+    let flags = ClientAccess::of_preset(plan, members).flags("\"$dir/clients/ca.pem\"").join(" \\\n    ");
     let values = [("port", &*port), ("flags", &*flags), ("keytab", keytab), ("principal", &*principal)];
     let mut files = vec![File::public("shell.sh", fill(include_str!("templates/shell.sh"), &values))];
     files.push(File::public("admin/profile", profile(plan, members)));
@@ -122,19 +122,23 @@ fn profile(plan: &SetupPlan, members: &[Member]) -> String {
 /// Returns the commands of `kadmin.sh` that create a member's keytabs in `folder`.
 fn keytab_commands(plan: &SetupPlan, member: &Member, folder: &Path) -> Vec<String> {
     let command = |(service, keytab): (&str, &str)| {
-        format!("create {service}/{}@{} {}", member.host, plan.realm, folder.join(keytab).display())
+        format!("create {service}/{}@{} {}", member.host, plan.realm(), folder.join(keytab).display())
     };
     services(plan).into_iter().map(command).collect()
 }
 
-fn kadmin_script(commands: &[String]) -> String {
+pub(super) fn jaas(conf: &str, principal: &str) -> String {
+    fill(include_str!("templates/jaas.conf"), &[("conf", conf), ("principal", principal)])
+}
+
+pub(super) fn kadmin_script(commands: &[String]) -> String {
     let lines: Vec<String> = commands.iter().map(|command| format!("{command} \"$@\"")).collect();
     fill(include_str!("templates/kadmin.sh"), &[("commands", &lines.join("\n"))])
 }
 
 /// Returns the generated part of `zoo.cfg`, without the members.
 fn settings(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String {
-    let realm = plan.realm.to_string();
+    let realm = plan.realm().to_string();
     let template = [include_str!("templates/common.cfg"), layout.settings];
     let admin_server = if plan.console {
         include_str!("templates/console.cfg")
@@ -161,7 +165,7 @@ fn settings(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String
     )
 }
 
-fn policies(plan: &SetupPlan) -> String {
+pub(super) fn policies(plan: &SetupPlan) -> String {
     let mode = match plan.policies {
         GeneratedPolicies::Enforce => "enforce",
         GeneratedPolicies::Report => "report",
@@ -175,35 +179,6 @@ fn policies(plan: &SetupPlan) -> String {
     format!("\n{}", fill(include_str!("templates/policies.cfg"), &[("mode", mode), ("yarn", yarn)]))
 }
 
-fn needs_backup_drop_in(plan: &SetupPlan) -> bool {
+pub(super) fn needs_backup_drop_in(plan: &SetupPlan) -> bool {
     plan.preset == Preset::Mrs && plan.backups == Some(true)
-}
-
-/// Returns the alternatives of a regular expression for the keys that a reload applies.
-fn reloadable_keys() -> String {
-    let pattern = |key: &keys::Key| match key.family() {
-        Some(prefix) => prefix.replace('.', r"\.") + "[^=: ]*",
-        None => key.id().replace('.', r"\."),
-    };
-    keys::all().filter(|key| key.is_reloadable).map(pattern).collect::<Vec<_>>().join("|")
-}
-
-fn install_script(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String {
-    let mut secrets: Vec<&str> = services(plan).into_iter().map(|(_, keytab)| keytab).collect();
-    secrets.extend(plan.session_secret.then_some(SESSION_SECRET));
-    fill(
-        include_str!("templates/install.sh"),
-        &[
-            ("host", member.host.as_str()),
-            ("account", layout.account),
-            ("ownership", layout.ownership),
-            ("conf", layout.conf),
-            ("data", layout.data),
-            ("secrets", &secrets.join(" ")),
-            ("mrs", &(plan.preset == Preset::Mrs).to_string()),
-            ("reconfig", &plan.reconfig.to_string()),
-            ("backup_drop_in", &needs_backup_drop_in(plan).to_string()),
-            ("reloadable", &reloadable_keys()),
-        ],
-    )
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::adopted;
 use super::directory::{Directory, File};
 use super::error::SetupError;
 use super::layout::InstallLayout;
@@ -34,7 +35,12 @@ pub(super) fn update(
         } else {
             "observer"
         };
-        hosts.insert(member.host.to_string(), json!({ "oxkeeper_id": member.id, "oxkeeper_role": role }));
+        let mut own = json!({ "oxkeeper_id": member.id, "oxkeeper_role": role });
+        if let Some(site) = &plan.adopted {
+            own["oxkeeper_config"] = json!(site.installation(member)?.config.path);
+            own["oxkeeper_server"] = json!(adopted::server_address(directory, member)?);
+        }
+        hosts.insert(member.host.to_string(), own);
     }
     let inventory = json!({ "oxkeeper": { "hosts": hosts, "vars": variables(directory, plan)? } });
     // Sites wrote their own inventories before `setup` did. Such a file may hold passwords.

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use super::adopted::AdoptedSite;
 use super::authority::KeyType;
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
 
 /// The highest server ID that is assigned. TTL znodes require server IDs of at most 254.
-const HIGHEST_ID: u8 = 254;
+const HIGHEST_ID: u64 = 254;
 const DEFAULT_ADMIN: &str = "zkadmin";
 const DEFAULT_DAYS: u16 = 825;
 
@@ -22,10 +23,11 @@ pub(crate) const TLS_PORT: u16 = 2281;
 /// The plaintext client port that FusionInsight uses.
 pub(crate) const MRS_PORT: u16 = 24002;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Preset {
     /// The packaged systemd unit, a principal for each host, and TLS on every port
+    #[default]
     Standard,
     /// The account, paths, client port and shared principal of FusionInsight MRS
     Mrs,
@@ -45,10 +47,11 @@ pub(crate) enum GeneratedPolicies {
 }
 
 /// The certificate authority that signs the hosts' certificates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Issuer {
     /// An authority that `setup` created.
+    #[default]
     Generated,
     /// The organization's own authority, for which only signing requests are written.
     Site,
@@ -65,10 +68,11 @@ pub(crate) enum Rotation {
 }
 
 /// The options, as saved in `setup.json`. Unused ones are omitted, so that earlier releases can read the file.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SetupPlan {
-    pub realm: Realm,
+    /// Only an adopted site can be without a realm.
+    pub realm: Option<Realm>,
     pub preset: Preset,
     pub issuer: Issuer,
     pub reconfig: bool,
@@ -92,6 +96,9 @@ pub(crate) struct SetupPlan {
     /// Whether the playbooks enable or disable the backup timer. `None` leaves it as it is.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backups: Option<bool>,
+    /// The installations of an adopted site, which take the place of the preset's account, paths and settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted: Option<AdoptedSite>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -100,7 +107,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Member {
-    pub id: u8,
+    pub id: u64,
     pub host: Host,
 }
 
@@ -115,7 +122,9 @@ impl SetupPlan {
     /// Checks that `host` can join `members` under this plan, and assigns it the next server ID.
     pub(crate) fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
         match self.preset {
-            Preset::Standard if host.is_address() => return Err(SetupError::Address(host.clone())),
+            Preset::Standard if host.is_address() && self.realm.is_some() => {
+                return Err(SetupError::Address(host.clone()));
+            }
             Preset::Mrs if self.admin.is_some() => return Err(SetupError::AdminWithMrs),
             Preset::Standard | Preset::Mrs => {}
         }
@@ -123,10 +132,24 @@ impl SetupPlan {
             return Err(SetupError::Duplicate(host.clone()));
         }
         let highest = members.iter().map(|member| member.id).max().unwrap_or(0);
-        if highest >= HIGHEST_ID {
+        // An adopted site may have higher IDs already.
+        if highest == HIGHEST_ID {
             return Err(SetupError::TooManyMembers(HIGHEST_ID));
         }
         Ok(Member { id: highest + 1, host: host.clone() })
+    }
+
+    /// # Panics
+    ///
+    /// Panics for an adopted site without a realm, which has no principals.
+    pub(crate) fn realm(&self) -> &Realm {
+        self.realm.as_ref().expect("principals are derived only if there is a realm")
+    }
+
+    /// Returns the names for a member's certificate.
+    pub(crate) fn names_of<'a>(&'a self, host: &'a Host) -> Vec<&'a Host> {
+        let full_name = self.adopted.as_ref().map(|site| site.full_name(host)).filter(|name| *name != host);
+        std::iter::once(host).chain(full_name).collect()
     }
 
     pub(crate) fn days(&self) -> u16 {
@@ -155,7 +178,7 @@ impl SetupPlan {
 
     /// The name that MRS uses in place of a host in the principals of services.
     pub(crate) fn mrs_pseudo_host(&self) -> String {
-        format!("hadoop.{}", self.realm).to_ascii_lowercase()
+        format!("hadoop.{}", self.realm()).to_ascii_lowercase()
     }
 
     /// The principal, without its realm, that all servers of an MRS cluster share.
@@ -165,8 +188,8 @@ impl SetupPlan {
 
     pub(crate) fn server_principal(&self, host: &Host) -> String {
         match self.preset {
-            Preset::Standard => format!("zookeeper/{host}@{}", self.realm),
-            Preset::Mrs => format!("{}@{}", self.mrs_service(), self.realm),
+            Preset::Standard => format!("zookeeper/{host}@{}", self.realm()),
+            Preset::Mrs => format!("{}@{}", self.mrs_service(), self.realm()),
         }
     }
 
@@ -176,6 +199,6 @@ impl SetupPlan {
             (Preset::Standard, Some(admin)) => admin.to_string(),
             (Preset::Standard, None) => DEFAULT_ADMIN.to_owned(),
         };
-        format!("{name}@{}", self.realm)
+        format!("{name}@{}", self.realm())
     }
 }

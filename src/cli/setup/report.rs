@@ -30,7 +30,9 @@ impl Warnings {
     /// Fails with `error`, or only warns if the operator has passed `--force`.
     pub(super) fn refuse(&mut self, error: SetupError) -> Result<(), SetupError> {
         if !self.force {
-            return Err(SetupError::Refused(Box::new(error)));
+            // A rotation to the site's authority waits for its certificates in this way, which is no reason for force.
+            let is_expected = matches!(error, SetupError::AuthorityInUse(_));
+            return Err(if is_expected { error } else { SetupError::Refused(Box::new(error)) });
         }
         self.push(error.to_string());
         Ok(())
@@ -38,7 +40,7 @@ impl Warnings {
 
     /// Warns about names in the principals of new members that are legal, but usually a mistake.
     pub(super) fn check_names(&mut self, plan: &SetupPlan, added: &[Member]) {
-        let realm = plan.realm.to_string();
+        let Some(realm) = plan.realm.as_ref().map(ToString::to_string) else { return };
         let upper = realm.to_ascii_uppercase();
         if !added.is_empty() && realm != upper {
             self.push(format!(
@@ -101,8 +103,13 @@ impl Outcome<'_> {
             }
             steps
                 .push(format!("Add it to the ensemble as described in members.md, with ID={id} HOST={host}"));
-            let connect_string = self.plan.connect_string(self.members);
-            steps.push(format!("Give the clients the new connect string: {connect_string}"));
+            steps.push(match self.plan.adopted {
+                Some(_) => format!("Add {host} to the clients' connect strings"),
+                None => format!(
+                    "Give the clients the new connect string: {}",
+                    self.plan.connect_string(self.members)
+                ),
+            });
         } else if let Some(host) = self.args.promote.as_ref().filter(|_| !self.changed.is_empty()) {
             if !self.plan.reconfig {
                 steps.push(self.install_step(""));
@@ -169,6 +176,7 @@ impl Outcome<'_> {
         let folders = || self.members.iter().map(|member| self.args.out.join(member.folder()));
         let is_missing = |name: &str| folders().any(|folder| !folder.join(name).exists());
         let mut steps: Vec<String> = folders()
+            .filter(|folder| folder.join(REQUEST).exists())
             .filter(|folder| folder.join(NEXT_KEY).exists() || !folder.join(CERTIFICATE).exists())
             .map(|folder| {
                 format!("Have {}/{REQUEST} signed for server and client authentication", folder.display())
@@ -180,7 +188,10 @@ impl Outcome<'_> {
                 "Import the certificates: oxkeeper setup --out {out}{authority} --import FILE..."
             ));
         }
-        for (_, keytab) in hosts::services(self.plan).iter().filter(|(_, keytab)| is_missing(keytab)) {
+        let services = hosts::services(self.plan);
+        for (_, keytab) in
+            services.iter().filter(|(_, keytab)| self.plan.realm.is_some() && is_missing(keytab))
+        {
             steps.push(match self.plan.preset {
                 Preset::Standard => format!("Create the keytabs: sh {out}/kadmin.sh"),
                 Preset::Mrs => format!("Copy the cluster's keytab to {out}/{HOSTS}/HOST/{keytab}"),

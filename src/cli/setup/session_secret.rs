@@ -126,7 +126,7 @@ fn marker(new: &str) -> String {
     format!("# The SHA-256 hash of the new secret begins with {}.", &hash[..8])
 }
 
-fn secrets(text: &str) -> Vec<&str> {
+pub(super) fn secrets(text: &str) -> Vec<&str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
 }
 

@@ -20,7 +20,7 @@ const CONFIG: &str = "zoo.cfg";
 /// Presents a generated `zoo.cfg` and the member's `myid` to the loader, and no other files.
 struct GeneratedConfig<'a> {
     content: &'a [u8],
-    id: u8,
+    id: u64,
 }
 
 impl ConfigFileReader for GeneratedConfig<'_> {

@@ -32,9 +32,6 @@ pub(super) fn read(directory: &Directory, member: &Member) -> Result<Vec<SiteFil
         let text = decode_text(&bytes).map_err(|bad| invalid(bad.explain().0))?;
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let entries = parse_properties(text.as_bytes()).map_err(|bad| invalid(bad.explain().0))?;
-        if let Some(PropertyEntry { line, key, .. }) = entries.iter().find(|entry| is_reserved(&entry.key)) {
-            return Err(invalid(format!("line {line} sets {key}, which setup and install.sh manage")));
-        }
         if !entries.is_empty() {
             files.push(SiteFile { path, entries, text });
         }
@@ -49,6 +46,10 @@ pub(super) fn apply(
     mut config: String,
 ) -> Result<String, SetupError> {
     for SiteFile { path, entries: own, text } in read(directory, member)? {
+        if let Some(PropertyEntry { line, key, .. }) = own.iter().find(|entry| is_reserved(&entry.key)) {
+            let why = format!("line {line} sets {key}, which setup and install.sh manage");
+            return Err(SetupError::Settings { path: directory.path(&path), why });
+        }
         let mut replaced = parse_properties(config.as_bytes())
             .map_err(|bad| SetupError::Settings { path: directory.path(&path), why: bad.explain().0 })?;
         replaced.retain(|entry| own.iter().any(|other| other.key == entry.key));

@@ -15,7 +15,7 @@ use super::error::SetupError;
 use super::names::Host;
 use super::report::Warnings;
 
-const KEY_STORE: &str = "server.pem";
+pub(super) const KEY_STORE: &str = "server.pem";
 
 /// Puts the stores for the files in `source` into `stage`. `installed` holds the stores that they replace.
 pub(super) fn assemble(

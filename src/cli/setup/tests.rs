@@ -27,7 +27,7 @@ struct Line {
     args: SetupArgs,
 }
 
-fn setup(out: &Path, words: &str) -> Result<String, SetupError> {
+pub(super) fn setup(out: &Path, words: &str) -> Result<String, SetupError> {
     let line = ["setup", "--out", out.to_str().unwrap()].into_iter().chain(words.split_whitespace());
     let args = Line::try_parse_from(line).unwrap().args;
     let mut warnings = Warnings::new(args.force);
@@ -35,13 +35,13 @@ fn setup(out: &Path, words: &str) -> Result<String, SetupError> {
     Ok(warnings.lines().iter().flat_map(|line| ["warning: ", line, "\n"]).collect::<String>() + &report)
 }
 
-fn assert_unchanged(out: &Path, words: &str) {
+pub(super) fn assert_unchanged(out: &Path, words: &str) {
     let before = contents(out);
     let report = setup(out, words).unwrap();
     assert!(report.starts_with("Nothing changed.\n") && contents(out) == before, "{words}: {report}");
 }
 
-fn assert_refused(out: &Path, words: &str, reason: &str) {
+pub(super) fn assert_refused(out: &Path, words: &str, reason: &str) {
     let before = contents(out);
     let error = setup(out, words).unwrap_err().to_string();
     assert!(error.contains(reason) && contents(out) == before, "{words}: {error}");
@@ -300,12 +300,15 @@ fn an_unused_certificate_is_refused_only_while_a_host_waits() {
         path.display().to_string()
     };
     let [own, other] = ["OWN", "OTHER"]
-        .map(|name| authority::CertificateAuthority::generate(&name.parse().unwrap()).unwrap());
+        .map(|name| authority::CertificateAuthority::generate(Some(&name.parse().unwrap())).unwrap());
     let ca = save("ca", own.certificate_pem().unwrap());
     let unused = save("unused", other.certificate_pem().unwrap());
     let [first, second] = ["a.test", "b.test"].map(|host| {
         let pem = fs::read(out.join("hosts").join(host).join("server.key")).unwrap();
-        save(host, own.issue(&host.parse().unwrap(), &PKey::private_key_from_pem(&pem).unwrap(), 9).unwrap())
+        save(
+            host,
+            own.issue(&[&host.parse().unwrap()], &PKey::private_key_from_pem(&pem).unwrap(), 9).unwrap(),
+        )
     });
     assert_refused(out, &format!("--ca {ca} --import {first} {unused}"), "no certificate for a host");
     setup(out, &format!("--ca {ca} --import {first}")).unwrap();
@@ -321,15 +324,15 @@ fn a_sites_certificates_are_verified_before_they_replace_working_ones() {
         fs::write(&path, X509::from_pem(&pem).unwrap().to_der().unwrap()).unwrap();
         path.display().to_string()
     };
-    let authorities =
-        ["OLD", "NEW"].map(|name| authority::CertificateAuthority::generate(&name.parse().unwrap()).unwrap());
+    let authorities = ["OLD", "NEW"]
+        .map(|name| authority::CertificateAuthority::generate(Some(&name.parse().unwrap())).unwrap());
     let ca = |number: usize| format!("--ca {}", save("ca", authorities[number].certificate_pem().unwrap()));
     let import = |number: usize, key: &str, host: &str| {
         let key = PKey::private_key_from_pem(&fs::read(out.join(ZK1).join(key)).unwrap()).unwrap();
         assert_eq!(key.rsa().unwrap().size(), 256);
         format!(
             "--import {}",
-            save("signed", authorities[number].issue(&host.parse().unwrap(), &key, 9).unwrap())
+            save("signed", authorities[number].issue(&[&host.parse().unwrap()], &key, 9).unwrap())
         )
     };
     let host = "zk1.example.com";

@@ -36,7 +36,7 @@ impl AuthorityFiles {
     }
 
     fn generate(&self, directory: &mut Directory, plan: &SetupPlan) -> Result<(), SetupError> {
-        let authority = CertificateAuthority::generate(&plan.realm)?;
+        let authority = CertificateAuthority::generate(plan.realm.as_ref())?;
         directory.put(File::private(self.key, authority.key_pem()?));
         directory.put(File::public(self.certificate, authority.certificate_pem()?));
         Ok(())

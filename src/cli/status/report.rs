@@ -87,6 +87,7 @@ pub(crate) struct ReportedHealth {
     pub lag: Option<u64>,
     pub in_sync: bool,
     pub version: Option<String>,
+    pub znodes: Option<u64>,
     pub problems: Vec<String>,
     /// Advisory problems, which do not make the member unhealthy.
     pub warnings: Vec<String>,
@@ -203,6 +204,7 @@ impl<'a> Assessment<'a> {
                 lag: None,
                 in_sync: false,
                 version: None,
+                znodes: None,
                 problems: vec![problem],
                 warnings: Vec::new(),
             };
@@ -223,6 +225,7 @@ impl<'a> Assessment<'a> {
             lag,
             in_sync,
             version: probe.srvr.get("Zookeeper version").map(|text| short_version(text)),
+            znodes: probe.srvr.get("Node count").and_then(|count| count.parse().ok()),
             problems,
             warnings: self.reported(id, &[Impact::Advisory]),
         }

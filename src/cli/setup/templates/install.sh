@@ -1,10 +1,12 @@
 #!/bin/sh
 # Installs the files in this directory. Run it as root on {{host}}, after the package is installed.
 #   --certificates  installs only the TLS key and certificates, which the server loads without a restart
-#   --force         replaces files that were edited on this host, and accepts certificates that fail verification
+#   --keytabs       installs only keytabs
+#   --force         replaces files that were edited or written on this host, and accepts certificates that fail verification
 #   --dry-run       prints what would change, and changes nothing
 #   --save DIR      also copies the files that it replaces to DIR, unless DIR has them from an earlier run
 #   --undo DIR      puts back the files in DIR
+#   --adopt         installs nothing, but takes charge of the files that are the same on this host
 # It can be run again at any time, and prints "Nothing changed." if the host is up to date. It never restarts the
 # server. A file that it replaces is kept with a numbered suffix.
 set -eu
@@ -12,16 +14,16 @@ umask 077
 host='{{host}}'
 conf='{{conf}}'
 data='{{data}}'
-secrets='{{secrets}}'
+config='{{config}}'
+account='{{account}}'
+adopted='{{adopted}}'
+certificates='{{certificates}}'
 mrs='{{mrs}}'
 reconfig='{{reconfig}}'
-backup_drop_in='{{backup_drop_in}}'
-backup_drop_ins=/etc/systemd/system/oxkeeper-backup.service.d
-drop_ins=/etc/systemd/system/oxkeeper.service.d
 # The checksum of each file as this script last installed it. A file with another checksum was edited on this host.
 records=$conf/.installed
 # The lines of zoo.cfg that the server rewrites after a reconfig.
-membership='^(server\.[0-9]|group\.|weight\.|peerType|dynamicConfigFile)'
+membership='^[[:space:]]*(server\.[0-9]|group\.|weight\.|peerType|dynamicConfigFile)'
 # The lines of zoo.cfg that a reload applies.
 reloadable='^({{reloadable}})[=: ]'
 
@@ -34,27 +36,23 @@ fail() {
 as() (
     kind=$1
     shift
-    if [ "$kind" = service ]; then cd / && exec runuser -u '{{account}}' -- "$@"; else exec "$@"; fi
+    if [ "$kind" = service ]; then cd / && exec runuser -u "$account" -- "$@"; else exec "$@"; fi
 )
 
-# each_file ACTION: runs ACTION NAME DIRECTORY KIND for every file. The trust store precedes the key store, so that a
+# each_file ACTION: runs ACTION NAME PATH KIND for every file. The trust store precedes the key store, so that a
 # running server never sees a certificate without its authority.
 each_file() {
-    "$1" ca.pem "$conf" secret
-    "$1" server.pem "$conf" secret
-    [ "$scope" = all ] || return 0
-    for name in jaas.conf $secrets; do "$1" "$name" "$conf" secret; done
-    "$1" myid "$data" service
-    if $mrs; then "$1" mrs.conf "$drop_ins" public; fi
-    if $backup_drop_in; then "$1" backup.conf "$backup_drop_ins" public; fi
-    if $reconfig; then
-        # reconfig rewrites zoo.cfg, and the service can write only below its data directory.
-        "$1" zoo.cfg "$data/conf" service
-        "$1" reconfig.conf "$drop_ins" public
-    else
-        "$1" zoo.cfg "$conf" secret
-    fi
+    # An adopted member's myid may be a link, or be spelled differently.
+    if ! $adopted || [ ! -e "$data/version-2" ]; then visit "$1" myid "$data/myid" service; fi
+    # The files of this member:{{files}}
 }
+
+visit() {
+    case $scope:$2 in all:* | certificates:ca.pem | certificates:server.pem | keytabs:*.keytab) "$@" ;; esac
+}
+
+# directories CONFIG: prints dataDir and dataLogDir.
+directories() { oxkeeper check --directories "$1" 2> /dev/null; }
 
 checksum() {
     ignored='^(#|$)'
@@ -66,7 +64,7 @@ checksum() {
 }
 
 is_same() {
-    [ -e "$2" ] && [ "$(sha256sum < "$1")" = "$(sha256sum < "$2")" ]
+    [ -e "$1" ] && [ -e "$2" ] && [ "$(sha256sum < "$1")" = "$(sha256sum < "$2")" ]
 }
 
 # startup_settings FILE: prints a checksum of the part of a configuration file that takes effect only at a start.
@@ -85,9 +83,9 @@ startup_settings() {
 
 # Notes what a running server needs for a file whose content changes. It loads keys and certificates by itself.
 note_activation() {
-    case $1 in
-        *.pem | *.keytab | backup.conf) ;;
-        session.secret) needs_reload=true ;;
+    case $1:$2 in
+        session.secret:*) needs_reload=true ;;
+        *.pem:* | *.keytab:* | backup.conf:* | *:site-credentials) ;;
         *)
             if [ "$(startup_settings "$new/$1")" != "$(startup_settings "$old/$1")" ]; then
                 needs_restart=true
@@ -100,7 +98,7 @@ note_activation() {
 
 # Copies the new version of a file to $new, and the installed one to $old.
 stage() {
-    [ ! -e "$2/$1" ] || as "$3" cat "$2/$1" > "$old/$1"
+    [ ! -e "$2" ] || as "$3" cat "$2" > "$old/$1"
     if [ -z "$undo" ]; then copy_new "$1"; elif [ -e "$undo/$1" ]; then cp "$undo/$1" "$new"; fi
     if [ "$1" = zoo.cfg ] && $reconfig && [ -e "$data/version-2" ] && [ -e "$old/$1" ] && [ -e "$new/$1" ]; then
         { grep -aEv "$membership" "$new/$1"; grep -aE "$membership" "$old/$1" || true; } > "$work/merged"
@@ -110,10 +108,11 @@ stage() {
 
 copy_new() {
     case $1 in
-        *.pem) ;;
+        ca.pem | server.pem) ;;
         mrs.conf) cp /usr/share/oxkeeper/systemd/mrs.conf "$new" ;;
         *)
-            [ -s "$1" ] || fail "$1 is missing: run oxkeeper setup and create the keytabs before you copy this directory"
+            [ -s "$1" ] || { [ "${1#site-}" != "$1" ] && [ -e "$1" ]; } ||
+                fail "$1 is missing: run oxkeeper setup and create the keytabs before you copy this directory"
             cp "$1" "$new"
             ;;
     esac
@@ -135,26 +134,36 @@ protect_rotation() {
     [ -s "$work/present" ] || return 0
     tail -n "$(wc -l < "$work/present")" "$work/wanted" > "$work/newest"
     if is_same "$work/newest" "$work/present"; then
-        echo "kept: $2/$1, from which old keys were removed; copy it to the setup directory"
+        echo "kept: $2, from which old keys were removed; copy it to the setup directory"
         rm "$new/$1"
     fi
+}
+
+# is_default FILE NAME: a reinstalled package leaves its defaults, and a zoo.cfg without settings.
+is_default() { is_same "$1" "/usr/share/oxkeeper/defaults/$2" || ! grep -aqsv '^#' "$1"; }
+
+# Prints the keys whose lines differ between the two versions of zoo.cfg. Their values may be secrets.
+differing_keys() {
+    [ "$1" = zoo.cfg ] || return 0
+    printf '\nThese settings differ from the setup directory: '
+    { sort -u "$old/$1"; sort -u "$new/$1"; } | sort | uniq -u |
+        LC_ALL=C sed -n 's/^ *\([[:alnum:]._-]*\) *=.*/\1/p' | uniq | paste -sd' ' -
 }
 
 # Drops the new version of a file that has changed only on this host, and fails if it has changed on both sides.
 protect_edits() {
     if [ ! -e "$old/$1" ] || [ ! -e "$new/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
-    # A reinstalled package leaves its defaults, and a zoo.cfg without settings.
-    if is_same "$old/$1" "/usr/share/oxkeeper/defaults/$1" || ! grep -aqv '^#' "$old/$1"; then return 0; fi
+    if is_default "$old/$1" "${2##*/}"; then return 0; fi
     # If zoo.cfg is not ours, the records describe files that are gone.
     recorded=
     [ "$installed_host" != "$host" ] || recorded=$(cat "$records/$1" 2> /dev/null || true)
     present=$(checksum "$old/$1")
     wanted=$(checksum "$new/$1")
     if [ "$wanted" = "$recorded" ]; then
-        [ "$present" = "$wanted" ] || echo "kept: $2/$1, which was edited on this host"
+        [ "$present" = "$wanted" ] || echo "kept: $2, which was edited on this host"
         rm "$new/$1"
     elif [ "$present" != "$recorded" ] && [ "$present" != "$wanted" ]; then
-        fail "$2/$1 may have been edited on this host, so nothing was installed.
+        fail "$2 may have been edited on this host, so nothing was installed.$(differing_keys "$1")
 Carry your changes over to the setup directory (settings go into site.cfg), and then run this with --force.
 To install only certificates, use --certificates."
     fi
@@ -164,16 +173,27 @@ To install only certificates, use --certificates."
 # shellcheck disable=SC1083 # The template has a placeholder here.
 copy() {
     case $3 in
-        secret) install {{ownership}} "$1" "$2" ;;
-        public) install -m 0644 "$1" "$2" ;;
+        secret | site-settings | site-credentials) install {{ownership}} "$1" "$2" ;;
+        *public) install -m 0644 "$1" "$2" ;;
         service) as service tee "$2" < "$1" > /dev/null ;;
     esac
+}
+
+# prepare SOURCE TARGET KIND: writes TARGET.installing. A site's own file keeps its owner, mode and ACL.
+prepare() {
+    if [ "${3#site-}" != "$3" ] && [ -e "$2" ]; then
+        cp -p --remove-destination "$2" "$work/sample"
+        cat "$1" > "$work/sample"
+        cp -pT --remove-destination "$work/sample" "$2.installing"
+    else
+        copy "$1" "$2.installing" "$3"
+    fi
 }
 
 # is_current SOURCE TARGET KIND: whether the target has the right content, owner and mode.
 is_current() {
     is_same "$1" "$2" || return 1
-    [ "$3" != service ] || return 0
+    case $3 in service | site-*) return 0 ;; esac
     copy "$1" "$work/sample" "$3" && [ "$(stat -Lc %u:%g:%a "$2")" = "$(stat -c %u:%g:%a "$work/sample")" ]
 }
 
@@ -181,17 +201,25 @@ is_current() {
 put() {
     if is_current "$@"; then return 0; fi
     echo "$changed: $2" >> "$changes"
-    is_same "$1" "$2" || note_activation "${2##*/}"
+    is_same "$1" "$2" || note_activation "${1##*/}" "$3"
     if $dry_run; then return 0; fi
-    copy "$1" "$2.installing" "$3"
+    (umask 022 && as "$3" mkdir -p "${2%/*}")
+    prepare "$@"
     is_same "$1" "$2" || [ ! -f "$2" ] || as "$3" cp -p --force --backup=numbered "$2" "$2"
     as "$3" mv -f "$2.installing" "$2"
-    [ "$3" != public ] || systemctl daemon-reload
+    [ "${3#site-}" != public ] || systemctl daemon-reload
 }
 
-apply() { [ ! -e "$new/$1" ] || put "$new/$1" "$2/$1" "$3"; }
-restore() { [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || put "$old/$1" "$2/$1" "$3"; }
+apply() { [ ! -e "$new/$1" ] || put "$new/$1" "$2" "$3"; }
+restore() { [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || put "$old/$1" "$2" "$3"; }
 record() { [ ! -e "$new/$1" ] || checksum "$new/$1" > "$records/$1"; }
+adopt() { [ ! -e "$old/$1" ] || [ "$(checksum "$new/$1")" != "$(checksum "$old/$1")" ] || record "$1"; }
+
+create_records() {
+    (umask 022 && mkdir -p "$conf")
+    mkdir -p "$records"
+    ! $adopted || echo "$host" > "$records/host"
+}
 
 # Restores the record too, so that a file which had been edited on this host still counts as edited.
 restore_record() {
@@ -213,15 +241,86 @@ put_link() {
     echo "$changed: $2" >> "$changes"
 }
 
+# create_directory PATH MODE [GROUP]: creates a directory for the service, unless it exists.
+create_directory() {
+    [ -d "$1" ] || (umask 022 && install -d -o "$account" -g "${3:-$(id -g "$account")}" -m "$2" "$1")
+}
+
 create_directories() {
-    if $mrs || $reconfig; then (umask 022 && mkdir -p "$conf" "$drop_ins"); fi
     if $mrs; then
-        for directory in "$data" /var/log/Bigdata/audit/zookeeper/quorumpeer; do
-            [ -d "$directory" ] || install -d -o omm -g wheel -m 0700 "$directory"
-        done
+        create_directory "$data" 0700 wheel
+        create_directory /var/log/Bigdata/audit/zookeeper/quorumpeer 0700 wheel
     fi
-    if $backup_drop_in; then (umask 022 && mkdir -p "$backup_drop_ins"); fi
-    if $reconfig; then as service mkdir -p "$data/conf"; fi
+    if $adopted && [ ! -e "$data/version-2" ]; then
+        { directories zoo.cfg; sed -n 's|^audit\.file *= *\(/.*\)/.*|\1|p' zoo.cfg; } |
+            while read -r directory; do create_directory "$directory" 0700; done
+        create_directory "${config%/*}" 0755
+    fi
+    if $linked; then as service mkdir -p "$data/conf"; fi
+}
+
+# protect_server CONFIG: keeps the data of the server with this configuration in use, even with --force, and keeps a
+# configuration that this script did not write.
+protect_server() {
+    if is_default "$1" zoo.cfg; then return 0; fi
+    # A zoo.cfg that was edited only on this host stays as it is.
+    if [ "$installed_host" = "$host" ] && [ -z "$force" ] &&
+        [ "$(checksum ./zoo.cfg)" = "$(cat "$records/zoo.cfg" 2> /dev/null)" ]; then return 0; fi
+    for line in 1 2; do
+        present=$(directories "$1" | sed -n ${line}p)
+        wanted=$(directories zoo.cfg | sed -n ${line}p)
+        if [ -d "$present/version-2" ] && [ "$(realpath "$present")" != "$(realpath -m "$wanted")" ]; then
+            fail "$1 keeps data in $present, but the new configuration would use $wanted, so nothing was installed.
+To manage this server as it is, let the playbook migrate write a setup directory for it.
+To move the data, stop the server, move version-2, and change the path in $1 yourself."
+        fi
+    done
+    [ -n "$installed_host$force" ] || $adopted || [ -e "$data/version-2" ] ||
+        fail "$1 was not written by oxkeeper setup, so nothing was installed.
+To manage this server as it is, let the playbook migrate write a setup directory for it. To replace the file, use --force."
+}
+
+# Sets `installed`, and fails if this host has another server.
+examine_host() {
+    if $adopted; then
+        id "$account" > /dev/null 2>&1 || fail "the members run as $account: create that account on $host first"
+        data=$(directories zoo.cfg | sed -n 1p)
+        [ -n "$data" ] || fail "zoo.cfg has no dataDir: set it in site.cfg"
+        installed_host=$(cat "$records/host" 2> /dev/null || true)
+    else
+        installed_host=$(sed -n '1s/^# The configuration of \([^ ]*\)\. .*/\1/p' "$config" 2> /dev/null || true)
+    fi
+    installed=false
+    [ "$installed_host" != "$host" ] || installed=true
+    if [ "$scope" = all ] && [ -z "$undo" ]; then
+        protect_server "$config"
+        protect_server "$(systemctl show -p ExecStart oxkeeper 2> /dev/null | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p')"
+    fi
+    [ -e "$data/version-2" ] || return 0
+    present_id=$(as service head -n 1 "$data/myid" 2> /dev/null | tr -dc 0-9)
+    if [ "${present_id:--1}" -ne "$(cat myid)" ] || [ "${installed_host:-$host}" != "$host" ]; then
+        fail "$data holds the data of a server that is not member $(cat myid) on $host, so nothing was installed"
+    fi
+    # The cluster's own ZooKeeper uses the same directory, and may well have the same ID.
+    if $mrs && ! $installed && [ ! -e "$conf/server.pem" ] && [ -z "$force" ]; then
+        fail "$data holds the data of a server that this script did not install: see migration.md, or use --force"
+    fi
+    installed=true
+}
+
+draft() {
+    [ -e "$new/$1" ] || return 0
+    install -D -m 0600 "$new/$1" "$work/draft$2"
+    [ "$1" != zoo.cfg ] || install -D -m 0600 "$new/$1" "$work/draft$config"
+}
+
+# Fails if this member could not talk to the others with the new files. Releases up to 0.3.0 cannot tell.
+protect_connections() {
+    oxkeeper check --help | grep -e --rolling-to > /dev/null || return 0
+    mkdir "$work/draft"
+    each_file draft
+    report=$(oxkeeper check "$config" --rolling-to "$work/draft" 2>&1) || fail "nothing was installed:
+$report"
 }
 
 # With two or more different voters, the old and the new majority need not overlap.
@@ -232,11 +331,18 @@ A rolling restart could then lose writes. Change one member at a time, or stop a
 }
 
 check() {
-    report=$(as service oxkeeper check "$conf/zoo.cfg" 2>&1)
+    # As root, the command also takes on the unit's groups, which an adopted account may lack.
+    kind=service
+    ! $adopted || kind=root
+    status=0
+    report=$(as "$kind" oxkeeper check "$config" 2>&1) || status=$?
+    report=$(printf '%s\n' "$report" | grep -aE '^(error|warning): ' || printf '%s\n' "$report")
+    return $status
 }
 
 # Says how the changes take effect.
 report_changes() {
+    ! systemctl is-active --quiet oxkeeper 2> /dev/null || installed=true
     if [ ! -e "$changes" ]; then
         echo 'Nothing changed.'
     elif $installed && $needs_restart; then
@@ -246,15 +352,17 @@ report_changes() {
     fi
 }
 
-scope=all force='' dry_run=false changed=changed save='' undo=''
+scope=all force='' dry_run=false changed=changed save='' undo='' adopting=false
 while [ $# -gt 0 ]; do
     case $1 in
         --certificates) scope=certificates ;;
+        --keytabs) scope=keytabs ;;
+        --adopt) adopting=true ;;
         --force) force=--force ;;
         --dry-run) dry_run=true changed='would change' ;;
         --save) save=$(realpath -m "${2:?--save needs a directory}") && shift ;;
         --undo) undo=$(realpath -e "${2:?--undo needs a directory}") || exit 1; shift ;;
-        *) fail "unknown option $1: the options are --certificates, --force, --dry-run, --save and --undo" ;;
+        *) fail "unknown option $1: the options are --certificates, --keytabs, --force, --dry-run, --save, --undo and --adopt" ;;
     esac
     shift
 done
@@ -262,23 +370,15 @@ done
 cd "$(dirname "$0")"
 [ "$(id -u)" = 0 ] || fail "run this as root"
 oxkeeper setup --help 2> /dev/null | grep -e --session-secret > /dev/null || fail "install or upgrade the Oxkeeper package first"
-[ -s server.crt ] || fail "server.crt is missing: have server.csr signed, and run oxkeeper setup --import"
-[ -s ca.pem ] || fail "ca.pem is missing: name the certificate of your authority with oxkeeper setup --ca"
-[ "$scope" = all ] || [ -e "$conf/server.pem" ] || fail "this member is not installed yet: omit --certificates"
-
-installed_host=$(sed -n '1s/^# The configuration of \([^ ]*\)\. .*/\1/p' "$conf/zoo.cfg" 2> /dev/null || true)
-installed=false
-[ "$installed_host" != "$host" ] || installed=true
-if [ -e "$data/version-2" ]; then
-    if [ "$(as service cat "$data/myid" 2> /dev/null)" != "$(cat myid)" ] || [ "${installed_host:-$host}" != "$host" ]; then
-        fail "$data holds the data of a server that is not member $(cat myid) on $host, so nothing was installed"
-    fi
-    # The cluster's own ZooKeeper uses the same directory, and may well have the same ID.
-    if $mrs && ! $installed && [ ! -e "$conf/server.pem" ] && [ -z "$force" ]; then
-        fail "$data holds the data of a server that this script did not install: see migration.md, or use --force"
-    fi
-    installed=true
+if $certificates; then
+    [ -s server.crt ] || fail "server.crt is missing: have server.csr signed, and run oxkeeper setup --import"
+    [ -s ca.pem ] || fail "ca.pem is missing: name the certificate of your authority with oxkeeper setup --ca"
 fi
+[ "$scope" != certificates ] || [ -e "$conf/server.pem" ] || fail "this member is not installed yet: omit --certificates"
+# Whether zoo.cfg is a link to a file below the data directory.
+linked=$reconfig
+! $adopted || linked=false
+examine_host
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -295,26 +395,36 @@ if [ -n "$undo" ]; then
     exit 0
 fi
 
-oxkeeper setup --stores "$host" --installed "$conf" --out "$new" ${force:+"$force"} || fail "nothing was installed"
+if $certificates; then
+    oxkeeper setup --stores "$host" --installed "$conf" --out "$new" ${force:+"$force"} || fail "nothing was installed"
+fi
 each_file stage
+if $adopting; then
+    create_records
+    each_file adopt
+    exit 0
+fi
 if $installed; then each_file protect_rotation; fi
-if $installed && [ "$scope" = all ] && [ -z "$force" ]; then
-    if $reconfig && [ -e "$conf/zoo.cfg" ] && [ ! -L "$conf/zoo.cfg" ]; then
+if { $installed || $adopted; } && [ "$scope" != certificates ] && [ -z "$force" ]; then
+    if $linked && [ -e "$conf/zoo.cfg" ] && [ ! -L "$conf/zoo.cfg" ]; then
         fail "$conf/zoo.cfg is no longer a link, so the service does not read it. Nothing was installed.
 Move your changes to site.cfg in the setup directory, and then run this with --force."
     fi
     each_file protect_edits
-    if [ "$installed_host" = "$host" ] && [ -e "$data/version-2" ] && [ -e "$new/zoo.cfg" ]; then protect_quorum; fi
+    if [ "$installed_host" = "$host" ] && [ -e "$data/version-2" ] && [ -e "$new/zoo.cfg" ] && [ -e "$old/zoo.cfg" ]; then
+        protect_quorum
+        protect_connections
+    fi
 fi
 
-worked=false
+worked=false report=''
 if ! $dry_run; then
     if $installed && check; then worked=true; fi
     [ "$scope" != all ] || create_directories
     if [ -n "$save" ]; then mkdir -p "$save"; each_file save; fi
 fi
 each_file apply
-if $reconfig && [ "$scope" = all ]; then
+if $linked && [ "$scope" = all ]; then
     # The server reads java.env from beside zoo.cfg, and the tools find zoo.cfg at its usual path.
     [ ! -e "$conf/java.env" ] || put_link "$conf/java.env" "$data/conf/java.env" service
     put_link "$data/conf/zoo.cfg" "$conf/zoo.cfg" public
@@ -325,6 +435,8 @@ if $dry_run; then
     exit 0
 fi
 
+# A site need not hear again about the settings that it came with. Their line numbers may have changed.
+{ ! $adopted || printf '%s\n' "$report"; } | sed -n 's/^warning: [^ ]* //p' > "$work/known"
 works=true
 check || works=false
 if $worked && ! $works; then
@@ -332,11 +444,11 @@ if $worked && ! $works; then
     fail "the new files do not work on this host, so the previous ones were restored:
 $report"
 fi
-mkdir -p "$records"
+create_records
 each_file record
 [ ! -e "$changes" ] || cat "$changes"
 $works || fail "the files are installed, but the configuration does not work on this host:
 $report"
-printf '%s\n' "$report" | grep '^warning: ' || true
+printf '%s\n' "$report" | grep '^warning: ' | grep -vFf "$work/known" || true
 report_changes
 [ ! -e "$changes" ] || echo "Installed member $(cat myid). Delete this directory, which holds copies of its keys."

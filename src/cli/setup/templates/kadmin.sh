@@ -52,6 +52,8 @@ create() {
         exit 1
     fi
     run "$@" ktadd -k "$keytab" "$principal"
+    # After `sudo sh kadmin.sh`, the owner of this directory must still be able to read the keytab.
+    [ "$(id -u)" != 0 ] || chown -h --reference=. "$keytab"
     echo "changed: $PWD/$keytab"
     changed=true
 }

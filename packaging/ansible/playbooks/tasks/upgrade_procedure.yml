@@ -1,3 +1,0 @@
----
-- name: Upgrade or restart the members
-  ansible.builtin.include_tasks: round.yml

@@ -1,0 +1,128 @@
+//! Generates a member's `install.sh`.
+
+use super::adopted::{Installation, KEYS};
+use super::directory::TRUST_STORE;
+use super::hosts;
+use super::layout::InstallLayout;
+use super::plan::{Member, Preset, SetupPlan};
+use super::session_secret::SESSION_SECRET;
+use super::stores::KEY_STORE;
+use super::template::fill;
+use crate::config::keys;
+use crate::types::text::shell_quote;
+
+pub(super) const DROP_INS: &str = "/etc/systemd/system/oxkeeper.service.d";
+pub(super) const BACKUP_DROP_INS: &str = "/etc/systemd/system/oxkeeper-backup.service.d";
+
+/// Who may read and write an installed file. A site's own files keep the owner and the mode that they have.
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    Secret,
+    Public,
+    /// The file is in a directory of the service, and is written with its account.
+    Service,
+    SiteSettings,
+    SiteCredentials,
+    SiteDropIn,
+}
+
+/// A file in the member's folder, and its path on the host.
+pub(super) struct Target {
+    pub name: String,
+    pub path: String,
+    pub access: Access,
+}
+
+impl Target {
+    pub(super) fn inside(directory: &str, name: &str, access: Access) -> Self {
+        Target { name: name.to_owned(), path: format!("{directory}/{name}"), access }
+    }
+
+    fn line(&self) -> String {
+        let kind = match self.access {
+            Access::Secret => "secret",
+            Access::Public => "public",
+            Access::Service => "service",
+            Access::SiteSettings => "site-settings",
+            Access::SiteCredentials => "site-credentials",
+            Access::SiteDropIn => "site-public",
+        };
+        format!("\n    visit \"$1\" {} {} {kind}", self.name, shell_quote(&self.path))
+    }
+}
+
+pub(super) struct Installer<'a> {
+    account: &'a str,
+    ownership: &'a str,
+    /// The directory of the generated credentials.
+    conf: &'a str,
+    config: String,
+    targets: Vec<Target>,
+}
+
+impl<'a> Installer<'a> {
+    pub(super) fn of_preset(plan: &SetupPlan) -> Self {
+        let &InstallLayout { account, ownership, conf, data, .. } = InstallLayout::of(plan.preset);
+        let mut secrets = vec![TRUST_STORE, KEY_STORE, "jaas.conf"];
+        secrets.extend(hosts::services(plan).into_iter().map(|(_, keytab)| keytab));
+        secrets.extend(plan.session_secret.then_some(SESSION_SECRET));
+        let mut targets: Vec<_> =
+            secrets.into_iter().map(|name| Target::inside(conf, name, Access::Secret)).collect();
+        if plan.preset == Preset::Mrs {
+            targets.push(Target::inside(DROP_INS, "mrs.conf", Access::Public));
+        }
+        if hosts::needs_backup_drop_in(plan) {
+            targets.push(Target::inside(BACKUP_DROP_INS, "backup.conf", Access::Public));
+        }
+        if plan.reconfig {
+            // reconfig rewrites zoo.cfg, and the service can write only below its data directory.
+            targets.push(Target::inside(&format!("{data}/conf"), "zoo.cfg", Access::Service));
+            targets.push(Target::inside(DROP_INS, "reconfig.conf", Access::Public));
+        } else {
+            targets.push(Target::inside(conf, "zoo.cfg", Access::Secret));
+        }
+        Installer { account, ownership, conf, config: format!("{conf}/zoo.cfg"), targets }
+    }
+
+    pub(super) fn adopted(installation: &'a Installation, targets: Vec<Target>) -> Self {
+        let config = installation.config.path.clone();
+        Installer {
+            account: &installation.account,
+            ownership: "-o \"$account\" -m 0600",
+            conf: KEYS,
+            config,
+            targets,
+        }
+    }
+
+    pub(super) fn script(&self, plan: &SetupPlan, member: &Member) -> String {
+        let lines: Vec<String> = self.targets.iter().map(Target::line).collect();
+        let quoted = |text: &str| text.replace('\'', r"'\''");
+        fill(
+            include_str!("templates/install.sh"),
+            &[
+                ("host", member.host.as_str()),
+                ("account", &quoted(self.account)),
+                ("ownership", self.ownership),
+                ("conf", self.conf),
+                ("config", &quoted(&self.config)),
+                ("data", InstallLayout::of(plan.preset).data),
+                ("files", &lines.concat()),
+                ("adopted", &plan.adopted.is_some().to_string()),
+                ("certificates", &self.targets.iter().any(|target| target.name == KEY_STORE).to_string()),
+                ("mrs", &(plan.preset == Preset::Mrs).to_string()),
+                ("reconfig", &plan.reconfig.to_string()),
+                ("reloadable", &reloadable_keys()),
+            ],
+        )
+    }
+}
+
+/// Returns the alternatives of a regular expression for the keys that a reload applies.
+fn reloadable_keys() -> String {
+    let pattern = |key: &keys::Key| match key.family() {
+        Some(prefix) => prefix.replace('.', r"\.") + "[^=: ]*",
+        None => key.id().replace('.', r"\."),
+    };
+    keys::all().filter(|key| key.is_reloadable).map(pattern).collect::<Vec<_>>().join("|")
+}
