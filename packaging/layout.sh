@@ -30,7 +30,7 @@ collection() { # collection DIRECTORY: Ansible searches /usr/share/ansible/colle
     local file target=$1/ansible/collections/ansible_collections/oxkeeper/ensemble
     while read -r file; do
         put_as "$target/$file" "packaging/ansible/$file"
-    done < <(find packaging/ansible -type f ! -path '*/.*' -printf '%P\n')
+    done < <(find packaging/ansible -type f ! -path '*/.*' ! -name '*.pyc' -printf '%P\n')
     sed -i "/^#/d; s/^version: .*/version: $(sed -n 's/^version = //p' Cargo.toml | head -n 1)/" "$root/$target/galaxy.yml"
 }
 

@@ -3,10 +3,7 @@
 - name: Bring the ensemble to the state of the setup directory
   hosts: localhost
   gather_facts: false
-  vars_files:
-    - vars/main.yml
-  vars:
-    ox_procedure: apply
   tasks:
-    - name: Run the procedure
-      ansible.builtin.import_tasks: tasks/run.yml
+    - name: Plan the change, and make it on one member at a time
+      ansible.legacy.oxkeeper_procedure:
+        name: apply

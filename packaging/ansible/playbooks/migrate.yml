@@ -3,10 +3,7 @@
 - name: Replace ZooKeeper, or go back to it
   hosts: localhost
   gather_facts: false
-  vars_files:
-    - vars/main.yml
-  vars:
-    ox_procedure: migrate
   tasks:
-    - name: Run the procedure
-      ansible.builtin.import_tasks: tasks/run.yml
+    - name: Plan the change, and make it on one member at a time
+      ansible.legacy.oxkeeper_procedure:
+        name: migrate

@@ -3,10 +3,7 @@
 - name: Rotate the CA or the session secret
   hosts: localhost
   gather_facts: false
-  vars_files:
-    - vars/main.yml
-  vars:
-    ox_procedure: rotate
   tasks:
-    - name: Run the procedure
-      ansible.builtin.import_tasks: tasks/run.yml
+    - name: Plan the change, and make it on one member at a time
+      ansible.legacy.oxkeeper_procedure:
+        name: rotate

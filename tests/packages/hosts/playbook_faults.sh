@@ -5,7 +5,7 @@
 interrupted() {
     local delay delays=()
     for _ in 1 2 3; do
-        delay=$((5 + RANDOM % 40))
+        delay=$((3 + RANDOM % 15))
         play "$1" "${2:-}" "timeout -s KILL $delay" > /dev/null
         case $? in
             0) break ;;
@@ -22,8 +22,8 @@ interrupted_before_leader() {
     play "$1" '' 'kill_early() {
         : > played
         timeout 600 "$@" > played &
-        while kill -0 $! && [ "$(grep -c "^TASK .Change zk" played)" -lt 2 ]; do sleep 0.2; done
-        sleep 3
+        while kill -0 $! && [ "$(grep -c "done: " played)" -lt 1 ]; do sleep 0.2; done
+        sleep 1
         kill -KILL -- -$!
     }
     kill_early' > /dev/null && interrupted "$1"
@@ -36,6 +36,14 @@ refuses_bad_keytab() {
     changes_no_member is_refused 'keytab in hosts/zk2.example.com does not work' apply
     status=$?
     on admin "mv good.keytab $keytab" && return $status
+}
+
+# The KDC has a new key for zk1, which every restart of that member needs.
+presents_old_key_once() {
+    local principal=zookeeper/zk1.example.com
+    on admin "kadmin.local modprinc +requires_preauth $principal && kadmin.local ktadd -k ensemble/hosts/zk1.example.com/zookeeper.keytab $principal" &&
+        ! on admin 'ansible-playbook -i zk1.example.com, oxkeeper.ensemble.upgrade' > "$work/played" && said 'KDC rejects' &&
+        on admin "kadmin.local getprinc $principal | grep -x 'Failed password attempts: [12]'"
 }
 
 # with_setting LINE COMMAND...
@@ -64,7 +72,7 @@ refuses_second_run() {
     local first status
     on admin 'ansible-playbook -i ensemble/inventory oxkeeper.ensemble.upgrade' > "$work/first" 2>&1 &
     first=$!
-    eventually grep -q 'TASK .Plan the change' "$work/first" && is_refused 'Another run is changing' apply
+    eventually grep -q 'plan: ' "$work/first" && is_refused 'Another run is changing' apply
     status=$?
     wait "$first" || { tail "$work/first"; return 1; }
     return $status
@@ -83,7 +91,7 @@ scenario_playbook_faults() {
     holds 'install.sh refuses a missing file' \
         undisturbed with_setting ssl.trustStore.location=/missing.pem restarts_no_member is_put_back apply
     holds 'a member that cannot join with a setting is put back' \
-        undisturbed with_setting sslQuorum=false is_put_back apply '-e oxkeeper_timeout=20'
+        undisturbed with_setting sslQuorum=false is_put_back apply '-e oxkeeper_timeout=20 -e oxkeeper_force=true'
     holds 'a member that has rejected a mistyped line is repaired and restarted' \
         undisturbed repairs_rejected_file '-e oxkeeper_force=true'
     holds 'a package whose program does not run is taken back' \
@@ -92,6 +100,9 @@ scenario_playbook_faults() {
         undisturbed fails_to_upgrade 'sed -i "s/ serve / serve --unknown /" lib/systemd/system/oxkeeper.service'
     holds 'the previous package is installed' each on 'dpkg -s oxkeeper | grep ^Version | grep -v 99-1'
     holds 'a second run at the same time is refused' undisturbed refuses_second_run
+    holds 'a login that the KDC rejects is not repeated' presents_old_key_once
+    set_site 'snapCount=57000'
+    holds 'the new keytab is installed together with a setting' undisturbed play apply
     lose_a_member
     holds 'an ensemble without a quorum is started, with a setting that needs a restart' revives_ensemble
 }

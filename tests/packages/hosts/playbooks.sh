@@ -5,9 +5,9 @@ package_of() { echo "\$(ls /test/$1/*_$ARCH.deb)"; } # package_of old|new
 
 # play STEP [OPTIONS [WRAPPER]]: runs a playbook of the manual. Its output is in $work/played, and is added to $work/log.
 play() {
-    step admin ansible "$1" "PACKAGE=${package:-$(package_of new)} HOSTS=zk1.example.com,zk2.example.com,zk3.example.com
-        ansible-playbook() { ${3:-command} ansible-playbook \"\$@\" -e oxkeeper_timeout=90 ${2:-}; }" 2>&1 |
-        tee "$work/played" | tee -a "$work/log" | grep -vE '^(TASK|PLAY|skipping|included|ok: [^=]*(=> .item=None.)?$|$)'
+    step admin ansible "$1" "PACKAGE=${package:-$(package_of new)} HOSTS=${inventory:-zk1.example.com,zk2.example.com,zk3.example.com}
+        ansible-playbook() { ${3:-command} ${OXKEEPER_ANSIBLE:+$OXKEEPER_ANSIBLE/bin/}ansible-playbook \"\$@\" -e oxkeeper_timeout=90 ${2:-}; }" 2>&1 |
+        tee "$work/played" | tee -a "$work/log" | grep -vE '^(TASK|PLAY|$)'
     return "${PIPESTATUS[0]}"
 }
 
@@ -61,7 +61,7 @@ shows_a_plan() {
 restarts_leader_last() {
     local last
     last=$(leader) && play "$@" && [ "$(grep -c 'done: ' "$work/played")" = 3 ] &&
-        grep '^TASK .Change zk' "$work/played" | tail -n 1 | grep "$last"
+        grep '^zk' "$work/played" | tail -n 1 | grep "$last" && [ "$(wc -l < "$work/played")" -le 25 ]
 }
 
 change_key() { # change_key ktadd|ktremove [WHICH]
@@ -85,11 +85,11 @@ rotate_secret() {
             ssh zk2.example.com cat /etc/oxkeeper/session.secret | cmp - ensemble/session.secret'
 }
 
-# H4sI begins the archives that the playbooks send.
+# The playbooks send files as commands that end in `| base64 -d`.
 printed_no_secret() {
     on admin 'cat secrets ensemble/session.secret; grep -hv ^- ensemble/hosts/*/server.key' > "$work/secrets" &&
         each on 'journalctl --no-pager -o verbose' > "$work/journals" &&
-        ! grep -lF -e H4sI -f "$work/secrets" "$work/log" "$work/journals"
+        ! grep -lF -e '| base64 -d' -f "$work/secrets" "$work/log" "$work/journals"
 }
 
 scenario_playbooks() {
@@ -206,6 +206,9 @@ scenario_playbook_migration() {
     requires 'the servers are replaced' migrates play migrate oxkeeper '-e oxkeeper_add_lines=true' || return
     holds 'zoo.cfg has the flag' on zk2 'grep -x maxCnxns=500 /etc/zookeeper/conf/zoo.cfg'
     holds 'a second run changes nothing' restarts_no_member is_settled migrate
+    holds 'nor does apply with the new directory' restarts_no_member is_settled apply
+    set_site snapCount=50000
+    holds 'it changes a setting in a zoo.cfg that the server rewrites' undisturbed play apply
     holds 'an interrupted way back is completed' migrates interrupted migrate-back java
     on zk3 'systemctl stop zookeeper'
     holds 'no server is replaced while a member is down' undisturbed is_refused 'DIFFERS' migrate

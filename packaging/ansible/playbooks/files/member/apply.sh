@@ -1,16 +1,31 @@
 # shellcheck shell=bash disable=SC2154 # main.sh sets $folder
 # apply.sh: installs this member's files from the setup directory, with the server lines in SERVERS.
 
-# A member that leaves has no files any more, but needs the new server lines for as long as it votes.
-FILES=$folder/hosts/$HOST
+CONFIG=${CONFIG:-$(unit_config)}
 TIMER=oxkeeper-backup.timer
 
 is_listed() { [[ " $SERVERS" = *"=$HOST:"* ]]; }
-wanted_servers() { tr ' ' '\n' <<< "$SERVERS" | LC_ALL=C sort; }
+wanted_servers() { tr ' ' '\n' <<< "$SERVERS" | cut -d';' -f1 | LC_ALL=C sort; }
+present_servers() { server_lines | cut -d';' -f1 | LC_ALL=C sort; }
 
-# set_servers FILE: keeps the file's owner and mode.
+# set_servers FILE: changes only the lines of members that join, leave or get another role. Keeps the owner and mode.
 set_servers() {
-    cp -p "$1" "$1.new" && { grep -av '^server\.[0-9]' "$1"; wanted_servers | sort -t. -k2n; } > "$1.new" && mv "$1.new" "$1"
+    [ "$(CONFIG=$1 present_servers)" != "$(wanted_servers)" ] || return 0
+    cp -p "$1" "$1.new" && LC_ALL=C awk -v servers="$SERVERS" '
+        function id_of(line) { sub(/^[ \t]*server\./, "", line); return line + 0 }
+        BEGIN { count = split(servers, lines, " "); for (i = 1; i <= count; i++) wanted[id_of(lines[i])] = lines[i] }
+        /^[ \t]*server\.[0-9]/ {
+            id = id_of($0)
+            if (!(id in wanted)) next
+            seen[id] = 1
+            if ((tolower($0) ~ /:observer/) != (wanted[id] ~ /:observer/)) {
+                binds_all = /= *0\.0\.0\.0:/
+                $0 = wanted[id]
+                if (binds_all) sub(/=[^:]*/, "=0.0.0.0")
+            }
+        }
+        { print }
+        END { for (i = 1; i <= count; i++) if (!(id_of(lines[i]) in seen)) print lines[i] }' "$1" > "$1.new" && mv "$1.new" "$1"
 }
 
 run_installer() {
@@ -37,14 +52,18 @@ set_timer() {
     fi || fail "The backup timer could not be changed. See journalctl -u oxkeeper-backup on $HOST."
 }
 
+changes_keytab() { grep -q '^would change: .*keytab$' "$folder/installed"; }
+
 # A running server keeps its old keys if the new ones are wrong, so a reload would not reveal them reliably. Only the KDC
 # is asked: after a rotation, the member rejects every new ticket until it has this keytab.
 test_keytab() {
     local principal
-    grep -q '^would change: .*/zookeeper.keytab$' "$folder/installed" && is_serving || return 0
-    principal=$(sed -n 's/^ *principal="\(.*\)";$/\1/p' "$FILES/jaas.conf" | head -n 1)
+    changes_keytab && is_serving || return 0
+    principal=$(sed -nE '/^[[:space:]]*Server\>/,/}/s/.*principal *= *"([^"]*)".*/\1/p' "$FILES/jaas.conf" 2> /dev/null | head -n 1)
+    # Only the server can expand a placeholder.
+    [[ $principal =~ ^[^*$]+$ && $principal != *_HOST* ]] || return 0
     oxkeeper doctor keytab "$FILES/zookeeper.keytab" --principal "$principal" > "$folder/doctor" 2>&1
-    ! grep -E '^error +(DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY) ' "$folder/doctor" >&2 ||
+    ! grep -E '^error +(DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY|KRB_WRONG_KEY) ' "$folder/doctor" >&2 ||
         fail "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one."
 }
 
@@ -59,8 +78,6 @@ find_need() {
     fi
     if has oxkeeper; then
         set_servers "$FILES/zoo.cfg" && run_installer --dry-run || exit 1
-    else
-        require_package
     fi
     if ! is_running; then
         need=start
@@ -75,25 +92,32 @@ find_need() {
     fi
 }
 
+# A member that leaves has no files any more, but needs the new server lines for as long as it votes.
 find_need_to_leave() {
     need=nothing
     if $RECONFIG || ! is_running; then return 0; fi
     if ! is_listed; then
         # The restarted members would not follow a leader that they do not list.
         [ "$(mode)" != leader ] || need=hand-over
-    elif [ -d "$PENDING" ] || [ "$(server_lines)" != "$(wanted_servers)" ]; then
+    elif [ -d "$PENDING" ] || [ "$(present_servers)" != "$(wanted_servers)" ]; then
         need=restart
     fi
 }
 
 plan() {
-    local need
+    local need names
+    if [ -d "$FILES" ] && ! is_running; then
+        ! has_zookeeper_process || fail "ZooKeeper runs with $CONFIG. Replace it with the playbook migrate first."
+        [ ! -e "$SAVED" ] || systemctl is-enabled --quiet oxkeeper ||
+            fail "This host has gone back to ZooKeeper. Start that, and run the playbook migrate first."
+        # Without the package, the files of a new member could be checked only after the others have been restarted.
+        has oxkeeper || provide_package
+    fi
     find_need
-    grep -E '^(would change|kept): ' "$folder/installed" >&2
+    grep '^kept: ' "$folder/installed" >&2
     test_keytab
-    has oxkeeper || say "would install the package"
-    [ ! -d "$FILES" ] || ! is_timer_wrong || say "would change the backup timer"
-    reply_plan "$need" "$need"
+    names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
+    reply_plan "$need" "$need${names:+ (${names//$'\n'/, })}"
 }
 
 # The KDC has not seen the credentials that the installer has just changed.
@@ -105,10 +129,9 @@ install_files() {
         set_servers "$CONFIG"
         return
     fi
-    has oxkeeper || { install_package && set_servers "$FILES/zoo.cfg"; } || return 1
-    run_installer --save "$PENDING/files" || return 1
+    run_installer --save "$PENDING/files" "$@" || return 1
     forget_rejected_login
-    grep -E '^(changed|warning): ' "$folder/installed" >&2 || true
+    grep '^warning: ' "$folder/installed" >&2 || true
 }
 
 restore_files() {
@@ -135,16 +158,19 @@ begin_installation() {
     reply changed true
 }
 
-# A member that has rejected a file is not safe to stop until a reload has accepted its replacement.
-replace_rejected_files() {
+# reload_first [OPTION]: a member with a rejected file or an outdated keytab is not safe to stop until a reload has
+# accepted the replacement.
+reload_first() {
     begin_installation
-    { install_files && reload; } || give_up restore_files
+    { install_files "$@" && reload; } || give_up restore_files
 }
 
 change() {
     local need
     find_need
-    if [ "$need" = restart ] && has_rejected_file; then replace_rejected_files; fi
+    if [ "$need" = restart ]; then
+        if has_rejected_file; then reload_first; elif changes_keytab; then reload_first --keytabs; fi
+    fi
     case $need in
         nothing) return 0 ;;
         restart | hand-over) require_safe_stop ;;
@@ -166,6 +192,7 @@ change() {
     end_change
     quietly systemctl enable oxkeeper || exit 1
     [ ! -d "$FILES" ] || set_timer
+    ! grep -q restart_pending "$folder/status" || say "warning: A file has changed that takes effect only with a restart. Run the playbook upgrade."
     say "done: $need"
 }
 
@@ -196,7 +223,7 @@ retire() {
     rm -f "$KNOWN_HOSTS"
     ! is_listed || return 0
     # The host may belong to another ensemble by now.
-    if grep -qxFf <(wanted_servers) <(server_lines); then
+    if grep -qxFf <(wanted_servers) <(present_servers); then
         quietly systemctl disable oxkeeper $TIMER && systemctl stop oxkeeper $TIMER || exit 1
         end_change
         reply changed true

@@ -47,14 +47,15 @@ claim() {
 survey() {
     local hosts
     # A short election must not look like an ensemble that is down.
-    ! is_running || retry 15 is_serving
+    ! has oxkeeper || ! is_running || retry 15 is_serving
     reply serving "$(is_serving && echo true || echo false)"
     reply has_package "$(has oxkeeper && echo true || echo false)"
     reply interrupted "$([ -d "$PENDING" ] && echo true || echo false)"
+    ! grep -qsE '^[[:space:]]*group\.[0-9]' "$(members_file)" || reply has_groups true
     reply session_timeout "$(longest_session)"
-    server_lines | reply_list servers
+    server_lines | reply_list server
     hosts=$({ cat "$KNOWN_HOSTS" 2> /dev/null; server_lines | sed 's/^[^=]*=//; s/:.*//'; } | sort -u | grep .)
-    grep . <<< "$hosts" | reply_list known_hosts
+    grep . <<< "$hosts" | reply_list known_host
     $DRY_RUN || [ "$PROCEDURE" != apply ] || echo "$hosts" > "$KNOWN_HOSTS"
 }
 

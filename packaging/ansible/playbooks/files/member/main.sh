@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # main.sh ACTION: runs one action on this member, as root, and deletes the directory that it was unpacked in.
-# vars/main.yml lists the inputs. Messages for the operator go to standard error, and the reply, in YAML, to standard
-# output. The file that PROCEDURE names provides the actions `plan` and `change`, and any others of that procedure.
+# oxkeeper_control passes the inputs in the environment. An action writes messages for the operator to standard error,
+# and its reply to standard output. The file that PROCEDURE names provides `plan`, `change` and that procedure's other actions.
 # shellcheck disable=SC2317 # the actions are called by name
 set -uo pipefail
 umask 077
@@ -12,11 +12,13 @@ trap 'rm -rf "$folder"' EXIT
 trap '' HUP INT
 
 export STATE=/var/lib/oxkeeper-ansible
+# This member's files from the setup directory, if it has any.
+export FILES=$folder/files
 
 say() { printf '%s\n' "$@" >&2; }
 fail() { say "$@"; exit 1; }
-reply() { printf '%s: %s\n' "$1" "$2"; }
-reply_list() { reply "$1" "[$(sed "s/.*/'&'/" | paste -sd, -)]"; } # reply_list KEY: the items come from standard input
+reply() { printf '%s=%s\n' "$1" "$2"; }
+reply_list() { sed "s/^/$1=/"; } # reply_list KEY: the items come from standard input
 has() { command -v "$1" > /dev/null; }
 
 # quietly COMMAND...: shows the output only if the command fails.
@@ -46,11 +48,11 @@ reply_plan() {
 . "$folder/claim.sh"
 . "$folder/service.sh"
 . "$folder/package.sh"
+. "$folder/zookeeper.sh"
 # shellcheck disable=SC1090 # each procedure is checked by itself
 . "$folder/$PROCEDURE.sh"
 
 (
-    reply host "'$HOST'"
     case $1 in
         claim | release) ;;
         *) hold_claim ;;
@@ -58,6 +60,5 @@ reply_plan() {
     "$1"
 ) > "$folder/reply" 2> "$folder/messages" < /dev/null
 status=$?
-cat "$folder/reply"
-cat "$folder/messages" >&2
-exit $status
+# A terminal would mix the two streams, and a login may print text of its own.
+echo "oxkeeper-result:$status:$(base64 -w 0 "$folder/reply"):$(base64 -w 0 "$folder/messages"):"

@@ -1,35 +1,29 @@
 # shellcheck shell=bash disable=SC2154 # main.sh sets $folder
-# migrate.sh: replaces the ZooKeeper of this host with Oxkeeper, or the other way round, as migration.md describes.
+# migrate.sh: replaces the ZooKeeper of this host with Oxkeeper, or the other way round, and describes the member.
 
-CONFIG=${CONFIG:-/etc/zookeeper/conf/zoo.cfg}
+. "$folder/drop_in.sh"
+. "$folder/data.sh"
+
+find_config() {
+    local pid
+    pid=$(zookeeper_processes)
+    if systemctl is-active --quiet oxkeeper; then
+        unit_config
+    elif [ -d "$PENDING" ] && [ -e "$SAVED/config" ]; then
+        saved config
+    elif [[ $pid =~ ^[0-9]+$ ]]; then
+        config_of "$pid"
+    else
+        saved config || echo /etc/zookeeper/conf/zoo.cfg
+    fi
+}
+
+CONFIG=${CONFIG:-$(find_config)}
+ZOOKEEPER_UNIT=${ZOOKEEPER_UNIT:-$(saved unit || echo zookeeper)}
 ZOOKEEPER_UNIT=${ZOOKEEPER_UNIT%.service}
-DROP_IN=/etc/systemd/system/oxkeeper.service.d/zookeeper.conf
-# A unit in /etc cannot be masked, so it is kept here meanwhile.
-OWN_UNIT=/etc/systemd/system/$ZOOKEEPER_UNIT.service
-SAVED_UNIT=$STATE/$ZOOKEEPER_UNIT.service
 systemctl is-active --quiet oxkeeper || UNIT=$ZOOKEEPER_UNIT
 
-readiness() { with_login oxkeeper check "$CONFIG" --against "$@"; }
-is_ready() { readiness > "$folder/report" 2>&1; }
-
-prepare() {
-    local json
-    if ! has oxkeeper || { [ -n "$PACKAGE" ] && [ "$UNIT" != oxkeeper ] && ! is_package_installed; }; then
-        require_package
-        $DRY_RUN || install_package || exit 1
-        reply changed true
-        say "$($DRY_RUN && echo would install || echo installed) $(package_version)"
-    fi
-    reply config "'$CONFIG'"
-    json=$(readiness --json 2> /dev/null | tr -d '\n')
-    reply report "${json:-null}"
-}
-
-report() {
-    has oxkeeper || { say "The readiness report needs the package."; return 0; }
-    is_ready || fail "$(cat "$folder/report")" "To add the indented lines to zoo.cfg, pass -e oxkeeper_add_lines=true."
-    cat "$folder/report" >&2
-}
+is_running() { systemctl is-active --quiet "$UNIT" || { [ "$UNIT" != oxkeeper ] && has_zookeeper_process; }; }
 
 # Sets `need` to nothing or replace.
 find_need() {
@@ -37,58 +31,109 @@ find_need() {
     [ "$MIGRATE_TO" = oxkeeper ] || target=$ZOOKEEPER_UNIT
     need=replace
     [ "$UNIT" != "$target" ] || [ -d "$PENDING" ] || ! is_running || need=nothing
-    if [ "$UNIT" = oxkeeper ] && [[ $(unit_property oxkeeper ExecStart) != *" $CONFIG "* ]]; then
-        fail "Oxkeeper does not use $CONFIG on $HOST. To go back after a finished migration, follow migration.md."
-    fi
-    [ "$need" = replace ] || return 0
+}
+
+# Makes the refusals that need no package, before anything is installed or edited.
+inspect() {
+    local need count
     is_running || [ -d "$PENDING" ] ||
-        fail "Neither oxkeeper nor $ZOOKEEPER_UNIT is running on $HOST. Start it, or set oxkeeper_zookeeper_unit."
-    if [ "$MIGRATE_TO" = zookeeper ] && grep -qE '^[[:space:]]*(sessionSecret\.file|policy\.|access\.)' "$CONFIG"; then
-        fail "ZooKeeper has no session secret, policies or deny lists. First remove them from $CONFIG, as migration.md describes."
+        fail "Neither Oxkeeper nor ZooKeeper is running with $CONFIG. Start the server, or name its file with -e oxkeeper_config=FILE."
+    [ -f "$CONFIG" ] || fail "$CONFIG does not exist. Name the server's zoo.cfg with -e oxkeeper_config=FILE."
+    [ "$UNIT" != oxkeeper ] || [ "$(unit_config)" -ef "$CONFIG" ] || fail "Oxkeeper uses $(unit_config), and not $CONFIG. Omit oxkeeper_config."
+    count=$(server_lines | wc -l)
+    [ "$count" = "$HOST_COUNT" ] || fail "$CONFIG lists $count servers, but the inventory has $HOST_COUNT hosts. Pass all members of one ensemble."
+    find_need
+    reply need "$need"
+    [ "$need" = replace ] || return 0
+    if [ "$MIGRATE_TO" = oxkeeper ]; then
+        refuse_ties_to_zookeeper
+        refuse_other_conflicts
+    else
+        refuse_way_back
     fi
+}
+
+refuse_way_back() {
+    local found
+    [[ ! $CONFIG =~ ^/(etc|var/lib)/oxkeeper/ ]] || fail "To go back after a finished migration, follow migration.md."
+    [ -e "$SAVED/launch" ] || has_zookeeper_unit ||
+        fail "This host has no ZooKeeper to go back to. Install one with a unit, and name that with -e oxkeeper_zookeeper_unit=UNIT."
+    ! grep -qE '^[[:space:]]*(sessionSecret\.file|policy\.|access\.)' "$CONFIG" ||
+        fail "ZooKeeper has no session secret, policies or deny lists. First remove them from $CONFIG, as migration.md describes."
+    [ "$(setting java.security.auth.login.config)" != /etc/oxkeeper-keys/jaas.conf ] || $FORCE ||
+        fail "ZooKeeper does not read the JAAS file that zoo.cfg names. First undo the stages of securing.md."
+    found=$(active_units oxkeeper RequiredBy BoundBy ConsistsOf | paste -sd' ' -)
+    [ -z "$found" ] || fail "$found would stop with oxkeeper.service. Change that dependency to Wants=, and run systemctl daemon-reload."
+}
+
+refuse_way_back_to_3_4() {
+    local version found
+    version=$(saved version)
+    # After a migration by hand, the release is known only once the first member runs it again.
+    [ -n "$version" ] || version=$(sample_trees | sed -n 's/.* 3\.4$/3.4./p')
+    [[ -z $version || $version =~ (^| )3\.4\. ]] || return 0
+    found=$({ newer_than_3_4; grep -aoE '^(sslQuorum *= *true|secureClientPort|snapshot.compression.method)' "$CONFIG"; } | sed -n '1s/ $//; 1p')
+    [ -n "$found" ] || return 0
+    [ -z "$version" ] || $FORCE || fail "ZooKeeper 3.4 does not support what this member has ($found), so it was not changed." \
+        'See "Requests that ZooKeeper 3.4 does not support" in migration.md.'
+    say "warning: If the ZooKeeper of this host is 3.4, it does not support what this member has ($found)."
+}
+
+prepare() {
+    if ! has oxkeeper || { [ -n "$PACKAGE" ] && ! is_package_installed; }; then provide_package; fi
+}
+
+# With the draft of the drop-in, the report takes the service's user, sandbox and memory limit into account.
+readiness() {
+    SYSTEMD_UNIT_PATH=$folder/units:$SITE_UNITS:/run/systemd/system:/usr/lib/systemd/system:/lib/systemd/system \
+        with_login oxkeeper check "$CONFIG" --unit oxkeeper --against "$@"
+}
+
+is_ready() { readiness > "$folder/report" 2>&1; }
+
+report() {
+    has oxkeeper || { say "The readiness report needs the package."; return 0; }
+    draft_drop_in || exit 1
+    is_ready || reply refused true
+    cat "$folder/report" >&2
+    [ ! -s "$REJECTED_LOGIN" ] || exit 1
+    reply report "$(readiness --json 2> /dev/null | tr -d '\n')"
+}
+
+add_lines() {
+    reply changed true
+    say "$($DRY_RUN && echo would add || echo added) to $CONFIG: $(cut -d= -f1 "$FILES/lines" | paste -sd' ' -)"
+    $DRY_RUN && return
+    cp -p --force --backup=numbered "$(realpath "$CONFIG")"{,} || exit 1
+    [ -z "$(tail -c 1 "$CONFIG")" ] || echo >> "$CONFIG"
+    cat "$FILES/lines" >> "$CONFIG"
 }
 
 plan() {
-    local need
+    local need kept
     find_need
-    reply_plan "$need" "replace $UNIT with $MIGRATE_TO"
-}
-
-# Adapts the packaged drop-in to the owner of the data, and to the paths of this host. An existing one is kept.
-install_drop_in() (
-    local data
-    [ ! -e $DROP_IN ] || return 0
-    umask 022
-    data=$(directories | head -n 1)/version-2
-    mkdir -p "${DROP_IN%/*}" && {
-        sed -e "s/^User=.*/User=$(stat -Lc %U "$data")/; s/^Group=.*/Group=$(stat -Lc %G "$data")/" \
-            -e "/^ExecStart=./s# [^ ]*\$# $CONFIG#; /^\(Conflicts\|After\)=/s/\$/ $ZOOKEEPER_UNIT.service/" \
-            /usr/share/oxkeeper/systemd/zookeeper.conf &&
-            { directories && dirname "$CONFIG"; } | sed 's/.*/ReadWriteDirectories="-&"/'
-    } > $DROP_IN.new && mv $DROP_IN.new $DROP_IN && systemctl daemon-reload
-)
-
-check_data() {
-    local data logs
-    { read -r data && read -r logs; } < <(directories)
-    quietly oxkeeper fsck "$data" --data-log-dir "$logs" || { say "The data files of $HOST have a problem."; return 1; }
+    if [ "$MIGRATE_TO" = zookeeper ]; then
+        [ -d "$PENDING" ] || refuse_way_back_to_3_4
+        reply_plan "$need" "replace Oxkeeper with ZooKeeper"
+        return
+    fi
+    # A file that the server is writing can look damaged for a moment.
+    ! has oxkeeper || retry 10 check_data 2> /dev/null || check_data || exit 1
+    kept=$(active_units "$ZOOKEEPER_UNIT" RequiredBy ConsistsOf | sort -u | paste -sd' ' -)
+    reply_plan "$need" "replace ZooKeeper with Oxkeeper, using $CONFIG${kept:+; keep $kept running}"
 }
 
 use_oxkeeper() {
-    if [ ! -L "$OWN_UNIT" ]; then
-        quietly systemctl stop "$ZOOKEEPER_UNIT" && quietly systemctl disable "$ZOOKEEPER_UNIT" || return 1
-        [ ! -f "$OWN_UNIT" ] || mv "$OWN_UNIT" "$SAVED_UNIT" || return 1
-        quietly systemctl mask "$ZOOKEEPER_UNIT" || return 1
-    fi
+    install_drop_in && stop_zookeeper || return 1
     UNIT=oxkeeper
     { is_running || check_data; } && quietly systemctl enable oxkeeper && restart && verify
 }
 
 use_zookeeper() {
     UNIT=$ZOOKEEPER_UNIT
-    quietly systemctl stop oxkeeper && quietly systemctl disable oxkeeper && quietly systemctl unmask "$UNIT" || return 1
-    [ ! -e "$SAVED_UNIT" ] || { mv "$SAVED_UNIT" "$OWN_UNIT" && systemctl daemon-reload; } || return 1
-    quietly systemctl enable "$UNIT" && restart && verify
+    quietly systemctl stop oxkeeper && quietly systemctl disable oxkeeper && start_zookeeper && verify || return 1
+    # Nothing else would keep a second server off ZooKeeper's data.
+    ! is_drop_in_unedited || { rm "$DROP_IN" && systemctl daemon-reload; }
 }
 
 put_back() {
@@ -100,17 +145,28 @@ change() {
     local need
     find_need
     [ "$need" != nothing ] || return 0
-    if [ "$MIGRATE_TO" = oxkeeper ]; then
-        # With the drop-in, the report also takes the service's user, sandbox and memory limit into account.
-        install_drop_in || exit 1
-        [ -d "$PENDING" ] || retry_login "$GUARD_SECONDS" is_ready || fail "$(cat "$folder/report")" "$HOST was not replaced."
+    draft_drop_in || exit 1
+    if [ -d "$PENDING" ]; then
+        say "continuing an interrupted change"
+    elif [ "$MIGRATE_TO" = oxkeeper ]; then
+        retry_login "$GUARD_SECONDS" is_ready || fail "$(cat "$folder/report")" "$HOST was not replaced."
+        save_zookeeper || exit 1
+    else
+        refuse_way_back_to_3_4
     fi
     require_safe_stop
     begin_change
     reply changed true
     # ZooKeeper reports no problems to compare with.
     rm -f "$PENDING/problems"
-    "use_$MIGRATE_TO" || give_up put_back
+    { "use_$MIGRATE_TO" && verify_tree; } || give_up put_back
     end_change
-    say "done: $HOST runs $MIGRATE_TO"
+    say "done: runs $MIGRATE_TO"
 }
+
+describe() {
+    can_adopt || fail "The installed release cannot describe a member. Run the playbook upgrade, and then this one again."
+    oxkeeper setup --describe "$CONFIG" --out "$folder/description" >&2 && reply description "$(cat "$folder/description/member.json")"
+}
+
+adopt() { sh "$FILES/install.sh" --adopt >&2; }

@@ -35,6 +35,16 @@ install_package() {
     esac
 }
 
+provide_package() {
+    require_package
+    $DRY_RUN || install_package || exit 1
+    reply changed true
+    say "$($DRY_RUN && echo would install || echo installed) $(package_version)"
+}
+
+# Releases up to 0.3.0 can neither describe a member nor count its znodes.
+can_adopt() { [[ $(oxkeeper setup --describe 2>&1) != *'unexpected argument'* ]]; }
+
 # Copies the installed package, because package managers do not keep the file that it came from.
 save_package() (
     local root=$PENDING/root script

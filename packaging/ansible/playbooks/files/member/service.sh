@@ -47,12 +47,14 @@ is_serving() { [[ $(mode) =~ ^(leader|follower|observer)$ ]]; }
 directories() { oxkeeper check --directories "$CONFIG"; }
 member_id() { head -n 1 "$(directories | head -n 1)/myid" | tr -dc 0-9; }
 
-# Prints the server lines in the form that `oxkeeper setup` writes.
+unit_config() { unit_property oxkeeper ExecStart | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p'; }
+members_file() { setting dynamicConfigFile | grep . || echo "$CONFIG"; }
+
+# Prints the server lines in the form that `oxkeeper setup` writes. The last line for an ID counts.
 server_lines() {
-    local dynamic
-    dynamic=$(setting dynamicConfigFile)
-    sed -nE '/^[[:space:]]*server\.[0-9]+/{s/[[:space:]]//g; s/;.*//; s/:participant$//; p}' "${dynamic:-$CONFIG}" 2> /dev/null |
-        LC_ALL=C sort
+    tr '[:upper:]\r' '[:lower:]\n' 2> /dev/null < "$(members_file)" |
+        LC_ALL=C sed -nE 's/^[[:space:]]*server\.0*([0-9]+)[[:space:]=:]+/server.\1=/p' |
+        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | tac | LC_ALL=C sort -sut= -k1,1
 }
 
 # Prints maxSessionTimeout in seconds.
@@ -82,6 +84,7 @@ is_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --c
 
 # may_stop: a server that does not run is not part of the quorum. The verdict goes to the operator if it is negative.
 may_stop() {
+    if ${ALLOW_OUTAGE:-false}; then return 0; fi
     ! is_running || retry_login $GUARD_SECONDS is_safe_to_stop || { cat "$folder/verdict" >&2; return 1; }
 }
 
@@ -115,12 +118,17 @@ begin_change() {
 
 end_change() { rm -rf "$PENDING"; }
 
+# Old versions of systemd log every directive that they do not know.
+show_log() { journalctl --no-pager -o cat -n 200 -u "$UNIT" | grep -av 'Unknown lvalue' | tail -n 15 >&2; }
+
 has_stopped_or_serves() { ! is_running || is_serving; }
 
+# A reload also reports a mistake in the host's krb5.conf, which no playbook changes.
 is_in_sync() {
     own_status > "$folder/status"
     grep -q '"in_sync": true' "$folder/status" || return 1
-    [ ! -e "$PENDING/problems" ] || ! problem_kinds < "$folder/status" | grep -qvxFf "$PENDING/problems"
+    [ ! -e "$PENDING/problems" ] ||
+        ! problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -qvxFf "$PENDING/problems"
 }
 
 # verify: succeeds if the member is in sync, has no new problem, and accepts a client.
@@ -129,7 +137,7 @@ verify() {
     retry "$TIMEOUT" has_stopped_or_serves
     if ! is_running || ! is_serving; then
         say "$HOST is not serving. The end of its log:"
-        journalctl --no-pager -o cat -n 15 -u "$UNIT" >&2
+        show_log
         return 1
     fi
     if ! retry_login "$TIMEOUT" is_in_sync; then
@@ -145,12 +153,21 @@ verify() {
 # The unit has no time limit for its start.
 restart() {
     quietly timeout "$TIMEOUT" systemctl restart "$UNIT" && return
-    journalctl --no-pager -o cat -n 15 -u "$UNIT" >&2
+    show_log
     return 1
 }
 
 # Version 0.2.0 only receives a signal, and does not wait for the result.
-reload() { quietly systemctl reload oxkeeper && sleep 1; }
+reload() {
+    local begun=$SECONDS
+    if ! systemctl reload oxkeeper 2> "$folder/output"; then
+        # systemctl does not print the reason, which reaches the journal a moment later.
+        sleep 1
+        journalctl --no-pager -o cat -n 8 --since "-$((SECONDS - begun + 1))s" -u oxkeeper | grep . >&2 || cat "$folder/output" >&2
+        return 1
+    fi
+    sleep 1
+}
 
 # Makes the server use files or a package that have been put back.
 restart_as_before() {

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # upgrade.sh: installs PACKAGE and restarts this member, or only restarts it.
 
-[ -n "$CONFIG" ] || CONFIG=$(unit_property oxkeeper ExecStart | sed -n 's/.*argv\[\]=[^;]* \([^ ;]*\) ;.*/\1/p')
+CONFIG=${CONFIG:-$(unit_config)}
 
 runs_installed_binary() { [ "/proc/$(unit_property oxkeeper MainPID)/exe" -ef /usr/bin/oxkeeper ]; }
 
@@ -24,8 +24,10 @@ plan() {
     local need
     find_need
     if [ "$need" = install ]; then
-        reply_plan install "replace $(installed_version) with $(package_version), and restart"
+        [[ $PACKAGE = *.deb ]] || has tar || fail "Install tar, which saves the previous package in case the new one fails."
+        reply_plan install "replace $(installed_version | grep . || oxkeeper --version | head -n 1) with $(package_version), and restart"
     else
+        [ "$need" = nothing ] || accepts_configuration || fail "$HOST would not start again, so no member was restarted."
         reply_plan "$need" restart
     fi
 }
@@ -38,7 +40,10 @@ keeps_backups() {
 }
 
 accepts_configuration() {
-    quietly oxkeeper check "$CONFIG" || { say "oxkeeper check $CONFIG fails with the installed package."; return 1; }
+    local report
+    report=$(oxkeeper check "$CONFIG" 2>&1) && return
+    say "$(grep -a '^error: ' <<< "$report" || tail -n 5 <<< "$report")" "oxkeeper check $CONFIG fails with the installed package."
+    return 1
 }
 
 put_back() { restore_package && restart_as_before; }

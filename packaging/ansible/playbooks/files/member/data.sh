@@ -1,0 +1,55 @@
+# shellcheck shell=bash disable=SC2154 # main.sh sets $folder
+# data.sh: checks a member's data before and after its server is replaced.
+
+check_data() {
+    local data logs
+    { read -r data && read -r logs; } < <(directories)
+    # ZooKeeper 3.4 may not have written a snapshot yet. Such a member fetches the tree from the leader.
+    compgen -G "$data/version-2/snapshot.*" > /dev/null || return 0
+    quietly oxkeeper fsck "$data" --data-log-dir "$logs" ||
+        { say "The data files of $HOST have a problem. See damaged-members.md."; return 1; }
+}
+
+# Prints "ID ZNODES ROLE VERSION" for each member that is serving.
+sample_trees() {
+    with_login oxkeeper status --json --config "$CONFIG" 2> /dev/null | tr -d '",' | awk '
+        { field[$1] = $2 }
+        $1 == "version:" { version = $0 ~ / 3\.4\./ ? "3.4" : "later" }
+        /^    }/ && field["znodes:"] ~ /^[0-9]+$/ { print field["id:"], field["znodes:"], field["role:"], version }'
+}
+
+# Succeeds if this member has as many znodes as the leader, or as a follower if it leads. Clients keep writing, so the
+# ranges of three samples only have to overlap. ZooKeeper 3.4 may lack /zookeeper/config.
+has_same_tree() {
+    for _ in 1 2 3; do sample_trees; done > "$folder/trees"
+    awk -v own="$(member_id)" '
+        !($1 in low) || $2 < low[$1] { low[$1] = $2 }
+        $2 + ($4 == "3.4") > high[$1] { high[$1] = $2 + ($4 == "3.4") }
+        $3 == "leader" { leader = $1 }
+        END {
+            if (own in low) for (id in low)
+                if (id != own && (id == leader || own == leader) && low[id] <= high[own] && low[own] <= high[id]) exit 0
+            exit 1
+        }' "$folder/trees"
+}
+
+verify_tree() {
+    if ! can_adopt; then
+        say "warning: The installed release cannot compare the members' trees."
+    elif ! retry_login "$GUARD_SECONDS" has_same_tree; then
+        say "The tree of $HOST differs from that of the others. See damaged-members.md." \
+            "$(sort -un "$folder/trees" | awk '{ print "member " $1 " has " $2 " znodes" }')"
+        return 1
+    fi
+}
+
+# Prints the first transaction or znode that ZooKeeper 3.4 would reject or delete. It reads the newest snapshot.
+newer_than_3_4() {
+    local data logs file newest=''
+    { read -r data && read -r logs; } < <(directories)
+    for file in "$logs"/version-2/log.*; do oxkeeper dump log "$file"; done 2> /dev/null | LC_ALL=C grep -m 1 -aoE \
+        -e 'zxid 0x[0-9a-f]+ (create2|createContainer|deleteContainer|createTTL|reconfig) ' \
+        -e '( |;)(createContainer|deleteContainer|createTTL|create2):'
+    for file in "$data"/version-2/snapshot.*; do [ "$newest" -nt "$file" ] || newest=$file; done
+    oxkeeper dump snapshot "$newest" 2> /dev/null | grep -m 1 -ax '  ephemeralOwner = 0x8000000000000000' | sed 's/.*/a container znode/'
+}

@@ -1,0 +1,1 @@
+"""The part of the playbooks that runs on the control node."""

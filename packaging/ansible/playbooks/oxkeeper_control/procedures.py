@@ -1,0 +1,104 @@
+"""Checks the options, claims the members, and runs one procedure."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from .apply import Apply
+from .directory import Directory
+from .ensemble import Ensemble
+from .migrate import migrate
+from .rotate import Rotation
+from .site import Failure, Site
+
+NO_MEMBERS = "No members were found. Pass -i ensemble/inventory, or an inventory with the group oxkeeper."
+
+
+def run_procedure(name: str, site: Site) -> None:
+    check_options(name, site)
+    try:
+        with ExitStack() as cleanup:
+            run_claimed(name, site, cleanup)
+    except OSError as error:
+        raise Failure(f"On this host: {error}") from None
+    except Failure as failure:
+        # The advice of setup and install.sh names their own option.
+        raise Failure(re.sub(r"(?<!reload )--force\b", "-e oxkeeper_force=true", str(failure))) from None
+    if not site.has_changed:
+        site.say("Nothing changed.")
+
+
+def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
+    directory = open_directory(site, cleanup) if name in ("apply", "rotate") else None
+    skipped = site.option("oxkeeper_skip", "").split(",")
+    members = [host for host in (directory.hosts if directory else listed_hosts(site)) if host not in skipped]
+    ensemble = Ensemble(site, "apply" if directory else name, members, directory)
+    cleanup.callback(ensemble.release)
+    ensemble.survey = [ensemble.claim(host) for host in members]
+    if directory and name == "apply":
+        Apply(ensemble, directory).run()
+    elif directory:
+        Rotation(ensemble, directory).run()
+    elif name == "migrate":
+        migrate(ensemble, directory_path(site) or Path("ensemble").resolve())
+    else:
+        ensemble.copy_package(members)
+        ensemble.change(ensemble.plan(members))
+
+
+def check_options(name: str, site: Site) -> None:
+    package = site.option("oxkeeper_package")
+    if site.option("ansible_limit") is not None:
+        raise Failure("The playbook needs all members. To leave out one that is down, use -e oxkeeper_skip=HOST.")
+    if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):
+        raise Failure("oxkeeper_package must name a deb or RPM file on this host.")
+    if name == "rotate" and site.option("oxkeeper_rotate") not in ("ca", "secret"):
+        raise Failure("Pass -e oxkeeper_rotate=ca or -e oxkeeper_rotate=secret.")
+    if name in ("rotate", "migrate") and site.option("oxkeeper_skip"):
+        raise Failure("This procedure must reach all members, so omit oxkeeper_skip.")
+    if site.option("oxkeeper_to", "oxkeeper") not in ("oxkeeper", "zookeeper"):
+        raise Failure("oxkeeper_to must be oxkeeper or zookeeper.")
+    if not str(site.option("oxkeeper_timeout", 0)).isdecimal():
+        raise Failure("oxkeeper_timeout must be a number of seconds.")
+
+
+def directory_path(site: Site) -> Path | None:
+    if named := site.option("oxkeeper_directory"):
+        return Path(named).expanduser().resolve()
+    for host in site.option("groups").get("oxkeeper", []):
+        folder = site.host_option(host, "inventory_dir")
+        if folder and Path(folder, "setup.json").exists():
+            return Path(folder)
+    return None
+
+
+def listed_hosts(site: Site) -> list[str]:
+    """An inventory file must have the group oxkeeper, because it may list a site's other hosts too."""
+    groups = site.option("groups")
+    is_list = any("," in source for source in site.option("ansible_inventory_sources", []))
+    hosts = groups.get("oxkeeper") or (groups["all"] if is_list else [])
+    path = directory_path(site) if site.option("oxkeeper_directory") else None
+    in_directory = sorted(folder.name for folder in path.glob("hosts/*")) if path else []
+    if not hosts and not in_directory:
+        raise Failure(NO_MEMBERS)
+    return in_directory or list(hosts)
+
+
+def open_directory(site: Site, cleanup: ExitStack) -> Directory:
+    path = directory_path(site)
+    if path is None:
+        raise Failure(
+            "No setup directory was found. Pass -i ensemble/inventory. The playbook migrate writes one for a running ensemble."
+        )
+    if site.is_dry_run:
+        # `oxkeeper setup` works on a copy. That has all keys, so it stays inside the directory.
+        copy = cleanup.enter_context(tempfile.TemporaryDirectory(prefix=".check.", dir=path))
+        shutil.copytree(path, copy, ignore=shutil.ignore_patterns(".*"), dirs_exist_ok=True)
+        path = Path(copy)
+    directory = Directory(site, path)
+    directory.setup()
+    return directory

@@ -1,0 +1,33 @@
+"""What the procedures need from Ansible."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple, Protocol
+
+
+class Failure(Exception):
+    """Ends the playbook. The message gives the reason and the remedy."""
+
+
+class Output(NamedTuple):
+    status: int
+    stdout: str
+    stderr: str
+
+
+class Site(Protocol):
+    is_dry_run: bool
+    has_changed: bool
+
+    def say(self, text: str) -> None: ...
+
+    def option(self, name: str, default: Any = None) -> Any: ...
+
+    def host_option(self, host: str, name: str, default: Any = None) -> Any: ...
+
+    def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
+        """Runs a shell script with `data` as its input. Raises `Failure` if the host cannot be reached."""
+
+
+def is_true(value: object) -> bool:
+    return str(value).lower() in ("true", "yes", "on", "1")
