@@ -4,6 +4,7 @@
 #
 #   DIST                         the directory of the packages to test (default: dist)
 #   OXKEEPER_PREVIOUS_PACKAGES   a directory with the previous release's deb and RPM (default: built from git history)
+#   OXKEEPER_ANSIBLE             a conda environment with another release of ansible-core (default: Debian's)
 # shellcheck disable=SC2317 # the trap calls clean_up
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
@@ -20,8 +21,10 @@ umask 022
 . tests/packages/hosts/witnesses.sh
 . tests/packages/hosts/playbooks.sh
 . tests/packages/hosts/playbook_faults.sh
+. tests/packages/hosts/hand_built.sh
+. tests/packages/hosts/adoption.sh
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
-    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration}
+    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} adoption_{tarball,kerberos}
 
 clean_up() {
     local host

@@ -4,7 +4,9 @@
 
 ROOT=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/hosts/bookworm-$ARCH
 PACKAGES=systemd-sysv,dbus,krb5-kdc,krb5-admin-server,krb5-user,dnsmasq-base,openssh-server,openssl,curl,rpm,prometheus
-PACKAGES+=,adduser,default-jre,libzookeeper-java,ansible-core
+PACKAGES+=,adduser,default-jre,libzookeeper-java,ansible-core,sudo
+RPM_ROOT=${ROOT%/*}/bullseye-$ARCH
+RPM_PACKAGES=systemd-sysv,dbus,rpm,python2,krb5-user,openssh-server,sudo,procps,default-jre-headless
 declare -A ADDRESS=([admin]=192.0.2.10 [zk1]=192.0.2.11 [zk2]=192.0.2.12 [zk3]=192.0.2.13 [zk4]=192.0.2.14)
 # The process id of systemd-nspawn for each running host.
 declare -A supervisor=()
@@ -19,6 +21,28 @@ make_root() {
         --customize-hook='chroot "$1" sh -c "cd /opt && apt-get -qq -o APT::Sandbox::User=root download zookeeper zookeeperd"' \
         bookworm "$ROOT" "deb $(mirror) bookworm main" || return 1
     echo "$PACKAGES" > "$ROOT/.complete"
+}
+
+# Debian 11 stands in for an older RPM distribution: it has rpm, systemd 247, and Python 2.7 as its only Python.
+make_rpm_root() {
+    [ "$(cat "$RPM_ROOT/.complete" 2> /dev/null)" != "$RPM_PACKAGES" ] || return 0
+    rm -rf --one-file-system "$RPM_ROOT"
+    # shellcheck disable=SC2016 # mmdebstrap passes the root to its hooks
+    mmdebstrap --quiet --variant=essential --include="$RPM_PACKAGES" --dpkgopt=force-unsafe-io \
+        --setup-hook='for d in bin sbin lib lib64; do mkdir -p "$1/usr/$d"; ln -s usr/$d "$1/$d"; done' \
+        bullseye "$RPM_ROOT" "deb $(mirror) bullseye main" && resemble_rpm_host && echo "$RPM_PACKAGES" > "$RPM_ROOT/.complete"
+}
+
+# rpm knows nothing of Debian's packages, so an empty package provides what Oxkeeper requires.
+resemble_rpm_host() {
+    mkdir -p "$RPM_ROOT/etc/rpm" && echo '%_dbpath /var/lib/rpm' > "$RPM_ROOT/etc/rpm/macros" || return 1
+    printf '%s\n' {Name,Summary,License}': base' {Version,Release}': 1' 'Provides: /bin/'{sh,bash} 'Provides: /usr/sbin/'{group,user}add \
+        'Provides: lib'{'c.so.6(GLIBC_2.17)',{gcc_s.so.1,gssapi_krb5.so.2,krb5.so.3,k5crypto.so.3}'()'}'(64bit)' \
+        %description %files > "$RPM_ROOT/root/base.spec"
+    # shellcheck disable=SC2016 # the inner shell expands its arguments
+    unshare -m sh -c 'mount -t proc proc "$0/proc" && chroot "$0" sh -c "$1"' "$RPM_ROOT" \
+        'rpmbuild --quiet -bb /root/base.spec && rpm -i ~/rpmbuild/RPMS/*/base*.rpm' || return 1
+    rm -rf "$RPM_ROOT/var/backups" && ln -sf bash "$RPM_ROOT/usr/bin/sh"
 }
 
 namespace() { echo "oxkeeper-$$-$1"; }
@@ -41,12 +65,12 @@ remove_network() {
     for name in switch "${!ADDRESS[@]}"; do ip netns delete "$(namespace "$name")"; done
 }
 
-# create HOST: replaces the host with a fresh one, and boots it. The files in $work/site are copied into it.
+# create HOST [ROOT]: replaces the host with a fresh one, and boots it. The files in $work/site are copied into it.
 create() {
     local root=$work/$1/root
     destroy "$1"
     mkdir -p "$work/$1"/{root,upper,work}
-    mount -t overlay overlay -o "lowerdir=$ROOT,upperdir=$work/$1/upper,workdir=$work/$1/work" "$root" || return 1
+    mount -t overlay overlay -o "lowerdir=${2:-$ROOT},upperdir=$work/$1/upper,workdir=$work/$1/work" "$root" || return 1
     rm -f "$root"/etc/systemd/system/{multi-user.target.wants/{prometheus,krb5,e2scrub}*,timers.target.wants/*}
     cp -a --remove-destination "$work/site/." "$root"
     echo "$1.example.com" > "$root/etc/hostname"
@@ -76,6 +100,7 @@ cgroups() {
 boot() { # boot HOST
     local group options=(--quiet --boot --register=no --console=read-only --resolv-conf=off --link-journal=no)
     [ -d /run/systemd/system ] || options+=(--keep-unit)
+    [ -z "${OXKEEPER_ANSIBLE:-}" ] || options+=(--bind-ro="$OXKEEPER_ANSIBLE")
     (
         for group in $(cgroups "$1"); do
             mkdir -p "$group" && echo $BASHPID > "$group/cgroup.procs"

@@ -5,7 +5,7 @@ MEMBERS=(zk1 zk2 zk3)
 
 make_site_files() {
     local host site=$work/site
-    mkdir -p "$site"/{etc,root/.ssh}
+    mkdir -p "$site"/{etc/ssh,root/.ssh}
     echo '127.0.0.1 localhost' > "$site/etc/hosts"
     echo "nameserver ${ADDRESS[admin]}" > "$site/etc/resolv.conf"
     for host in "${!ADDRESS[@]}"; do echo "${ADDRESS[$host]} $host.example.com"; done > "$site/etc/zone"
@@ -22,6 +22,7 @@ X
     # By default, Ansible polls its workers every millisecond, which takes the processors from the members.
     printf '[defaults]\ninternal_poll_interval = 0.05\n' > "$site/root/.ansible.cfg"
     # All hosts share the host key of the cached root, which also serves as root's key.
+    cp -p "$ROOT"/etc/ssh/ssh_host_* "$site/etc/ssh"
     cp -p "$ROOT/etc/ssh/ssh_host_ed25519_key" "$site/root/.ssh/id_ed25519"
     cp "$ROOT/etc/ssh/ssh_host_ed25519_key.pub" "$site/root/.ssh/authorized_keys"
     sed 's/^/* /' "$site/root/.ssh/authorized_keys" > "$site/root/.ssh/known_hosts"
@@ -46,7 +47,7 @@ step() {
     local commands
     commands=$(awk -v marker="<!-- step: $3 -->" '
         index($0, marker) { found = 1; next }
-        found && /^    / { print; next }
+        found && /^    / { print substr($0, 5); next }
         found && NF { exit }' "docs/$2.md")
     [ -n "$commands" ] || { echo "docs/$2.md has no step $3"; return 1; }
     on "$1" "${4:-}"$'\n'"$commands"
