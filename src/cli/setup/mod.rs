@@ -88,7 +88,10 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
         Some(site) => site.derive(&directory, &plan, &members)?,
         None => derive(Some(&directory), &plan, &members)?,
     };
-    site_check::check(&directory, &members, &files, warnings)?;
+    // An adopted member also has settings in its unit and its shell files, so only its install.sh can judge them.
+    if plan.adopted.is_none() {
+        site_check::check(&directory, &members, &files, warnings)?;
+    }
     checksums.update(&mut directory, files, warnings)?;
     inventory::update(&mut directory, &plan, &members)?;
     directory.put_plan(&plan);

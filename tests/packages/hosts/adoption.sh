@@ -57,6 +57,7 @@ manage_the_site() {
     holds 'the directory of a new ensemble is refused, even with force' refuses_other_directory
     holds 'another dataLogDir is refused' refuses_while admin 'echo dataLogDir=/data3 >> ensemble/site.cfg' \
         "sed -i '\$d' ensemble/site.cfg" 'would use /data3' apply
+    holds 'so is an invalid setting' with_setting maxClientCnxns=many stops_no_server is_refused maxClientCnxns apply
     set_site snapCount=50000
     holds 'a setting is changed' keeps_the_site play apply
     holds "commands find the service's zoo.cfg" each on 'oxkeeper status --ensemble && oxkeeper check | grep snapCount=50000'

@@ -118,7 +118,12 @@ fn server_login(settings: &Settings) -> (Option<String>, Option<PathBuf>) {
     let auth = &settings.auth;
     match settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig)?.kerberos()) {
         Some(login) => (login.principal.clone(), keytab_of(&login)),
-        None => (auth.kerberos_principal.clone(), auth.kerberos_keytab.clone()),
+        None if auth.kerberos_keytab.is_none() => (None, None),
+        None => {
+            // A service name alone stands for that service's principal on this host.
+            let complete = |name: String| if name.contains(['/', '@']) { name } else { name + "/_HOST" };
+            (auth.kerberos_principal.clone().map(complete), auth.kerberos_keytab.clone())
+        }
     }
 }
 
