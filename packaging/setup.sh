@@ -516,15 +516,15 @@ old_kerberos() {
         not_had old-krb5 "$(tail -n 1 "$CACHE/old-krb5.log")"
 }
 
-# --- Ruff: the linter of the Python files --------------------------------------------------------
+# --- Ruff and mypy: the linter and type checker of the Python files ------------------------------
 
 python_linter() {
-    local ruff=ruff==0.17.8
-    grep -qsxF $ruff "$CACHE/ruff/.complete" && return 0
+    local tools=(ruff==0.17.8 mypy==2.5.0)
+    grep -qsxF "${tools[*]}" "$CACHE/ruff/.complete" && return 0
     [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had ruff "offline"; return 0; }
     rm -rf "$CACHE/ruff"
-    if "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/ruff" $ruff < /dev/null > "$CACHE/ruff.log" 2>&1
-    then echo $ruff > "$CACHE/ruff/.complete"
+    if "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/ruff" "${tools[@]}" < /dev/null > "$CACHE/ruff.log" 2>&1
+    then echo "${tools[*]}" > "$CACHE/ruff/.complete"
     else not_had ruff "pip could not fetch it, see $CACHE/ruff.log"
     fi
 }
