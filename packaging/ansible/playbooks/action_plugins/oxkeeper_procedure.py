@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import shlex
 import sys
@@ -21,6 +22,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from oxkeeper_control.procedures import run_procedure
 from oxkeeper_control.site import Failure, Output, is_true
+
+# Ansible flushes a piped output only between tasks, which would hide the progress until the end.
+if isinstance(sys.stdout, io.TextIOWrapper):
+    sys.stdout.reconfigure(line_buffering=True)
 
 
 class ActionModule(ActionBase):
