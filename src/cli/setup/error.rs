@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use openssl::error::ErrorStack;
 
-use super::adopted::KEYS;
+use super::adopted::site::{KEYS, NotAdopted};
 use super::names::Host;
 use crate::cli::exit::ExitStatus;
 use crate::tls::TlsError;
@@ -103,8 +103,8 @@ pub(crate) enum SetupError {
     MembersDiffer(String),
     #[error("setup cannot manage the host {0}; use a DNS name or an IPv4 address in its server line")]
     UnsupportedHost(String),
-    #[error("setup.json does not describe {0}; delete its folder in hosts, and add it with --add")]
-    NotAdopted(Host),
+    #[error(transparent)]
+    NotAdopted(#[from] NotAdopted),
     #[error("{0} does not apply to an adopted site; put the settings into site.cfg")]
     OptionOfPresets(&'static str),
     #[error(

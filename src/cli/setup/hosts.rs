@@ -12,15 +12,6 @@ use super::session_secret::SESSION_SECRET;
 use super::site_settings;
 use super::template::fill;
 
-/// Returns the Kerberos services that each host provides, and the names of their keytabs.
-pub(super) fn services(plan: &SetupPlan) -> Vec<(&'static str, &'static str)> {
-    let mut services = vec![("zookeeper", "zookeeper.keytab")];
-    if plan.console {
-        services.push(("HTTP", "http.keytab"));
-    }
-    services
-}
-
 /// Returns the configuration files and scripts for one host, with the settings in `site`.
 pub(super) fn files(
     site: Option<&Directory>,
@@ -57,7 +48,7 @@ pub(super) fn files(
             fill(include_str!("templates/reconfig.conf"), &values),
         ));
     }
-    if needs_backup_drop_in(plan) {
+    if plan.needs_backup_drop_in() {
         let drop_in = fill(include_str!("templates/backup.conf"), &[("conf", layout.conf)]);
         files.push(File::public(folder.join("backup.conf"), drop_in));
     }
@@ -124,7 +115,7 @@ fn keytab_commands(plan: &SetupPlan, member: &Member, folder: &Path) -> Vec<Stri
     let command = |(service, keytab): (&str, &str)| {
         format!("create {service}/{}@{} {}", member.host, plan.realm(), folder.join(keytab).display())
     };
-    services(plan).into_iter().map(command).collect()
+    plan.services().into_iter().map(command).collect()
 }
 
 pub(super) fn jaas(conf: &str, principal: &str) -> String {
@@ -177,8 +168,4 @@ pub(super) fn policies(plan: &SetupPlan) -> String {
         Preset::Mrs => "sasl:yarn, sasl:mapred",
     };
     format!("\n{}", fill(include_str!("templates/policies.cfg"), &[("mode", mode), ("yarn", yarn)]))
-}
-
-pub(super) fn needs_backup_drop_in(plan: &SetupPlan) -> bool {
-    plan.preset == Preset::Mrs && plan.backups == Some(true)
 }

@@ -1,8 +1,7 @@
 //! Generates a member's `install.sh`.
 
-use super::adopted::{Installation, KEYS};
+use super::adopted::site::{Installation, KEYS};
 use super::directory::TRUST_STORE;
-use super::hosts;
 use super::layout::InstallLayout;
 use super::plan::{Member, Preset, SetupPlan};
 use super::session_secret::SESSION_SECRET;
@@ -30,12 +29,13 @@ pub(super) enum Access {
 pub(super) struct Target {
     pub name: String,
     pub path: String,
+    pub link_target: Option<String>,
     pub access: Access,
 }
 
 impl Target {
     pub(super) fn inside(directory: &str, name: &str, access: Access) -> Self {
-        Target { name: name.to_owned(), path: format!("{directory}/{name}"), access }
+        Target { name: name.to_owned(), path: format!("{directory}/{name}"), link_target: None, access }
     }
 
     fn line(&self) -> String {
@@ -47,7 +47,11 @@ impl Target {
             Access::SiteCredentials => "site-credentials",
             Access::SiteDropIn => "site-public",
         };
-        format!("\n    visit \"$1\" {} {} {kind}", self.name, shell_quote(&self.path))
+        let path = match &self.link_target {
+            Some(target) => format!("\"$(behind_link {} {})\"", shell_quote(&self.path), shell_quote(target)),
+            None => shell_quote(&self.path),
+        };
+        format!("\n    visit \"$1\" {} {path} {kind}", self.name)
     }
 }
 
@@ -64,14 +68,14 @@ impl<'a> Installer<'a> {
     pub(super) fn of_preset(plan: &SetupPlan) -> Self {
         let &InstallLayout { account, ownership, conf, data, .. } = InstallLayout::of(plan.preset);
         let mut secrets = vec![TRUST_STORE, KEY_STORE, "jaas.conf"];
-        secrets.extend(hosts::services(plan).into_iter().map(|(_, keytab)| keytab));
+        secrets.extend(plan.services().into_iter().map(|(_, keytab)| keytab));
         secrets.extend(plan.session_secret.then_some(SESSION_SECRET));
         let mut targets: Vec<_> =
             secrets.into_iter().map(|name| Target::inside(conf, name, Access::Secret)).collect();
         if plan.preset == Preset::Mrs {
             targets.push(Target::inside(DROP_INS, "mrs.conf", Access::Public));
         }
-        if hosts::needs_backup_drop_in(plan) {
+        if plan.needs_backup_drop_in() {
             targets.push(Target::inside(BACKUP_DROP_INS, "backup.conf", Access::Public));
         }
         if plan.reconfig {

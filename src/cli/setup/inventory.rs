@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::adopted;
+use super::adopted::config::server_address;
 use super::directory::{Directory, File};
 use super::error::SetupError;
 use super::layout::InstallLayout;
@@ -37,8 +37,8 @@ pub(super) fn update(
         };
         let mut own = json!({ "oxkeeper_id": member.id, "oxkeeper_role": role });
         if let Some(site) = &plan.adopted {
-            own["oxkeeper_config"] = json!(site.installation(member)?.config.path);
-            own["oxkeeper_server"] = json!(adopted::server_address(directory, member)?);
+            own["oxkeeper_config"] = json!(site.installation(&member.host)?.config.path);
+            own["oxkeeper_server"] = json!(server_address(directory, member)?);
         }
         hosts.insert(member.host.to_string(), own);
     }

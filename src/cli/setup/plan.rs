@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use super::adopted::AdoptedSite;
+use super::adopted::site::AdoptedSite;
 use super::authority::KeyType;
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
@@ -150,6 +150,19 @@ impl SetupPlan {
     pub(crate) fn names_of<'a>(&'a self, host: &'a Host) -> Vec<&'a Host> {
         let full_name = self.adopted.as_ref().map(|site| site.full_name(host)).filter(|name| *name != host);
         std::iter::once(host).chain(full_name).collect()
+    }
+
+    /// Returns the Kerberos services that each host provides, and the names of their keytabs.
+    pub(crate) fn services(&self) -> Vec<(&'static str, &'static str)> {
+        let mut services = vec![("zookeeper", "zookeeper.keytab")];
+        if self.console {
+            services.push(("HTTP", "http.keytab"));
+        }
+        services
+    }
+
+    pub(crate) fn needs_backup_drop_in(&self) -> bool {
+        self.preset == Preset::Mrs && self.backups == Some(true)
     }
 
     pub(crate) fn days(&self) -> u16 {

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use super::args::SetupArgs;
 use super::directory::{CERTIFICATE, CLIENTS, NEXT_KEY, REQUEST, TRUST_STORE};
 use super::error::SetupError;
-use super::hosts;
 use super::plan::{HOSTS, Member, Preset, Rotation, SetupPlan};
 use super::session_secret::{SESSION_SECRET, SecretRotation};
 
@@ -188,7 +187,7 @@ impl Outcome<'_> {
                 "Import the certificates: oxkeeper setup --out {out}{authority} --import FILE..."
             ));
         }
-        let services = hosts::services(self.plan);
+        let services = self.plan.services();
         for (_, keytab) in
             services.iter().filter(|(_, keytab)| self.plan.realm.is_some() && is_missing(keytab))
         {

@@ -146,6 +146,7 @@ scenario_adoption_kerberos() {
     holds 'the dependent unit can be restarted' stops_no_server each on 'systemctl restart kafka && systemctl is-active kafka'
     manage_the_site
     replace_dead_member create_hadoop_host && secure_the_site own-kerberos || return
+    holds 'zoo.cfg is still a link' on zk1 'test -L /opt/zookeeper/conf/zoo.cfg'
     holds 'the dependent unit has started at boot' on zk1 'systemctl is-active kafka'
     holds 'the CA is rotated' keeps_the_site rotate_adopted_ca
     setup --session-secret > /dev/null 2>&1

@@ -60,7 +60,8 @@ X
         '[Install]' WantedBy=multi-user.target | sed -E 's/^Exec(.*)=.*/& \L\1/' > "$root/etc/systemd/system/zookeeper.service"
     printf '%s\n' '[Unit]' {Requires,After}=zookeeper.service '[Service]' 'ExecStart=/bin/sleep infinity' \
         '[Install]' WantedBy=multi-user.target > "$root/etc/systemd/system/kafka.service"
-    on "$1" 'mkdir -p /data2/txlog && chown -R hadoop: /opt/zookeeper /data?/* /etc/security/keytabs/*
+    on "$1" 'mv /opt/zookeeper/conf/zoo.cfg /etc/zoo.cfg && ln -s /etc/zoo.cfg /opt/zookeeper/conf
+        mkdir -p /data2/txlog && chown -R hadoop: /opt/zookeeper /data?/* /etc/security/keytabs/*
         systemctl enable --now zookeeper kafka'
 }
 

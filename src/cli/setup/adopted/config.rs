@@ -1,7 +1,7 @@
 //! Derives the `zoo.cfg` of an adopted member from the `site.cfg` files.
 
 use super::lines::{Lines, Setting};
-use super::{Installation, KEYS, ORIGINAL};
+use super::site::{Installation, KEYS, ORIGINAL};
 use crate::cli::setup::directory::{Directory, SITE_SETTINGS};
 use crate::cli::setup::error::SetupError;
 use crate::cli::setup::hosts;

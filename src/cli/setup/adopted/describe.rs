@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{ALL_ADDRESSES, server_value};
 use super::lines::Lines;
-use super::{CONFIG, FileKind, Installation, InstalledFile, JAAS, KEYTAB};
+use super::site::{CONFIG, FileKind, Installation, InstalledFile, JAAS, KEYTAB};
 use crate::cli::configuration::ConfigArgs;
 use crate::cli::service::ServiceArgs;
 use crate::cli::service::paths::{self, Need};

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::{AdoptedSite, CONFIG, FileKind, InstalledFile, JAAS, KEYS, KEYTAB, config};
+use super::config;
+use super::site::{AdoptedSite, CONFIG, FileKind, InstalledFile, JAAS, KEYS, KEYTAB};
 use crate::cli::setup::clients::{self, ClientAccess};
 use crate::cli::setup::directory::{Directory, File, TRUST_STORE};
 use crate::cli::setup::error::SetupError;
@@ -55,7 +56,7 @@ impl AdoptedSite {
     /// Returns whether the member's settings name a generated file.
     fn uses(&self, directory: &Directory, member: &Member, name: &str) -> Result<bool, SetupError> {
         let path = format!("{KEYS}/{name}");
-        let installation = self.installation(member)?;
+        let installation = self.installation(&member.host)?;
         let mut is_named =
             config::site_settings(directory, member)?.settings().any(|setting| setting.value == path);
         for (name, _) in installation.files.iter().filter(|(_, file)| file.kind != FileKind::Credentials) {
@@ -67,7 +68,7 @@ impl AdoptedSite {
 
     fn principal(&self, plan: &SetupPlan, member: &Member) -> Result<String, SetupError> {
         let host = self.full_name(&member.host);
-        Ok(match &self.installation(member)?.principal {
+        Ok(match &self.installation(&member.host)?.principal {
             Some(principal) => principal.replace("_HOST", host.as_str()),
             None => plan.server_principal(host),
         })
@@ -80,7 +81,7 @@ impl AdoptedSite {
         member: &Member,
         members: &[Member],
     ) -> Result<Vec<File>, SetupError> {
-        let installation = self.installation(member)?;
+        let installation = self.installation(&member.host)?;
         let folder = member.folder();
         let config = config::render(directory, plan, installation, member, members)?;
         let mut files = vec![File::private(folder.join(CONFIG), config)];
@@ -114,7 +115,7 @@ impl AdoptedSite {
         plan: &SetupPlan,
         member: &Member,
     ) -> Result<Vec<Target>, SetupError> {
-        let own = &self.installation(member)?.files;
+        let own = &self.installation(&member.host)?.files;
         let mut names = Vec::new();
         if self.uses_certificates(directory, std::slice::from_ref(member))? {
             names.extend([TRUST_STORE, KEY_STORE]);
@@ -152,7 +153,7 @@ impl AdoptedSite {
         }
         let tls = secure.len() == members.len()
             && (plain.len() < members.len() || self.uses_certificates(directory, members)?);
-        let principal = &self.installation(&members[0])?.principal;
+        let principal = &self.installation(&members[0].host)?.principal;
         let is_shared = |name: &&String| {
             !name.contains("_HOST") && self.0.values().all(|other| other.principal == *principal)
         };
@@ -173,7 +174,7 @@ impl AdoptedSite {
         access: &ClientAccess,
     ) -> Result<Vec<File>, SetupError> {
         let first = &members[0];
-        let has_keytab = self.installation(first)?.files.contains_key(KEYTAB)
+        let has_keytab = self.installation(&first.host)?.files.contains_key(KEYTAB)
             || self.uses(directory, first, JAAS)?
             || self.uses(directory, first, KEYTAB)?;
         let admin = (has_keytab && plan.realm.is_some()).then(|| plan.admin_principal());
@@ -205,7 +206,8 @@ impl InstalledFile {
         };
         Target {
             name: name.to_owned(),
-            path: self.link_target.as_ref().unwrap_or(&self.path).clone(),
+            path: self.path.clone(),
+            link_target: self.link_target.clone(),
             access,
         }
     }

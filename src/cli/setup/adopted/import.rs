@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::config::{ALL_ADDRESSES, server_setting};
 use super::describe::Description;
 use super::lines::Lines;
-use super::{AdoptedSite, CONFIG, JAAS, KEYTAB, ORIGINAL};
+use super::site::{AdoptedSite, CONFIG, JAAS, KEYTAB, ORIGINAL};
 use crate::cli::setup::directory::{Directory, File, SITE_SETTINGS};
 use crate::cli::setup::error::SetupError;
 use crate::cli::setup::names::{Host, is_plain_word};

@@ -4,7 +4,7 @@ use regex::bytes::{NoExpand, Regex};
 
 use super::config::{ALL_ADDRESSES, server, server_setting};
 use super::lines::Lines;
-use super::{AdoptedSite, FileKind, KEYTAB};
+use super::site::{AdoptedSite, FileKind, KEYTAB};
 use crate::cli::setup::directory::{Directory, File, SITE_SETTINGS};
 use crate::cli::setup::error::SetupError;
 use crate::cli::setup::names::Host;
@@ -41,7 +41,7 @@ impl AdoptedSite {
         let names = [self.full_name(&model.host), &model.host].map(|name| regex::escape(name.as_str()));
         let old = Regex::new(&format!(r"(?i-u)\b({})\b", names.join("|"))).expect("the names are escaped");
         let renaming = Renaming { old, new: &new.host };
-        let mut installation = self.installation(model)?.clone();
+        let mut installation = self.installation(&model.host)?.clone();
         installation.full_name = None;
         let has_shared_principal = self.0.values().all(|other| other.principal == installation.principal);
         if !has_shared_principal {

@@ -51,6 +51,9 @@ visit() {
     case $scope:$2 in all:* | certificates:ca.pem | certificates:server.pem | keytabs:*.keytab) "$@" ;; esac
 }
 
+# behind_link PATH TARGET: root follows a link only to the file that it led to when the site was adopted.
+behind_link() { if [ "$(realpath -m "$1")" = "$2" ]; then echo "$2"; else echo "$1"; fi; }
+
 # directories CONFIG: prints dataDir and dataLogDir.
 directories() { oxkeeper check --directories "$1" 2> /dev/null; }
 
