@@ -1,11 +1,29 @@
 # shellcheck shell=bash disable=SC2154 # main.sh sets $folder
 # data.sh: checks a member's data before and after its server is replaced.
 
+has_snapshot() { compgen -G "$(directories | head -n 1)/version-2/snapshot.*" > /dev/null; }
+set_aside_files() { directories | uniq | while read -r directory; do compgen -G "$directory/version-2.damaged-*"; done; }
+
+# The server sets aside a log without a snapshot, and reports a problem for as long as the copy has that name. For
+# ZooKeeper 3.4 such a log is normal.
+expect_log_without_snapshot() {
+    if [[ $(saved version) = *' 3.4.'* && -z $(set_aside_files) ]] && ! has_snapshot; then touch "$PENDING/no-snapshot"; fi
+}
+
+keep_log_without_snapshot() {
+    local copy
+    [ -e "$PENDING/no-snapshot" ] || return 0
+    set_aside_files | while read -r copy; do
+        mv -T "$copy" "${copy/.damaged-/.zookeeper-}" &&
+            say "ZooKeeper had no snapshot yet, so the tree came from the leader. The old files are in ${copy/.damaged-/.zookeeper-}."
+    done
+}
+
 check_data() {
     local data logs
     { read -r data && read -r logs; } < <(directories)
     # ZooKeeper 3.4 may not have written a snapshot yet. Such a member fetches the tree from the leader.
-    compgen -G "$data/version-2/snapshot.*" > /dev/null || return 0
+    has_snapshot || return 0
     quietly oxkeeper fsck "$data" --data-log-dir "$logs" ||
         { say "The data files of $HOST have a problem. See damaged-members.md."; return 1; }
 }

@@ -126,6 +126,7 @@ plan() {
 use_oxkeeper() {
     install_drop_in && stop_zookeeper || return 1
     UNIT=oxkeeper
+    expect_log_without_snapshot
     { is_running || check_data; } && quietly systemctl enable oxkeeper && restart && verify
 }
 
@@ -142,7 +143,7 @@ put_back() {
 }
 
 change() {
-    local need
+    local need problems
     find_need
     [ "$need" != nothing ] || return 0
     draft_drop_in || exit 1
@@ -160,6 +161,10 @@ change() {
     # ZooKeeper reports no problems to compare with.
     rm -f "$PENDING/problems"
     { "use_$MIGRATE_TO" && verify_tree; } || give_up put_back
+    keep_log_without_snapshot
+    problems=$(problem_kinds < "$folder/status" | tr -d '();')
+    [ ! -e "$PENDING/no-snapshot" ] || problems=$(grep -v damaged_files_kept <<< "$problems")
+    [ -z "$problems" ] || say "warning: The server reports ${problems//$'\n'/, }. See oxkeeper status --ensemble."
     end_change
     say "done: runs $MIGRATE_TO"
 }
