@@ -14,7 +14,7 @@ for path in /etc /srv /usr/bin /usr/share /var/lib /var/log /var/backups; do
     mount -t overlay overlay -o "lowerdir=$path,upperdir=$layer/upper,workdir=$layer/work" "$path"
 done
 mount -t tmpfs tmpfs /run
-rm -rf /etc/oxkeeper /var/lib/oxkeeper /var/log/oxkeeper /var/lib/krb5kdc /etc/krb5kdc /etc/hadoop
+rm -rf /etc/oxkeeper /var/lib/oxkeeper /var/log/oxkeeper /var/lib/krb5kdc /etc/krb5kdc /etc/hadoop /etc/zookeeper
 cp --remove-destination "$shared"/etc/* /etc/
 
 rm -f /usr/bin/oxkeeper
@@ -26,6 +26,7 @@ grep '^d ' "$repository/systemd/oxkeeper.tmpfiles" | while read -r _ path mode u
 done
 install -d -m 0750 -g oxkeeper /etc/oxkeeper
 install -m 0640 -g oxkeeper "$repository"/packaging/etc/* /etc/oxkeeper
+install -D -m 0644 -t /usr/share/oxkeeper/defaults "$repository"/packaging/etc/*
 install -D "$repository/systemd/oxkeeper.service" /etc/systemd/system/oxkeeper.service
 install -D -t /usr/share/oxkeeper/systemd "$repository"/systemd/*.conf
 

@@ -143,7 +143,10 @@ protect_rotation() {
 }
 
 # is_default FILE NAME: a reinstalled package leaves its defaults, and a zoo.cfg without settings.
-is_default() { is_same "$1" "/usr/share/oxkeeper/defaults/$2" || ! grep -aqsv '^#' "$1"; }
+is_default() {
+    default=/usr/share/oxkeeper/defaults/$2
+    ! grep -aqsv '^#' "$1" || { [ -e "$default" ] && [ "$(checksum "$1")" = "$(checksum "$default")" ]; }
+}
 
 # Prints the keys whose lines differ between the two versions of zoo.cfg. Their values may be secrets.
 differing_keys() {
