@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154,SC2016 # hosts.sh sets $work; quoted scripts are expanded on the hosts
+# shellcheck shell=bash disable=SC2154,SC2034,SC2016 # the other files share variables; quoted scripts are expanded on the hosts
 # adoption.sh: takes the sites of hand_built.sh to a managed ensemble with Kerberos and TLS, as the manual describes.
 
 servers_of() { on "$1" "grep -lsxE 'java|oxkeeper' /proc/[0-9]*/comm | xargs grep -H ."; }
@@ -60,7 +60,7 @@ manage_the_site() {
     holds 'so is an invalid setting' with_setting maxClientCnxns=many stops_no_server is_refused maxClientCnxns apply
     set_site snapCount=50000
     holds 'a setting is changed' keeps_the_site play apply
-    holds "commands find the service's zoo.cfg" each on 'oxkeeper status --ensemble && oxkeeper check | grep snapCount=50000'
+    holds "commands find the service's zoo.cfg" eventually each on 'oxkeeper status --ensemble && oxkeeper check | grep snapCount=50000'
     setup --backups > /dev/null 2>&1
     holds 'backups are scheduled' keeps_the_site restarts_no_member play apply
     holds 'the members have backups' each on 'oxkeeper backup verify /var/backups/oxkeeper/auto-*'
@@ -135,7 +135,6 @@ scenario_adoption_tarball() {
 }
 
 scenario_adoption_kerberos() {
-    # shellcheck disable=SC2034 # `play` reads it
     local MEMBERS=(zk1 zk2 zk3) inventory=hosts.ini unit='/etc/systemd/system/kafka.service && systemctl daemon-reload'
     destroy zk4
     : > "$work/log"

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154,SC2016 # hosts.sh sets $work; quoted scripts are expanded on the hosts
+# shellcheck shell=bash disable=SC2153,SC2154,SC2016 # other files set $work and $ROOT; quoted scripts are expanded on the hosts
 # hand_built.sh: two ensembles of ZooKeeper as sites build them from a tarball. Their operator logs in as ops, with sudo.
 
 RELEASES=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/java

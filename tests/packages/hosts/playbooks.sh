@@ -155,7 +155,11 @@ exercise_members() {
 }
 
 scenario_playbook_members() {
-    need_managed_ensemble && exercise_members interrupted interrupted_before_leader
+    need_managed_ensemble || return
+    # With these words, `status` also uses the leader's view of the members, which changes last.
+    set_site 4lw.commands.whitelist=srvr,conf,mntr
+    holds 'the members answer conf and mntr' play apply
+    exercise_members interrupted interrupted_before_leader
 }
 
 scenario_playbook_reconfig() {

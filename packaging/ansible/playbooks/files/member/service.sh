@@ -54,7 +54,7 @@ members_file() { setting dynamicConfigFile | grep . || echo "$CONFIG"; }
 server_lines() {
     tr '[:upper:]\r' '[:lower:]\n' 2> /dev/null < "$(members_file)" |
         LC_ALL=C sed -nE 's/^[[:space:]]*server\.0*([0-9]+)[[:space:]=:]+/server.\1=/p' |
-        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | tac | LC_ALL=C sort -sut= -k1,1
+        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | grep -a . | tac | LC_ALL=C sort -sut= -k1,1
 }
 
 # Prints maxSessionTimeout in seconds.
@@ -123,10 +123,15 @@ show_log() { journalctl --no-pager -o cat -n 200 -u "$UNIT" | grep -av 'Unknown 
 
 has_stopped_or_serves() { ! is_running || is_serving; }
 
+# If the leader answers `conf`, it lists a promoted member as an observer until it has been restarted itself.
+is_promoted_first() {
+    grep -q '"lag": 0,' "$folder/status" && grep -qx ' *"is configured as an observer, but its mode is follower",\?' "$folder/status"
+}
+
 # A reload also reports a mistake in the host's krb5.conf, which no playbook changes.
 is_in_sync() {
     own_status > "$folder/status"
-    grep -q '"in_sync": true' "$folder/status" || return 1
+    grep -q '"in_sync": true' "$folder/status" || is_promoted_first || return 1
     [ ! -e "$PENDING/problems" ] ||
         ! problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -qvxFf "$PENDING/problems"
 }
