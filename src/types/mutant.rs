@@ -57,6 +57,10 @@ pub const ALL: &[(&str, &str)] = &[
     ("outage-counts-against-sessions", "a leader that is cut off keeps counting session timeouts"),
     ("flapping-keeps-sessions", "repeated outages postpone the expiry of a session without limit"),
     ("refused-client-is-silent", "a reconnection that a cut-off member refuses does not count as activity"),
+    (
+        "synchronizing-forgets-stranded",
+        "a leader that had not joined its predecessor ignores ZooKeeper followers",
+    ),
     ("stranded-learner-unawaited", "sessions expire while a ZooKeeper learner of the old leader serves them"),
     ("new-leader-awaits-itself", "a leader that had only just joined its predecessor delays session expiry"),
     ("absent-learner-awaited", "a ZooKeeper learner that was already down delays the expiry of sessions"),

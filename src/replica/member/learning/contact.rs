@@ -86,8 +86,12 @@ impl Learning {
         // A leader that crashes or steps down while it is in contact closes the links of all its learners.
         let was_silent = matches!(cause, RoleEnd::MasterSilent { .. })
             || cause.is_sync_timeout()
-            || cx.node.contact().is_overdue(now.mono);
-        if !was_silent || !self.is_serving() || self.is_observer {
+            || (self.is_serving() && cx.node.contact().is_overdue(now.mono));
+        // A member that is still synchronizing has no list from the leader, but may win the next election.
+        if !was_silent
+            || self.is_observer
+            || (!self.is_serving() && mutant::on("synchronizing-forgets-stranded"))
+        {
             return;
         }
         let mut learners = match self.learner.zookeeper_learners() {

@@ -124,6 +124,22 @@ fn a_new_leader_waits_for_a_zookeeper_learner_that_stayed_with_the_old_one() {
 }
 
 #[test]
+fn a_new_leader_that_was_still_joining_the_old_one_waits_for_a_zookeeper_follower() {
+    mutant::assert_detects(&["synchronizing-forgets-stranded"], || {
+        let mut cluster = mixed(5, 0, &[1]);
+        let unheard = cluster.abandoned_session(1);
+        cluster.kill(4);
+        cluster.start(4);
+        cluster.delay_packets_of(Some(4));
+        cluster.advance(500);
+        cluster.silence(&[5]);
+        cluster.delay_packets_of(None);
+        assert!(cluster.seconds_until_expiry(2, unheard) >= 60);
+        assert_eq!(cluster.servers[&4].member.role(), ServerRole::Leader);
+    });
+}
+
+#[test]
 fn the_wait_ends_when_the_zookeeper_learner_rejoins() {
     let mut cluster = mixed(5, 0, &[1]);
     let session = cluster.abandoned_session(1);
