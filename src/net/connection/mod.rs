@@ -9,7 +9,7 @@
 //! |---|---|
 //! | [`word`] | it answers a four-letter word |
 //! | [`requests`] | it passes frames to the service |
-//! | [`backlog`] | its output is waiting for the client |
+//! | [`backlogged`] | its output is waiting for the client |
 //! | [`closing`] | it writes its last output, and closes |
 //!
 //! # Buffers
@@ -43,7 +43,7 @@
 //!
 //! The connection stops processing frames and stops reading while [`Service::flow`] returns
 //! [`Flow::Hold`](super::Flow::Hold), so TCP flow control slows the client down. It also stops processing frames
-//! while its unsent output is above a high-water mark, but then it keeps reading: see [`backlog`].
+//! while its unsent output is above a high-water mark, but then it keeps reading: see [`backlogged`].
 //! [`super::unread`] limits the output of all connections by lowering that mark, and [`super::input`] limits the
 //! total of their large requests.
 //!
@@ -65,13 +65,14 @@
 //! * [`Service::closed`] is called exactly once, even if the task is dropped before it completes.
 
 pub(super) mod backlog;
+mod backlogged;
 mod closing;
 mod requests;
+mod scratch;
 mod throttle;
 mod word;
 mod writer;
 
-use std::cell::RefCell;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -90,18 +91,14 @@ use super::input::InputTurn;
 use super::registry::Registration;
 use super::service::{CloseReason, Service, WordAnswer};
 use super::unread::THROTTLED_BYTES;
-use crate::limits::READ_BUFFER;
 use crate::types::Now;
 use backlog::Backlog;
+use scratch::{SCRATCH, Scratch};
 use throttle::OutputThrottle;
 use writer::Writer;
 
 /// Maximum number of consecutive reads from one connection before the thread serves its other connections.
 const READS_PER_POLL: usize = 4;
-
-/// Maximum capacity of an output buffer that a worker thread keeps for reuse, in bytes. Larger buffers are
-/// freed.
-const SCRATCH_OUT_KEPT: usize = 1 << 20;
 
 /// Limits on request sizes, shared by all connections of a listener.
 #[derive(Debug, Clone)]
@@ -138,34 +135,6 @@ enum ConnectionStage {
 impl ConnectionStage {
     fn is_closing(&self) -> bool {
         matches!(self, ConnectionStage::Closing { .. } | ConnectionStage::Closed)
-    }
-}
-
-/// The I/O buffers of one worker thread, shared by all connections that run on it.
-struct Scratch {
-    /// The destination of socket reads.
-    input: Box<[u8]>,
-    /// An empty buffer with spare capacity. It is lent to the service to collect the replies for the
-    /// connection being polled.
-    output: Vec<u8>,
-}
-
-thread_local! {
-    /// The current thread's buffers.
-    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch {
-        input: vec![0; READ_BUFFER].into_boxed_slice(),
-        output: Vec::with_capacity(READ_BUFFER),
-    });
-}
-
-impl Scratch {
-    /// Recycles `buffer` as the output buffer if it is larger than the current one but no larger than
-    /// `SCRATCH_OUT_KEPT`. Otherwise the buffer is freed.
-    fn recycle(&mut self, mut buffer: Vec<u8>) {
-        if buffer.capacity() > self.output.capacity() && buffer.capacity() <= SCRATCH_OUT_KEPT {
-            buffer.clear();
-            self.output = buffer;
-        }
     }
 }
 

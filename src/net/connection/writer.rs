@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::AsyncWrite;
 
-use super::Scratch;
+use super::scratch::Scratch;
 use crate::limits::OUTGOING_HIGH_WATER;
 use crate::net::OutputStatus;
 

@@ -114,3 +114,16 @@ async fn output_of_any_size_keeps_its_order_behind_a_full_socket() {
         assert!(rig.reply().await == *event);
     }
 }
+
+#[tokio::test]
+async fn reading_renews_within_a_long_reply_and_while_the_input_buffer_is_full() {
+    for (request, input) in [(b"long", 0), (b"many", 1500)] {
+        let (mut rig, _) = TestConnection::with_allowance(0, 1000).await;
+        rig.send(&frame(request)).await;
+        rig.send(&vec![0; input]).await;
+        assert!(rig.take_renewal().await);
+        assert!(!rig.take_renewal().await);
+        rig.client_stream.read_exact(&mut [0; 100]).await.expect("a part of the reply");
+        assert!(rig.take_renewal().await);
+    }
+}
