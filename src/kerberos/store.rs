@@ -27,6 +27,9 @@ use crate::types::problem::{Problem, ProblemKind};
 /// Identifies one version of a file by its device, inode, size and `ctime` (seconds and nanoseconds).
 type FileFingerprint = (u64, u64, u64, i64, i64);
 
+/// The time by which the KDC's clock may be ahead, in seconds. This is the default `clockskew`.
+const KDC_CLOCK_SKEW_SECONDS: i64 = 300;
+
 /// The keytabs that this process uses: for clients, for members in both directions, and for HTTP.
 static OPEN: Mutex<Vec<Weak<KeytabFile>>> = Mutex::new(Vec::new());
 
@@ -60,6 +63,8 @@ struct CachedKeys {
     keys: KeyRotation,
     /// The version of the file that has the newest keys, or `None` while the file is refused.
     source: Option<FileFingerprint>,
+    /// When that version was read, in seconds since the Unix epoch.
+    loaded_at: i64,
 }
 
 impl KeytabFile {
@@ -102,6 +107,7 @@ impl KeytabFile {
                 }
             })?;
             cached.source = loaded.source;
+            cached.loaded_at = loaded.loaded_at;
             cached.keys.add(loaded.keys.newest());
             info!(path = %self.path.display(), principal = self.principal, "loaded the changed keytab");
         }
@@ -173,23 +179,30 @@ impl KeytabFile {
         self.cached.lock().keys.question();
     }
 
-    /// Records an accepted ticket from the time `issued`, which confirms the newest key if that `decrypts` it.
+    /// Records an accepted ticket from the time `issued`, which shows the key that the KDC had then.
     /// This is the only evidence for a server that holds no ticket of its own.
-    pub(super) fn record_accepted_ticket(&self, issued: i64, decrypts: impl FnOnce(&Keytab) -> bool) {
+    pub(super) fn record_accepted_ticket(&self, issued: i64, decrypts: impl Fn(&Keytab) -> bool) {
         let cached = self.cached.lock();
         if !cached.keys.learns_from_ticket(issued) {
             return;
         }
         let newest = cached.keys.newest();
         let merged = cached.keys.merged();
+        let loaded_at = cached.loaded_at;
         drop(cached);
         let principal = self.own_key(&newest).principal();
-        // An old ticket must not confirm an outdated file.
-        let highest: Vec<_> = lockout::newest_keys(&principal, &merged).collect();
+        // An old ticket must not confirm an outdated file. A recent one may confirm a lower key version, which a
+        // principal has after it was created again.
+        let is_recent = issued > loaded_at + KDC_CLOCK_SKEW_SECONDS;
+        let highest: Vec<_> =
+            lockout::newest_keys(&principal, if is_recent { &newest } else { &merged }).collect();
         let mut keys = Keytab::clone(&newest);
         keys.entries.retain(|entry| highest.contains(&entry));
         if decrypts(&keys) {
             self.confirm(&newest);
+        } else if issued > loaded_at && !decrypts(&newest) {
+            // Only a previous version has the key, so this client could not authenticate after a restart.
+            self.record_failure(&newest, &lockout::mismatch());
         }
     }
 
@@ -227,7 +240,7 @@ fn load(path: &Path, principal: &str) -> Result<CachedKeys, KerberosError> {
             "export that principal to the keytab, or correct the configured principal",
         ));
     }
-    Ok(CachedKeys { keys: KeyRotation::new(Arc::new(keys)), source })
+    Ok(CachedKeys { keys: KeyRotation::new(Arc::new(keys)), source, loaded_at: unix_seconds() })
 }
 
 /// `name` is either a service name or a principal. An exact match is preferred to one that differs in case.

@@ -75,18 +75,27 @@ fn granting_ticket(
 ) -> DoctorTickets {
     let mut tickets = DoctorTickets::of_user();
     let Some((file, keytab)) = keytab else { return tickets };
+    let mut failures = Vec::new();
     for name in keytab.principals() {
         if tickets.is_empty()
             && !kdcs::are_down(here, tickets::realm_of(&name))
             && let LoginOutcome::Failed(error) = tickets.log_in(&name, file)
-            && error.is_wrong_key()
         {
-            report.add_finding(login_details::failure(
-                &KeytabPrincipal::new(&name, keytab, file),
-                &error,
-                here,
-            ));
+            if error.is_wrong_key() {
+                report.add_finding(login_details::failure(
+                    &KeytabPrincipal::new(&name, keytab, file),
+                    &error,
+                    here,
+                ));
+            } else {
+                failures.push(format!("{name} cannot authenticate: {error}"));
+            }
         }
+    }
+    if tickets.is_empty() && !failures.is_empty() {
+        // This is no error, because a service principal name in Active Directory never can.
+        let remedy = format!("oxkeeper doctor keytab {}", file.display());
+        report.add_finding(Finding::warning(Doc::NotChecked, failures.join("; ")).with_remedy(remedy));
     }
     tickets
 }

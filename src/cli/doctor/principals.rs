@@ -31,6 +31,10 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
         let ticket =
             principal.requested_name().and_then(|service| tickets.request(&service, &principal.keys));
         report_login(principal, &login, ticket.as_ref(), here, report);
+        // A principal that only authenticates needs no key for tickets that nobody requests.
+        if !principal.usages.is_empty() && !principal.usages.contains(&Usage::Service) {
+            continue;
+        }
         if !is_decrypted(ticket.as_ref())
             && let Some(finding) = wrong_case(principal, &tickets)
         {

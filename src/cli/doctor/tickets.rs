@@ -64,10 +64,17 @@ impl DoctorTickets {
 
     /// Requests a ticket for `service`, and tries `keys` on it. Returns `None` without a ticket-granting ticket.
     pub(super) fn request(&self, service: &str, keys: &[KeytabEntry]) -> Option<Result<TicketKey, KrbError>> {
-        // A ticket of the service's own realm does not depend on a trust.
-        let local = self.granting.iter().rfind(|(client, _)| realm_of(client) == realm_of(service));
-        let (_, cache) = local.or(self.granting.first())?;
-        Some(TicketKey::request(cache, service, keys.iter()))
+        // A ticket of the service's own realm does not depend on a trust. The KDC may refuse one client and serve
+        // another, for example if only the latter has used pre-authentication.
+        let local = self.granting.iter().rev().filter(|(client, _)| realm_of(client) == realm_of(service));
+        let mut result = None;
+        for (_, cache) in local {
+            result = Some(TicketKey::request(cache, service, keys.iter()));
+            if !matches!(&result, Some(Err(error)) if error.kdc_code().is_some()) {
+                break;
+            }
+        }
+        result.or_else(|| Some(TicketKey::request(&self.granting.first()?.1, service, keys.iter())))
     }
 }
 

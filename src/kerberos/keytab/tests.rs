@@ -75,3 +75,19 @@ fn invalid_keytabs_are_reported_with_the_offset() {
     wrong[7] = 200; // the low byte of the component count
     assert_eq!(parse(&wrong).unwrap_err().what, "a malformed entry");
 }
+
+#[test]
+fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("keytab");
+    let install = |key: Vec<u8>| std::fs::write(&path, [&VERSION[..], &key].concat()).unwrap();
+    install(key_of(&["zookeeper"], 4, 18, None));
+    let file = crate::kerberos::store::KeytabFile::open(&path, "zookeeper").unwrap();
+    install(key_of(&["zookeeper"], 2, 18, Some(2)));
+    file.refresh().unwrap();
+    let now = crate::os::clock::unix_seconds();
+    for (issued, keys_in_use) in [(now, 2), (now + 600, 1)] {
+        file.record_accepted_ticket(issued, |keys| keys.entries.iter().any(|entry| entry.kvno == 2));
+        assert_eq!(file.current().entries.len(), keys_in_use);
+    }
+}

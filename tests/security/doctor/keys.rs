@@ -154,3 +154,38 @@ fn hosts_in_upper_case_or_not_replaced() {
     let host = realm.keytab(&["zookeeper/_HOST"]).unwrap();
     diagnose(&realm, &host).assert_finding("18", "DOC_HOST_NAME", "hostname -f");
 }
+
+#[test]
+fn a_principal_without_preauthentication_does_not_fail_the_test_of_another() {
+    let realm = need!("doctor: mixed pre-authentication", Realm::start("ZK.TEST"));
+    let keytab = realm.keytab(&["HTTP/localhost", SERVICE, "zz/localhost"]).unwrap();
+    for change in ["+requires_preauth zookeeper", "-requires_preauth HTTP", "-requires_preauth zz"] {
+        realm.kadmin(&format!("modprinc {change}/localhost")).unwrap();
+    }
+    diagnose(&realm, &keytab).assert_healthy();
+}
+
+#[test]
+fn a_client_principal_is_not_tested_as_a_service() {
+    let realm = need!("doctor: a client with an instance", Realm::start("ZK.TEST"));
+    let keytab = realm.keytab(&["etl/Prod"]).unwrap();
+    let jaas = realm.path("jaas.conf");
+    let options = format!("useKeyTab=true keyTab=\"{}\" principal=\"etl/Prod@ZK.TEST\"", keytab.display());
+    fs::write(
+        &jaas,
+        format!("Client {{ com.sun.security.auth.module.Krb5LoginModule required {options}; }};"),
+    )
+    .unwrap();
+    doctor(&realm.env(), &["jaas", jaas.to_str().unwrap()]).assert_healthy();
+}
+
+#[test]
+fn doctor_client_says_why_the_keytab_yields_no_ticket() {
+    let realm = need!("doctor: a deleted service", Realm::start("ZK.TEST"));
+    let keytab = realm.keytab(&[SERVICE]).unwrap();
+    realm.kadmin(&format!("delprinc -force {SERVICE}")).unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = format!("localhost:{}", listener.local_addr().unwrap().port());
+    let report = doctor(&realm.env(), &["client", &server, "--keytab", keytab.to_str().unwrap()]);
+    assert!(report.text().contains("cannot authenticate"), "{}", report.text());
+}

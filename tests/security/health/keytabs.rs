@@ -100,9 +100,13 @@ fn the_previous_key_stays_until_a_ticket_for_the_new_one_arrives() {
     primary.kadmin(&change).unwrap();
     fs::write(site.keytab(), fs::read(primary.keytab(&[SERVICE]).unwrap()).unwrap()).unwrap();
     observed.server.logged("loaded the changed keytab");
+    // Only a ticket from a later second is evidence against the new key.
+    std::thread::sleep(std::time::Duration::from_millis(1100));
     assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
+    observed.expect("keytab_rejected", "a changed keytab was refused", true);
     assert!(!observed.server.log().contains("the KDC confirmed"));
     site.realm.kadmin(&change).unwrap();
     assert!(can_authenticate(&site, &observed.server));
     observed.server.logged("the KDC confirmed the changed keytab");
+    observed.expect("keytab_rejected", "a changed keytab was refused", false);
 }
