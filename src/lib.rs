@@ -14,7 +14,8 @@
 //! | L3 | [`storage`], [`driver`] |
 //! | | **I/O begins here** |
 //! | L4 | [`os`], [`tls`], [`kerberos`], [`client`], [`net`], [`server`], [`admin`], [`metrics`], [`audit`], [`history`] |
-//! | L5 | [`cli`] |
+//! | L5 | [`tool`], [`backup`] |
+//! | L6 | [`cli`] |
 //!
 //! `tests/architecture.rs` defines which modules may import which, and reports the file and line of any
 //! violation.
@@ -55,6 +56,7 @@ pub mod storage;
 
 pub mod admin;
 pub mod audit;
+mod backup;
 pub mod cli;
 pub mod client;
 mod history;
@@ -64,3 +66,4 @@ pub mod net;
 pub mod os;
 pub mod server;
 pub mod tls;
+mod tool;

@@ -54,12 +54,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "lineage",
         ],
     ),
+    ("tool", &["os", "storage", "client"]),
+    ("backup", &["tool", "os", "disk", "storage", "tree", "txn", "client", "admin"]),
     (
         "cli",
         &[
-            "server", "client", "storage", "tree", "replica", "os", "disk", "txn", "proto", "jute", "net",
-            "admin", "metrics", "audit", "session", "history", "kerberos", "tls", "auth", "zab", "lineage",
-            "watch",
+            "backup", "tool", "server", "client", "storage", "tree", "replica", "os", "disk", "txn", "proto",
+            "jute", "net", "admin", "metrics", "audit", "session", "history", "kerberos", "tls", "auth",
+            "zab", "lineage", "watch",
         ],
     ),
 ];
@@ -71,7 +73,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 const ACYCLIC: &[&str] = &[
     "types", "config", "disk", "jute", "lineage", "peer", "txn", "auth", "session", "replica", "driver",
     "os", "kerberos", "client", "net", "server", "cli", "watch", "storage", "tls", "admin", "metrics",
-    "audit", "history",
+    "audit", "history", "backup",
 ];
 
 /// The sans-IO modules, which must not perform any I/O themselves.
@@ -362,6 +364,18 @@ fn commands_print_through_the_output_module() {
             problems.push(format!("{}:{}: print through cli::output", line.file.display(), line.number));
         }
     }
+    assert_no_problems(&problems);
+}
+
+#[test]
+fn backup_and_recovery_do_not_print() {
+    let words = ["print!(", "println!(", "stdout(", "stderr(", "on_terminal", "clap"];
+    let problems: Vec<String> = ["backup", "tool"]
+        .into_iter()
+        .flat_map(lines)
+        .filter(|line| words.iter().any(|word| line.text.contains(word)))
+        .map(|line| format!("{}:{}: return a value, and let cli print it", line.file.display(), line.number))
+        .collect();
     assert_no_problems(&problems);
 }
 

@@ -4,8 +4,6 @@
 //! This module does not check that the directories exist. A command that reads them must report a missing
 //! directory as an error, and not treat it as empty.
 
-pub(crate) mod owner;
-
 use super::configuration::{OnDisk, announce_installed_config};
 use super::error::CommandError;
 use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, load};

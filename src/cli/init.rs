@@ -17,13 +17,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::cli::directories::owner::act_as_owner;
 use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
 use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
 use crate::storage::{Dirs, StorageError};
+use crate::tool::owner::act_as_owner;
 
 use super::configuration::OnDisk;
 use super::exit::ExitStatus;

@@ -15,7 +15,6 @@
 pub(crate) mod output;
 
 pub(crate) mod acl;
-pub mod archive;
 pub(crate) mod audit;
 pub(crate) mod backup;
 mod certificates;
@@ -23,7 +22,6 @@ pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod connection;
 pub(crate) mod container;
-mod deletions;
 pub(crate) mod diff;
 pub(crate) mod directories;
 pub(crate) mod doctor;
@@ -40,13 +38,11 @@ mod history;
 pub(crate) mod init;
 pub(crate) mod keys;
 pub(crate) mod logging;
-mod pacer;
-pub(crate) mod point_in_time;
+mod notices;
 pub mod progress;
 pub(crate) mod promote;
 mod prune;
 pub(crate) mod purge;
-mod recreate;
 #[cfg(test)]
 mod released;
 mod reload;
@@ -78,6 +74,7 @@ use std::path::Path;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
+pub use crate::backup::archive;
 use crate::types::version::LONG_VERSION;
 use exit::ExitStatus;
 

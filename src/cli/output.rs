@@ -11,12 +11,12 @@
 //! command that prints until it is interrupted must use [`stdout`] instead, to notice a closed pipe.
 
 use std::borrow::Cow;
-use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::exit::ExitStatus;
+pub(crate) use crate::types::text::counted;
 use crate::types::{Charset, text};
 
 /// Whether a write to standard output has failed, other than by a closed pipe.
@@ -117,13 +117,6 @@ fn record_write_error(prefix: &str, written: io::Result<()>) -> bool {
     }
 }
 
-/// Formats a count with its noun, such as "1 znode" or "2 znodes". The plural of `noun` must end in an added "s".
-pub(crate) fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    let ending = if count == "1" { "" } else { "s" };
-    format!("{count} {noun}{ending}")
-}
-
 /// What standard output is connected to. This determines whether znode data is escaped when it is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Destination {
@@ -192,11 +185,6 @@ mod tests {
         let mut out = Escaping(Vec::new());
         out.write_all(b"a\tb\n\x1b[2J\x9b").unwrap();
         assert_eq!(String::from_utf8(out.0).unwrap(), "a\tb\n\\u001b[2J\u{fffd}");
-    }
-
-    #[test]
-    fn only_a_count_of_one_is_singular() {
-        assert_eq!([0, 1, 11].map(|count| counted(count, "znode")), ["0 znodes", "1 znode", "11 znodes"]);
     }
 
     #[test]

@@ -14,13 +14,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use crate::cli::directories::owner::act_as_owner;
 use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::os::zone::{self, LocalTime};
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
 use crate::storage::{Dirs, StorageError, names, replaced};
+use crate::tool::owner::act_as_owner;
 
 const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLogDir -- path to the txn log directory\n\t\
                      snapDir -- path to the snapshot directory\n\tcount -- the number of old snaps/logs you want to \

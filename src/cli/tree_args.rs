@@ -8,15 +8,15 @@
 //! * Every znode is visited once. Znodes whose ACL denies access are counted, so that the command can report
 //!   them.
 
-use super::archive::{CopyThrottle, open, verify};
 use super::connection::{ConnectionArgs, HEADING};
 use super::directories::DataArgs;
 use super::error::{CommandError, sanitize};
 use super::output::warn_if_redundant;
-use super::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use super::progress::Progress;
-use super::restore::choice::Candidates;
 use super::walking::{Walk, WalkOptions};
+use crate::backup::archive::{CopyThrottle, open, verify};
+use crate::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
+use crate::cli::notices::announce_newest_archive;
 use crate::client::{Blocking, ClientError};
 use crate::disk::Disk;
 use crate::error::Code;
@@ -117,7 +117,7 @@ impl TreeArgs {
             "with --from or --data-dir",
         );
         if let Some(path) = &self.archive {
-            let archive = open(&disk, &Candidates::newest(&disk, path))?;
+            let archive = open(&disk, &announce_newest_archive(&disk, path))?;
             verify::verify(&archive, &mut CopyThrottle::new(None), &mut progress)?;
             let base = ReplayRange::newest(&archive.disk, &archive.dirs)?;
             return visit_stored_tree(&archive.disk, &base, top, visit, &mut progress).map(|()| 0);

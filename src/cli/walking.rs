@@ -9,7 +9,7 @@
 //! * A znode whose ACL denies access is counted, and never skipped silently.
 
 use super::error::CommandError;
-use crate::client::{Blocking, Client, ClientError};
+use crate::client::{Blocking, Client, ClientError, pipeline};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;
 use crate::types::{Acl, Stat};
@@ -122,24 +122,6 @@ impl<'s> Walk<'s> {
         }
         Ok(found)
     }
-}
-
-/// Runs `request` for all paths concurrently, and returns the results in the order of `paths`.
-pub(crate) async fn pipeline<T, F>(
-    client: &Client,
-    paths: Vec<String>,
-    request: impl Fn(Client, String) -> F,
-) -> Vec<Result<T, ClientError>>
-where
-    T: Send + 'static,
-    F: Future<Output = Result<T, ClientError>> + Send + 'static,
-{
-    let asked: Vec<_> = paths.into_iter().map(|path| tokio::spawn(request(client.clone(), path))).collect();
-    let mut answers = Vec::with_capacity(asked.len());
-    for answer in asked {
-        answers.push(answer.await.unwrap_or(Err(ClientError::Closed)));
-    }
-    answers
 }
 
 async fn fetch_znode(client: Client, path: String, ask: WalkOptions) -> Result<FetchedZnode, ClientError> {

@@ -9,7 +9,7 @@
 //! without changing its value.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 /// Returns whether a character can affect the display. This covers the C0 and C1 controls, DEL, the Unicode
 /// line and paragraph separators, and the bidirectional overrides and isolates.
@@ -86,6 +86,13 @@ pub(crate) fn shell_word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { shell_quote(text) }
 }
 
+/// Formats a count with its noun, such as "1 znode" or "2 znodes". The plural of `noun` must end in an added "s".
+pub(crate) fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    let ending = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{ending}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,5 +132,10 @@ mod tests {
             prop_assert!(!escaped.contains(|c| is_control(c) && c != '\n'));
             prop_assert_eq!(serde_json::from_str::<[String; 1]>(&escaped).unwrap(), [value]);
         }
+    }
+
+    #[test]
+    fn only_a_count_of_one_is_singular() {
+        assert_eq!([0, 1, 11].map(|count| counted(count, "znode")), ["0 znodes", "1 znode", "11 znodes"]);
     }
 }

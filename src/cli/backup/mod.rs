@@ -10,22 +10,22 @@
 //!
 //! The exit status is 0 if the archive is complete and durable, 1 if it is not, and 2 for a usage error.
 
-mod age;
-mod directory;
-mod job;
-mod scheduled;
+mod report;
 
-use self::age::BackupStart;
-use self::directory::PendingBackup;
-use self::job::{Backup, Outcome};
-use super::archive::manifest::{Manifest, RecordedDigest};
-use super::archive::{CopyThrottle, open, tar, verify};
+use self::report::{print_event, summarize};
 use super::directories::DataArgs;
 use super::error::CommandError;
 use super::exit::ExitStatus;
+use super::notices::suggest_previous_archive;
 use super::progress::Progress;
-use super::restore::choice::Candidates;
-use super::restore::point::{self, PointSpec};
+use crate::backup::archive::manifest::{Manifest, RecordedDigest};
+use crate::backup::archive::{CopyThrottle, open, tar, verify};
+use crate::backup::choice::Candidates;
+use crate::backup::create::age::BackupStart;
+use crate::backup::create::directory::{self, PendingBackup};
+use crate::backup::create::job::{Backup, Outcome};
+use crate::backup::create::scheduled;
+use crate::backup::point::{self, PointSpec};
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
 use crate::os::clock;
@@ -116,6 +116,7 @@ fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError
         at.unwrap_or(PointSpec::End),
         &mut Progress::on_terminal(),
         open_verified,
+        suggest_previous_archive,
     )?;
     for warning in &candidates.warnings {
         eprintln!("warning: {warning}");
@@ -176,14 +177,22 @@ fn backup(args: &BackupArgs) -> Result<(), CommandError> {
     let rate = Some(args.rate.saturating_mul(1 << 20)).filter(|r| *r > 0);
     let start = BackupStart::now(&disk, &dirs);
     let pace = CopyThrottle::new(rate);
-    let mut backup = Backup { disk, dirs, start, pace, all: args.all, snapshot: args.snapshot };
+    let mut backup = Backup {
+        disk,
+        dirs,
+        start,
+        pace,
+        all: args.all,
+        snapshot: args.snapshot,
+        new_progress: Progress::on_terminal,
+    };
     match (to.as_os_str() == "-", args.keep_days) {
         (true, None) => backup_to_stdout(&mut backup),
         (true, Some(_)) => {
             Err(CommandError::Usage("--keep-days needs a directory: pass --to DIR".to_owned()))
         }
         (false, None) => backup_to_directory(&mut backup, to),
-        (false, Some(days)) => scheduled::run(&mut backup, to, days),
+        (false, Some(days)) => backup_on_schedule(&mut backup, to, days),
     }
 }
 
@@ -204,7 +213,7 @@ fn backup_to_stdout(backup: &mut Backup) -> Result<(), CommandError> {
     let manifest = tar::write(backup.empty_manifest(), plan, seconds, &mut backup.pace, progress, &mut out)?;
     let snapshots = manifest.snapshots.iter().map(|s| s.zxid.0).collect();
     // Standard output carries the archive, so the summary goes to standard error.
-    Outcome { manifest, notices, omits_records, snapshots }.report(&backup.start, &mut output::stderr())
+    summarize(&Outcome { manifest, notices, omits_records, snapshots }, &backup.start, &mut output::stderr())
 }
 
 fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandError> {
@@ -213,7 +222,7 @@ fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandEr
     let oldest = pending.manifest().snapshots.first().map(|s| s.zxid.0);
     let outcome = pending.copy(backup)?;
     directory::mark_complete(root)?;
-    outcome.report(&backup.start, &mut output::stdout())?;
+    summarize(&outcome, &backup.start, &mut output::stdout())?;
     if let Some(oldest) = oldest.filter(|_| backup.all)
         && find_valid(&backup.disk, &backup.dirs.snap(), usize::MAX)?.iter().any(|s| s.zxid < oldest)
     {
@@ -223,4 +232,11 @@ fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandEr
         )));
     }
     Ok(())
+}
+
+fn backup_on_schedule(backup: &mut Backup, root: &Path, days: NonZeroUsize) -> Result<(), CommandError> {
+    let written = scheduled::write(backup, root, days, &print_event)?;
+    println!("backed up to {}", written.archive.path.display());
+    summarize(&written.outcome, &backup.start, &mut output::stdout())?;
+    written.finish(backup, &print_event)
 }

@@ -6,9 +6,10 @@
 
 use super::row::{StatFields, ZnodeKind, ZnodeSummary};
 use super::sort::{SortedZnodes, Sorter};
-use crate::cli::archive::{CopyThrottle, open, verify};
+use crate::backup::archive::{CopyThrottle, open, verify};
+use crate::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use crate::cli::error::CommandError;
-use crate::cli::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
+use crate::cli::notices::announce_newest_archive;
 use crate::cli::progress::Progress;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
@@ -26,8 +27,8 @@ pub(crate) fn znodes(
     progress: &mut Progress,
 ) -> Result<SortedZnodes, CommandError> {
     let disk = RealDisk::new();
-    let path = &crate::cli::restore::choice::Candidates::newest(&disk, path);
-    let backup = path.is_file() || crate::cli::archive::open::is_folder(&disk, path)?;
+    let path = &announce_newest_archive(&disk, path);
+    let backup = path.is_file() || crate::backup::archive::open::is_folder(&disk, path)?;
     if backup {
         if log.is_some() {
             return Err(unused_log_dir());

@@ -9,13 +9,13 @@
 
 use super::loader::FsckLoader;
 use super::{FsckError, file_name_of};
-use crate::cli::directories::owner::as_invoking_user;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::error::{DamageLocation, WithoutRemedy};
 use crate::storage::log::format::HEADER;
 use crate::storage::names::{self, Dirs, SnapshotFile, log_zxid, snapshot_zxid};
 use crate::storage::recover::{StorageRules, examine, forget_longer_history};
 use crate::storage::{Result, StorageError};
+use crate::tool::owner::as_invoking_user;
 use std::io::Write;
 use std::path::Path;
 

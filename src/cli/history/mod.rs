@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::backup::point::parse_time;
 use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::error::{CommandError, sanitize};
 use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, counted};
 use crate::cli::prune::parse_age_ms;
-use crate::cli::restore::point::parse_time;
 use crate::cli::status::parse_member;
 use crate::client::HostPort;
 use crate::history::query::{LogQuery, Subject};

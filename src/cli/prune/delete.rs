@@ -16,12 +16,11 @@ use super::restore::Restoration;
 use super::undo::{Record, SavedZnode, UndoWriter};
 use crate::cli::acl::plan::is_masked;
 use crate::cli::error::{CommandError, sanitize};
-use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
-use crate::cli::walking::pipeline;
-use crate::client::{Blocking, ClientError, MultiOperation};
+use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
 use crate::error::Code;
 use crate::limits::{PRUNE_BATCH, WALK_AHEAD};
+use crate::tool::pacer::Pacer;
 use crate::types::path;
 
 /// Bytes of undo records that share one sync, so that `prune` rarely competes with a server for the disk.

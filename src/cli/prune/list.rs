@@ -11,8 +11,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CommandError, sanitize};
-use crate::cli::walking::pipeline;
-use crate::client::{Blocking, ClientError};
+use crate::client::{Blocking, ClientError, pipeline};
 use crate::error::Code;
 use crate::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
 use crate::types::path;

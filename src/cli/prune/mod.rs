@@ -18,12 +18,13 @@ use clap::Args;
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::{CommandError, sanitize};
 use super::exit::ExitStatus;
-use super::pacer::Pacer;
-use super::recreate::{RecreateOptions, exists};
+use super::notices::EventPrinter;
+use crate::backup::live::recreate::{RecreateOptions, exists};
 use crate::client::{Blocking, ClientError, ConnectString};
 use crate::error::Code;
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
 use crate::os::clock;
+use crate::tool::pacer::Pacer;
 use crate::types::path;
 use components::Components;
 use delete::Deletion;
@@ -148,13 +149,15 @@ fn connect_and_run(args: &PruneArgs) -> Result<bool, CommandError> {
 
 fn restoration<'a>(args: &PruneArgs, session: &'a Blocking) -> Restoration<'a> {
     let dry_run = !args.apply;
-    let options = RecreateOptions {
-        dry_run,
-        rate: args.rate,
-        quiet: args.json || dry_run,
-        ..RecreateOptions::default()
-    };
-    Restoration { session, options, sequence_steps: args.sequence_steps, version_steps: args.version_steps }
+    let options = RecreateOptions { dry_run, rate: args.rate, ..RecreateOptions::default() };
+    let printer = EventPrinter { dry_run, quiet: args.json || dry_run };
+    Restoration {
+        session,
+        options,
+        printer,
+        sequence_steps: args.sequence_steps,
+        version_steps: args.version_steps,
+    }
 }
 
 /// Prints the plan and, with `--apply`, carries it out. Returns whether nothing had to be skipped.

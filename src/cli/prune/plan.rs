@@ -12,11 +12,11 @@ use serde::Serialize;
 use super::undo::EarlierRuns;
 use crate::cli::acl::plan::is_masked;
 use crate::cli::error::CommandError;
-use crate::cli::pacer::Pacer;
 use crate::cli::progress::Progress;
 use crate::cli::walking::{FetchedZnode, Walk, WalkOptions};
 use crate::client::Blocking;
 use crate::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::tool::pacer::Pacer;
 use crate::types::Stat;
 use crate::types::path::is_at_or_below;
 

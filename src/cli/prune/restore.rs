@@ -6,12 +6,14 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::undo::{Position, Record, UndoReader};
+use crate::backup::live::event::RecreateCounts;
+use crate::backup::live::recreate::{RecreateOptions, Recreator, Znode, exists};
+use crate::backup::live::sequence::CounterAdvancer;
+use crate::backup::live::versions::{VersionCounts, VersionRaiser};
 use crate::cli::error::{CommandError, sanitize};
+use crate::cli::notices::EventPrinter;
 use crate::cli::output::{self, counted};
 use crate::cli::progress::Progress;
-use crate::cli::recreate::{RecreateCounts, RecreateOptions, Recreator, Znode, exists};
-use crate::cli::restore::sequence::CounterAdvancer;
-use crate::cli::restore::versions::{VersionCounts, VersionRaiser};
 use crate::client::Blocking;
 use crate::types::CreateMode;
 use crate::types::path::is_at_or_below;
@@ -37,6 +39,7 @@ struct Index {
 pub(super) struct Restoration<'a> {
     pub session: &'a Blocking,
     pub options: RecreateOptions,
+    pub printer: EventPrinter,
     /// Maximum number by which all sequence counters together are advanced.
     pub sequence_steps: u64,
     /// Maximum number of steps for all versions together.
@@ -127,7 +130,7 @@ impl Restoration<'_> {
     ) -> Result<(RecreateCounts, VersionCounts), CommandError> {
         self.session.wait(self.session.client().sync("/"))?;
         let mut progress = Progress::on_terminal();
-        let mut recreator = Recreator::new(self.session, self.options);
+        let mut recreator = Recreator::new(self.session, self.options, &self.printer);
         let mut counters = Vec::new();
         let mut unversioned = 0;
         for (done, entry) in (1..).zip(entries) {
@@ -157,9 +160,9 @@ impl Restoration<'_> {
                 counted(unversioned, "znode")
             );
         }
-        let raiser = VersionRaiser::new(self.session, self.version_steps, self.options);
+        let raiser = VersionRaiser::new(self.session, self.version_steps, self.options, &self.printer);
         let versions = raiser.raise_all(low_versions, &mut progress)?;
-        let advancer = CounterAdvancer::new(self.session, self.sequence_steps, self.options);
+        let advancer = CounterAdvancer::new(self.session, self.sequence_steps, self.options, &self.printer);
         counts.failed += advancer.advance_all(counters, &mut progress)?.too_low;
         Ok((counts, versions))
     }

@@ -19,8 +19,8 @@ use bytes::Bytes;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use crate::backup::live::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::cli::error::{CommandError, sanitize};
-use crate::cli::restore::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
 use crate::types::{Acl, Id, Stat};
 

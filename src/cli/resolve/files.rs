@@ -1,9 +1,9 @@
 //! Handles a member that waits because of the condition of its own files.
 
+use crate::backup::offline::directory::unused_suffix;
+use crate::backup::offline::staging::create_directory;
 use crate::cli::error::CommandError;
 use crate::cli::fsck;
-use crate::cli::restore::directory::unused_suffix;
-use crate::cli::restore::staging::create_directory;
 use crate::config::settings::Compression;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;

@@ -7,17 +7,17 @@
 mod files;
 
 use super::directories::DataArgs;
-use super::directories::owner::act_as_owner;
 use super::error::CommandError;
 use super::exit::ExitStatus;
-use super::restore::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
-use super::restore::staging::Staging;
+use crate::backup::offline::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
+use crate::backup::offline::staging::Staging;
 use crate::lineage::{Conflict, ConflictKind, HistorySummary, SpanOrigin};
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::storage::names::CONFLICT;
 use crate::storage::recover::{check_restore_finished, lock_dirs};
 use crate::storage::side_files::read_conflict;
+use crate::tool::owner::act_as_owner;
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 use clap::{Args, ValueEnum};

@@ -8,31 +8,26 @@
 //! * The entire archive is read and verified before anything is written.
 //! * An existing data directory is never overwritten. With `--force` its contents are moved aside.
 
-pub(super) mod choice;
-pub(super) mod directory;
 mod older;
-pub(super) mod point;
 mod report;
-pub(super) mod sequence;
-pub(super) mod staging;
 pub(super) mod subtree;
-pub(super) mod versions;
 mod whole;
 
-use super::archive::{Archive, source};
 use super::connection::ConnectionArgs;
-use super::deletions;
 use super::directories::DataArgs;
 use super::error::CommandError;
 use super::exit::ExitStatus;
+use super::notices;
 use super::output::warn_if_redundant;
 use super::progress::Progress;
+use crate::backup::archive::{Archive, source};
+use crate::backup::choice::Candidates;
+use crate::backup::deletions;
+use crate::backup::point::{self, PointSpec};
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
-use choice::Candidates;
 use clap::Args;
-use point::PointSpec;
 use report::Report;
 use std::path::{Path, PathBuf};
 
@@ -141,8 +136,13 @@ fn open_source(
     report: &mut Report,
 ) -> Result<Archive<RealDisk>, CommandError> {
     let mut candidates = Candidates::list(disk, from);
-    let archive = candidates
-        .choose(disk, at, progress, |path, progress| source::open_verified(disk, path, log_dir, progress))?;
+    let archive = candidates.choose(
+        disk,
+        at,
+        progress,
+        |path, progress| source::open_verified(disk, path, log_dir, progress, &notices::note),
+        notices::suggest_previous_archive,
+    )?;
     report.set("archive", archive.path.to_string_lossy());
     report.line(&candidates.describe(&archive));
     for warning in candidates.warnings {

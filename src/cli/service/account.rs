@@ -13,9 +13,9 @@ use rustix::thread::{
     set_thread_res_uid,
 };
 
-use crate::cli::directories::owner::groups_of;
 use crate::cli::systemd::unit::Unit;
 use crate::storage::names;
+use crate::tool::owner::groups_of;
 
 /// The capabilities that let root ignore the permissions of files.
 const FILE_CAPABILITIES: [(&str, CapabilitySet); 2] = [

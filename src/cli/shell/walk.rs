@@ -2,7 +2,7 @@
 
 use super::Shell;
 use super::answer::ShellError;
-use crate::cli::walking::pipeline;
+use crate::client::pipeline;
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;
 

@@ -3,22 +3,23 @@
 //! The command only reads the files, and writes through a client session. It exits with status 0 if everything
 //! was restored (or, in a plan, if no obstacle was found), with 2 after a usage error, and with 1 otherwise.
 
-mod deleted;
 mod report;
 
-use super::archive::manifest::parse_zxid;
-use super::archive::{Archive, source};
 use super::connection::{ConnectionArgs, HEADING};
-use super::deletions::{self, Deletion};
 use super::directories::DataArgs;
 use super::error::{CommandError, sanitize};
 use super::exit::ExitStatus;
+use super::notices::{self, EventPrinter};
 use super::output::{self, counted};
 use super::progress::Progress;
-use super::recreate::{RecreateOptions, Recreator, exists};
-use super::restore::choice::Candidates;
-use super::restore::sequence::CounterAdvancer;
-use super::restore::versions::VersionRaiser;
+use crate::backup::archive::manifest::parse_zxid;
+use crate::backup::archive::{Archive, source};
+use crate::backup::choice::Candidates;
+use crate::backup::deletions::{self, Deletion};
+use crate::backup::live::deleted::{self, DeletedNodes, Role};
+use crate::backup::live::recreate::{RecreateOptions, Recreator, exists};
+use crate::backup::live::sequence::CounterAdvancer;
+use crate::backup::live::versions::VersionRaiser;
 use crate::client::{Blocking, ClientError, ConnectString};
 use crate::error::Code;
 use crate::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS, UNDELETE_LISTED};
@@ -26,7 +27,6 @@ use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use crate::types::{CreateMode, Zxid, path};
 use clap::Args;
-use deleted::{DeletedNodes, Role};
 use report::{Report, list};
 use std::path::PathBuf;
 
@@ -148,7 +148,7 @@ fn find_deletions(
 ) -> Result<(Archive<RealDisk>, Vec<Deletion>), CommandError> {
     let disk = RealDisk::new();
     let Some(from) = &args.from else {
-        let archive = source::open_data_directory(&disk, &args.data.dirs()?, progress)?;
+        let archive = source::open_data_directory(&disk, &args.data.dirs()?, progress, &notices::note)?;
         return deletions::scan(&archive, &args.path, progress).map(|all| (archive, all));
     };
     let candidates = Candidates::list(&disk, from);
@@ -157,7 +157,7 @@ fn find_deletions(
     }
     let mut newest = None;
     for path in candidates.paths() {
-        let archive = source::open_verified(&disk, path, None, progress)
+        let archive = source::open_verified(&disk, path, None, progress, &notices::note)
             .inspect_err(|_| eprintln!("cannot use {}", path.display()))?;
         let all = deletions::scan(&archive, &args.path, progress)?;
         let is_found = match args.deletion.as_slice() {
@@ -295,9 +295,9 @@ fn restore(
     report: &mut Report<'_>,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
-    let options =
-        RecreateOptions { dry_run: !args.apply, overwrite: args.overwrite, rate: args.rate, quiet: true };
-    let mut recreator = Recreator::new(session, options);
+    let options = RecreateOptions { dry_run: !args.apply, overwrite: args.overwrite, rate: args.rate };
+    let printer = EventPrinter { dry_run: options.dry_run, quiet: true };
+    let mut recreator = Recreator::new(session, options, &printer);
     let mut counters = Vec::new();
     let unit = format!("of {} znodes", deleted.nodes.len());
     session.wait(session.client().sync("/"))?;
@@ -326,9 +326,9 @@ fn restore(
     }
     let (counts, low_versions) = recreator.finish()?;
     report.znodes = counts;
-    report.versions =
-        VersionRaiser::new(session, args.version_steps, options).raise_all(low_versions, progress)?;
-    report.counters =
-        CounterAdvancer::new(session, args.sequence_steps, options).advance_all(counters, progress)?;
+    report.versions = VersionRaiser::new(session, args.version_steps, options, &printer)
+        .raise_all(low_versions, progress)?;
+    report.counters = CounterAdvancer::new(session, args.sequence_steps, options, &printer)
+        .advance_all(counters, progress)?;
     Ok(())
 }

@@ -1,11 +1,11 @@
 //! The plan or the result of `undelete`, as text and as JSON.
 
-use crate::cli::deletions::Deletion;
+use crate::backup::deletions::Deletion;
+use crate::backup::live::event::RecreateCounts;
+use crate::backup::live::sequence::CounterCounts;
+use crate::backup::live::versions::VersionCounts;
 use crate::cli::output::counted;
-use crate::cli::recreate::RecreateCounts;
-use crate::cli::restore::sequence::CounterCounts;
 use crate::cli::restore::subtree::shortfalls;
-use crate::cli::restore::versions::VersionCounts;
 use crate::limits::UNDELETE_LISTED;
 use crate::types::java::rfc3339;
 use serde_json::{Value, json};

@@ -1,0 +1,110 @@
+//! Opens a backup directory or tar file, and presents its members as the files of a read-only disk.
+//!
+//! # Invariants
+//!
+//! * An open archive contains exactly the members that its manifest lists, each with the listed length. Their
+//!   contents have not been verified yet.
+
+use super::disk::{ArchiveDisk, MemberLocation};
+use super::manifest::Manifest;
+use super::{folder, tar};
+use crate::disk::{Disk, DiskFile};
+use crate::storage::Dirs;
+use crate::tool::error::CommandError;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// An open archive.
+pub struct Archive<D: Disk> {
+    /// A read-only disk that contains the members.
+    pub disk: ArchiveDisk<D>,
+    /// The data directories on `disk`.
+    pub dirs: Dirs,
+    pub manifest: Manifest,
+    /// The path of the backup directory or tar file.
+    pub path: PathBuf,
+}
+
+/// Returns whether `path` is a backup directory, that is, whether it contains a manifest.
+pub(crate) fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, CommandError> {
+    let manifest = path.join(super::manifest::MANIFEST);
+    disk.exists(&manifest).map_err(|e| CommandError::io("cannot access", &manifest, &e))
+}
+
+/// Opens the backup directory or tar file `path`.
+pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, CommandError> {
+    let (manifest, members) = match folder::read_manifest(disk, path) {
+        Ok(Some(manifest)) => {
+            let members = locate_in_directory(disk, path, &manifest)?;
+            (manifest, members)
+        }
+        // If `path` is a tar file, looking for a manifest inside it either finds nothing or fails with an I/O
+        // error. This arm and the next one handle the two cases.
+        Ok(None) => locate_in_tar(disk, path)?,
+        Err(CommandError::Storage(_)) if disk.open_read(path).is_ok() => locate_in_tar(disk, path)?,
+        Err(e) => return Err(e),
+    };
+    let dirs = Dirs::new(Path::new(""), Path::new(""));
+    Ok(Archive { disk: ArchiveDisk::new(disk.clone(), members), dirs, manifest, path: path.to_owned() })
+}
+
+/// Locates the members in a backup directory, and checks their lengths.
+fn locate_in_directory<D: Disk>(
+    disk: &D,
+    root: &Path,
+    manifest: &Manifest,
+) -> Result<BTreeMap<PathBuf, MemberLocation>, CommandError> {
+    let mut members = BTreeMap::new();
+    for f in manifest.files() {
+        let file = root.join(&f.name);
+        if !disk.exists(&file).map_err(|e| CommandError::io("cannot access", &file, &e))? {
+            return Err(CommandError::archive(&f.name, 0, "the file is missing"));
+        }
+        let len = disk
+            .open_read(&file)
+            .and_then(|f| f.len())
+            .map_err(|e| CommandError::io("cannot read", &file, &e))?;
+        check_len(&f.name, f.size, len)?;
+        members.insert(PathBuf::from(&f.name), MemberLocation { file, at: 0, len });
+    }
+    Ok(members)
+}
+
+/// Reads the manifest of a tar file and locates its members. The file must contain exactly the listed
+/// members.
+fn locate_in_tar<D: Disk>(
+    disk: &D,
+    path: &Path,
+) -> Result<(Manifest, BTreeMap<PathBuf, MemberLocation>), CommandError> {
+    let index = tar::index(disk, path)?;
+    let manifest = Manifest::parse(&index.manifest)?;
+    for f in manifest.files() {
+        match index.members.get(Path::new(&f.name)) {
+            Some(slot) => check_len(&f.name, f.size, slot.len)?,
+            None => {
+                return Err(CommandError::archive(
+                    &f.name,
+                    0,
+                    "the file is listed in the manifest, but is missing from the archive",
+                ));
+            }
+        }
+    }
+    let known = |m: &PathBuf| manifest.files().any(|f| Path::new(&f.name) == m);
+    if let Some(other) = index.members.keys().find(|m| !known(m)) {
+        return Err(CommandError::archive(
+            &other.to_string_lossy(),
+            0,
+            "the file is not listed in the manifest",
+        ));
+    }
+    Ok((manifest, index.members))
+}
+
+fn check_len(name: &str, stated: u64, found: u64) -> Result<(), CommandError> {
+    if found == stated {
+        return Ok(());
+    }
+    let what = format!("the file has {found} bytes instead of {stated}, so it was truncated or modified");
+    Err(CommandError::archive(name, found.min(stated), what))
+}

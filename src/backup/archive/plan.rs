@@ -1,0 +1,522 @@
+//! Decides what a backup copies from a data directory, whose server may be running.
+//!
+//! Planning reads and validates the snapshots and logs, but does not copy them. The result is a
+//! [`BackupPlan`] with the byte ranges to copy.
+//!
+//! # Invariants
+//!
+//! * The data directory is not modified.
+//! * Every planned record was read completely, and its log was synced afterwards. So a backup never contains
+//!   a transaction that the server could still lose in a crash.
+//! * The plan keeps its files open, so a concurrent purge cannot remove data before it has been copied.
+
+use super::checksum::{CopyThrottle, MemberHasher, copy};
+use super::disk::MemberLocation;
+use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
+use crate::disk::{Disk, DiskFile};
+use crate::limits::SNAPSHOT_CANDIDATES;
+use crate::storage::log::follows;
+use crate::storage::log::format::{self, FRAME};
+use crate::storage::log::walk::{WalkedRecord, walk};
+use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile, log_name};
+use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, find_valid, read_snapshot};
+use crate::storage::{StorageError, StorageErrorKind};
+use crate::tool::error::CommandError;
+use crate::tool::progress::Progress;
+use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
+use crate::txn::{self, TxnDigest};
+use crate::types::Zxid;
+use std::convert::Infallible;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+/// The source of one archive member: an open file, and the byte ranges to copy from it.
+pub(crate) struct PlannedMember<D: Disk> {
+    file: D::File,
+    path: PathBuf,
+    /// Bytes to write before those from the file. This is the file header for a log, and empty for a
+    /// snapshot.
+    head: Vec<u8>,
+    /// The ranges of the file to copy, as offset and length.
+    extents: Vec<(u64, u64)>,
+    /// The checksums that the copy must have, computed during planning. This is `None` for a snapshot,
+    /// because a snapshot is verified during planning and its file never changes.
+    expected: Option<FileSums>,
+    /// The member's path in the archive.
+    pub name: String,
+}
+
+impl<D: Disk> PlannedMember<D> {
+    /// Returns the length that the member will have in the archive.
+    pub(crate) fn size(&self) -> u64 {
+        self.head.len() as u64 + self.extents.iter().map(|(_, len)| len).sum::<u64>()
+    }
+
+    /// Returns the server's file up to the end of the member, for reading it in place.
+    pub(super) fn location(&self) -> MemberLocation {
+        let len = self.extents.last().map_or(0, |(at, len)| at + len);
+        MemberLocation { file: self.path.clone(), at: 0, len }
+    }
+
+    /// Passes the member's bytes to `to`, and returns its checksums.
+    pub(crate) fn copy(
+        &self,
+        pace: &mut CopyThrottle,
+        to: &mut dyn FnMut(&[u8]) -> Result<(), CommandError>,
+    ) -> Result<FileSums, CommandError> {
+        let mut sums = MemberHasher::default();
+        sums.update(&self.head);
+        if !self.head.is_empty() {
+            to(&self.head)?;
+        }
+        for (at, len) in &self.extents {
+            copy(&self.file, &self.path, *at, *len, pace, &mut |bytes| {
+                sums.update(bytes);
+                to(bytes)
+            })?;
+        }
+        let found = sums.finish(self.name.clone());
+        // The server may have truncated or rewritten the log since the plan was made.
+        match &self.expected {
+            Some(expected) if *expected != found => Err(CommandError::Refused(format!(
+                "{} was truncated or rewritten while it was being read; run the backup again",
+                self.path.display()
+            ))),
+            _ => Ok(found),
+        }
+    }
+}
+
+/// Everything that one backup will copy.
+pub(crate) struct BackupPlan<D: Disk> {
+    /// The snapshots, oldest first. Their checksums are filled in when they are copied.
+    pub snapshots: Vec<(SnapshotMember, PlannedMember<D>)>,
+    /// The parts of the log, oldest first.
+    pub logs: Vec<(LogMember, PlannedMember<D>)>,
+    /// The last digest that is recorded in the log.
+    pub digest: Option<RecordedDigest>,
+    /// Notes to print for the operator.
+    pub notices: Vec<String>,
+    /// Whether valid transactions are left out because they follow an invalid record.
+    pub omits_records: bool,
+    /// Whether the server's log still contains the last transaction of the previous backup.
+    overlaps: bool,
+}
+
+/// The point at which the previous backup ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct PreviousBackup {
+    /// The last zxid in the archive.
+    pub last: Zxid,
+    /// The checksum of that transaction, or `None` if the archive ends with a snapshot and does not contain
+    /// the transaction itself.
+    pub checksum: Option<u32>,
+}
+
+/// Plans a full backup: the newest snapshot and the log after it or, with `all`, every snapshot and the log
+/// after the oldest one.
+pub(crate) fn full<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    all: bool,
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
+    let mut notices = Vec::new();
+    let snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
+    let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
+    let mut taken = plan_logs(disk, dirs, oldest, None, pace, &mut Progress::silent())?;
+    taken.notices.splice(0..0, notices);
+    let plan = BackupPlan { snapshots, ..taken };
+    // A snapshot is fuzzy: it may contain effects of transactions after its own zxid. It can only be restored
+    // to a consistent state if the log includes all of them.
+    let reach = plan.snapshots.iter().filter_map(|(s, _)| Some(s.reach?.0)).max();
+    let last = plan.logs.last().map_or(oldest, |(l, _)| l.last.0);
+    match reach {
+        Some(reach) if reach > last && !plan.logs.is_empty() => Err(CommandError::Refused(format!(
+            "a snapshot contains changes up to {reach}, but the logs end at {last}, because the \
+             snapshot was still being written; run the backup again"
+        ))),
+        _ => Ok(plan),
+    }
+}
+
+/// Plans every snapshot from which the log continues intact to its end, and that log.
+///
+/// A member that has received a snapshot from its leader has a gap in its older logs, which must not make the
+/// recent history unusable.
+pub(super) fn longest_history<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    progress: &mut Progress,
+) -> Result<BackupPlan<D>, CommandError> {
+    let mut pace = CopyThrottle::new(None);
+    let mut notices = Vec::new();
+    let mut snapshots = plan_snapshots(disk, dirs, true, &mut pace, &mut notices)?;
+    loop {
+        let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
+        match plan_logs(disk, dirs, oldest, None, &mut pace, progress) {
+            Ok(mut plan) => {
+                plan.notices.extend(notices);
+                return Ok(BackupPlan { snapshots, ..plan });
+            }
+            Err(CommandError::Storage(e)) if e.kind == StorageErrorKind::Damage && snapshots.len() > 1 => {
+                notices.push(format!(
+                    "skipped snapshot {oldest}, because the log after it is incomplete: {}",
+                    e.message
+                ));
+                snapshots.remove(0);
+            }
+            Err(e) => return Err(e),
+        }
+    }
+}
+
+/// Plans an incremental backup into an archive that ends at `known`, and whose newest snapshot has the zxid
+/// `have`.
+///
+/// The plan contains the log after `known` and, if `from_scratch` is set, the server's newest snapshot. If the
+/// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
+/// start after the gap.
+pub(crate) fn incremental<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    known: PreviousBackup,
+    have: Zxid,
+    from_scratch: bool,
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
+    // Read snapshots before the log. The log then extends at least as far as the snapshots do, with no gap in
+    // between.
+    let mut notices = Vec::new();
+    let mut newest =
+        if from_scratch { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
+    let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
+    // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
+    // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
+    // in its log or as the zxid of a snapshot.
+    let is_anchored =
+        plan.overlaps || names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == known.last);
+    let next = plan.logs.first().map(|(first, _)| first.first.0);
+    let hidden_gap = next
+        .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
+    let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
+    // A server that received a snapshot from the leader may have data after `known`, but no log that contains
+    // those transactions.
+    let newer = || {
+        Ok::<_, CommandError>(
+            names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last),
+        )
+    };
+    if !from_scratch && (gap || plan.logs.is_empty() && newer()?) {
+        newest = plan_snapshots(disk, dirs, false, pace, &mut notices)?;
+        // Plan the log again, because it must be read after the snapshot.
+        plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
+    }
+    plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
+    plan.notices.extend(notices);
+    if let Some((first, _)) = plan.logs.first_mut().filter(|_| gap) {
+        first.gap_after = hidden_gap.then_some(HexZxid(known.last));
+        let from = known.last;
+        let to = first.first.0;
+        let snapshot = plan.snapshots.last().map(|(s, _)| s.zxid.0);
+        let Some(snapshot) = snapshot.filter(|zxid| *zxid >= to || follows(*zxid, to)) else {
+            return Err(CommandError::Refused(format!(
+                "the server's logs start at {to}, but this backup ends at {from}, and no newer snapshot \
+                 covers the gap; start a new backup directory, and run backups more often than \
+                 autopurge deletes logs"
+            )));
+        };
+        plan.notices.push(format!(
+            "the logs between {from} and {to} were purged before they were backed up, so nothing after \
+             {from} can be restored until the next snapshot, {snapshot}; run backups more often than \
+             autopurge deletes logs"
+        ));
+    }
+    Ok(plan)
+}
+
+/// Verifies and plans the newest valid snapshot or, with `all`, every valid snapshot, oldest first. Damaged
+/// snapshots are skipped with a notice.
+fn plan_snapshots<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    all: bool,
+    pace: &mut CopyThrottle,
+    notices: &mut Vec<String>,
+) -> Result<Vec<(SnapshotMember, PlannedMember<D>)>, CommandError> {
+    let mut found: Vec<(SnapshotMember, PlannedMember<D>)> = Vec::new();
+    for snapshot in find_valid(disk, &dirs.snap(), if all { usize::MAX } else { SNAPSHOT_CANDIDATES })? {
+        if found.last().is_some_and(|(s, _)| s.zxid.0 == snapshot.zxid) {
+            continue; // The same snapshot with a different compression.
+        }
+        // Open the file before verifying it, so that the verified file can still be copied if the server
+        // purges it.
+        let open = disk.open_read(&snapshot.path);
+        let file = open.map_err(|e| CommandError::io("cannot open", &snapshot.path, &e))?;
+        let mut reach = MaxZxidVisitor { pace, zxid: snapshot.zxid };
+        match read_snapshot(disk, &snapshot, &mut reach) {
+            Ok(info) => {
+                let seen = reach.zxid;
+                found.push(snapshot_member(file, snapshot, &info, seen)?);
+                if !all {
+                    break;
+                }
+            }
+            Err(e) if e.kind == StorageErrorKind::Damage => {
+                notices.push(format!("skipped a damaged snapshot: {e}"))
+            }
+            Err(e) => return Err(e.into()),
+        }
+    }
+    if found.is_empty() {
+        let what = format!("{} contains no valid snapshot", dirs.snap().display());
+        let remedy = "check that dataDir and dataLogDir are those in the server's configuration, or restart the \
+             server so that it takes a snapshot";
+        return Err(StorageError::directory(what, remedy).into());
+    }
+    found.reverse();
+    Ok(found)
+}
+
+/// Builds the manifest entry and the copy source for a verified snapshot. `seen` is the highest zxid in its
+/// znodes.
+fn snapshot_member<D: Disk>(
+    file: D::File,
+    snapshot: SnapshotFile,
+    info: &SnapshotInfo,
+    seen: Zxid,
+) -> Result<(SnapshotMember, PlannedMember<D>), CommandError> {
+    let len = file.len().map_err(|e| CommandError::io("cannot read", &snapshot.path, &e))?;
+    let name = snapshot.path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = format!("{FOLDER}{name}");
+    let sums = FileSums { name: name.clone(), size: len, sha256: String::new(), blocks: Vec::new() };
+    let recorded_zxid = info.last_zxid.or(info.digest.map(|d| d.zxid));
+    let member = SnapshotMember {
+        file: sums,
+        zxid: HexZxid(snapshot.zxid),
+        reach: recorded_zxid.map(|z| HexZxid(z.max(seen))),
+        znodes: info.nodes,
+    };
+    let extents = vec![(0, len)];
+    let piece = PlannedMember { file, path: snapshot.path, head: Vec::new(), extents, expected: None, name };
+    Ok((member, piece))
+}
+
+/// A snapshot visitor that finds the highest zxid in the stat of any znode, and throttles the reading.
+pub(crate) struct MaxZxidVisitor<'p> {
+    pace: &'p mut CopyThrottle,
+    zxid: Zxid,
+}
+
+impl SnapshotVisitor for MaxZxidVisitor<'_> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
+        Ok(())
+    }
+
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), Infallible> {
+        let s = &node.stat;
+        self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
+        // This approximates the size of the znode's record, with 80 bytes for the fixed-size fields.
+        self.pace.consume(node.path.len() + node.data.map_or(0, <[u8]>::len) + 80);
+        Ok(())
+    }
+}
+
+/// Plans the copy of the log segments that may contain transactions after `after`. Transactions up to `known`
+/// are already in the archive and are left out.
+fn plan_logs<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    after: Zxid,
+    known: Option<PreviousBackup>,
+    pace: &mut CopyThrottle,
+    progress: &mut Progress,
+) -> Result<BackupPlan<D>, CommandError> {
+    let all = names::logs(disk, &dirs.log())?;
+    let segments = names::logs_after(&all, after).to_vec();
+    // Open all segments first, so that they can still be copied if the server purges them.
+    let mut files = Vec::with_capacity(segments.len());
+    for s in &segments {
+        files.push(Some(disk.open_read(&s.path).map_err(|e| CommandError::io("cannot open", &s.path, &e))?));
+    }
+    let mut taking = LogPlanner {
+        known,
+        expects_previous_end: false,
+        found_previous_end: false,
+        last: None,
+        open: None,
+        done: Vec::new(),
+        digest: None,
+    };
+    let mut verified = 0;
+    let end = walk(disk, &segments, after, &mut |step| {
+        pace.consume(step.entry.bytes.len() + FRAME);
+        taking.step(step, &segments)?;
+        verified += 1;
+        progress.count(verified, "transactions");
+        Ok(ControlFlow::Continue(()))
+    })?;
+    if let (Some(Some(newest)), Some(log)) = (files.last_mut(), segments.last()) {
+        // The records that were read are complete, but the server may not have synced them yet. Sync the
+        // newest segment so that the server cannot lose them in a crash.
+        match newest.sync() {
+            Err(e) if e.kind() != io::ErrorKind::ReadOnlyFilesystem => {
+                return Err(CommandError::io("cannot sync", &log.path, &e));
+            }
+            _ => {}
+        }
+    }
+    taking.check_same_history()?;
+    taking.close();
+    let mut logs = Vec::new();
+    for built in taking.done {
+        let (Some(file), Some(log)) =
+            (files.get_mut(built.segment).and_then(Option::take), segments.get(built.segment))
+        else {
+            return Err(StorageError::bug("a planned part of the log has no segment file").into());
+        };
+        let name = built.member.file.name.clone();
+        let expected = Some(built.member.file.clone());
+        let head = format::header().to_vec();
+        logs.push((
+            built.member,
+            PlannedMember { file, path: log.path.clone(), head, extents: built.extents, expected, name },
+        ));
+    }
+    Ok(BackupPlan {
+        snapshots: Vec::new(),
+        logs,
+        digest: taking.digest,
+        omits_records: end.as_ref().is_some_and(|end| end.hides_records),
+        notices: end.into_iter().map(|end| end.notice).collect(),
+        overlaps: taking.found_previous_end,
+    })
+}
+
+/// A log member to which transactions are still being added.
+struct LogMemberBuilder {
+    segment: usize,
+    member: LogMember,
+    sums: MemberHasher,
+    extents: Vec<(u64, u64)>,
+}
+
+/// A complete log member, and the byte ranges to copy from its segment.
+struct FinishedLogMember {
+    segment: usize,
+    member: LogMember,
+    extents: Vec<(u64, u64)>,
+}
+
+/// Receives the transactions of the log in order, and builds one archive member from each segment.
+struct LogPlanner {
+    known: Option<PreviousBackup>,
+    /// Whether the log should contain the previous backup's last transaction. This is set if the log has an
+    /// earlier zxid, or has that zxid with a different checksum. If it is set but `found_previous_end` is
+    /// not, the server's history differs from the archive's.
+    expects_previous_end: bool,
+    /// Whether the previous backup's last transaction was found, with a matching checksum if one is known.
+    found_previous_end: bool,
+    last: Option<Zxid>,
+    open: Option<LogMemberBuilder>,
+    done: Vec<FinishedLogMember>,
+    digest: Option<RecordedDigest>,
+}
+
+impl LogPlanner {
+    fn step(&mut self, step: &WalkedRecord<'_>, segments: &[SegmentFile]) -> Result<(), StorageError> {
+        let entry = &step.entry;
+        self.last = Some(entry.zxid);
+        if let Some(known) = self.known.filter(|k| entry.zxid <= k.last) {
+            self.expects_previous_end |= entry.zxid < known.last;
+            if entry.zxid == known.last {
+                self.found_previous_end = known.checksum.is_none_or(|sum| sum == entry.checksum);
+                self.expects_previous_end |= !self.found_previous_end;
+            }
+            return Ok(());
+        }
+        let path = segments.get(step.segment).map(|s| s.path.as_path()).unwrap_or(std::path::Path::new(""));
+        let record = txn::decode(entry.bytes)
+            .map_err(|e| StorageError::damage(path, entry.offset, Some(entry.zxid), e.to_string()))?;
+        if self.open.as_ref().is_some_and(|o| o.segment != step.segment) {
+            self.close();
+        }
+        let open = self
+            .open
+            .get_or_insert_with(|| LogMemberBuilder::new(step.segment, entry.zxid, record.header.time));
+        open.add(step, record.header.time);
+        if let Some(TxnDigest { version, digest }) = record.digest {
+            self.digest = Some(RecordedDigest {
+                zxid: HexZxid(entry.zxid),
+                version,
+                digest: format!("0x{:x}", digest as u64),
+            });
+        }
+        Ok(())
+    }
+
+    fn close(&mut self) {
+        if let Some(mut open) = self.open.take() {
+            open.member.file = open.sums.finish(open.member.file.name);
+            self.done.push(FinishedLogMember {
+                segment: open.segment,
+                member: open.member,
+                extents: open.extents,
+            });
+        }
+    }
+
+    /// Checks that the server's log continues the history in the archive.
+    fn check_same_history(&self) -> Result<(), CommandError> {
+        let Some(known) = self.known else { return Ok(()) };
+        let remedy = "start a new backup directory for this server";
+        if self.expects_previous_end && !self.found_previous_end {
+            return Err(CommandError::Refused(format!(
+                "the server's history differs from this backup: transaction {} of the backup is missing \
+                 or different on the server (the server was restored to an earlier point, uncommitted \
+                 transactions were rolled back, or this is a different server); {remedy}",
+                known.last
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl LogMemberBuilder {
+    fn new(segment: usize, first: Zxid, time: i64) -> LogMemberBuilder {
+        let mut sums = MemberHasher::default();
+        sums.update(&format::header());
+        let name = format!("{FOLDER}{}", log_name(first));
+        let member = LogMember {
+            file: FileSums { name, size: 0, sha256: String::new(), blocks: Vec::new() },
+            first: HexZxid(first),
+            last: HexZxid(first),
+            transactions: 0,
+            first_time: time,
+            latest_time: time,
+            last_checksum: 0,
+            gap_after: None,
+        };
+        LogMemberBuilder { segment, member, sums, extents: Vec::new() }
+    }
+
+    fn add(&mut self, step: &WalkedRecord<'_>, time: i64) {
+        let mut frame = Vec::with_capacity(step.entry.bytes.len() + FRAME);
+        format::frame(step.entry.bytes, &mut frame);
+        self.sums.update(&frame);
+        let from = step.entry.offset;
+        let len = step.end - step.entry.offset;
+        // Records are normally adjacent and extend the current range. A skipped duplicate starts a new range.
+        match self.extents.last_mut() {
+            Some((at, so_far)) if *at + *so_far == from => *so_far += len,
+            _ => self.extents.push((from, len)),
+        }
+        let m = &mut self.member;
+        (m.last, m.last_checksum) = (HexZxid(step.entry.zxid), step.entry.checksum);
+        m.latest_time = m.latest_time.max(time);
+        m.transactions += 1;
+    }
+}

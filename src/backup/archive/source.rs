@@ -1,0 +1,158 @@
+//! Opens the source of a restore, which is a backup or the data directory of a server that may be running.
+//!
+//! A data directory is presented as the archive that `backup --all` would make of it, but nothing is copied.
+//! Its members are the server's own files, up to the last record that was complete when they were read. They
+//! have no checksums in the manifest, because their own checksums have just been verified.
+
+use super::checksum::CopyThrottle;
+use super::disk::ArchiveDisk;
+use super::manifest::{FileSums, HexZxid, Manifest, Source};
+use super::open::{Archive, is_folder, open};
+use super::plan::{self, BackupPlan, PlannedMember};
+use super::verify::verify;
+use crate::disk::{Disk as _, DiskFile as _};
+use crate::limits::SMALL_FILE_BYTES;
+use crate::os::clock;
+use crate::os::disk::RealDisk;
+use crate::storage::{Dirs, names};
+use crate::tool::error::CommandError;
+use crate::tool::progress::Progress;
+use crate::types::java::rfc3339;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Maximum number of attempts at a backup when the server purges a file that the backup is reading. After the
+/// last one, the backup fails.
+const BACKUP_ATTEMPTS: usize = 4;
+
+/// Opens and verifies the backup or data directory `path`. `log_dir` is the `dataLogDir` of the latter.
+pub(crate) fn open_verified(
+    disk: &RealDisk,
+    path: &Path,
+    log_dir: Option<&Path>,
+    progress: &mut Progress,
+    on_notice: &dyn Fn(&str),
+) -> Result<Archive<RealDisk>, CommandError> {
+    let dirs = Dirs::new(path, log_dir.unwrap_or(path));
+    if log_dir.is_some() {
+        return open_data_directory(disk, &dirs, progress, on_notice);
+    }
+    if !dirs.snap().is_dir() || is_folder(disk, path)? {
+        let archive = open(disk, path)?;
+        verify(&archive, &mut CopyThrottle::new(None), progress)?;
+        return Ok(archive);
+    }
+    if names::logs(disk, &dirs.log())?.is_empty() || !is_written_by_server(disk, &dirs) {
+        return Err(CommandError::Refused(format!(
+            "{} has neither the manifest.json of a finished backup nor a server's transaction log. If it is \
+             a dataDir, pass the dataLogDir to restore --from-log-dir, or use undelete --data-dir with \
+             --data-log-dir",
+            path.display()
+        )));
+    }
+    open_data_directory(disk, &dirs, progress, on_notice)
+}
+
+/// Distinguishes a data directory from an unfinished backup, which has no manifest either. A standalone
+/// ZooKeeper server leaves no other evidence than the padding of its logs.
+fn is_written_by_server(disk: &RealDisk, dirs: &Dirs) -> bool {
+    let last_log_byte = || {
+        let newest = names::logs(disk, &dirs.log()).ok()?.pop()?;
+        let file = disk.open_read(&newest.path).ok()?;
+        let mut byte = [u8::MAX];
+        file.read_at(&mut byte, file.len().ok()?.checked_sub(1)?).ok()?;
+        Some(byte[0])
+    };
+    let markers = [dirs.oxkeeper(), dirs.data().join("myid"), dirs.snap().join(names::CURRENT_EPOCH)];
+    markers.iter().any(|marker| marker.exists()) || last_log_byte() == Some(0)
+}
+
+/// Verifies a server's files, and presents them as an archive. `on_notice` receives the notices of the plan.
+pub(crate) fn open_data_directory(
+    disk: &RealDisk,
+    dirs: &Dirs,
+    progress: &mut Progress,
+    on_notice: &dyn Fn(&str),
+) -> Result<Archive<RealDisk>, CommandError> {
+    let mut manifest = Manifest::new(rfc3339(clock::wall_ms()), read_source(disk, dirs));
+    let planned = plan_with_retries(disk, dirs, &mut || plan::longest_history(disk, dirs, progress))?;
+    for notice in &planned.notices {
+        on_notice(notice);
+    }
+    if planned.omits_records {
+        return Err(CommandError::Refused(format!(
+            "the newest log in {} may be damaged; use the files of another member, or save the intact part \
+             with oxkeeper backup --all and pass that backup to --from",
+            dirs.log().display()
+        )));
+    }
+    let mut members = BTreeMap::new();
+    let mut locate = |member: PlannedMember<RealDisk>| {
+        let location = member.location();
+        let size = location.len;
+        members.insert(PathBuf::from(&member.name), location);
+        FileSums { name: member.name, size, sha256: String::new(), blocks: Vec::new() }
+    };
+    for (mut snapshot, member) in planned.snapshots {
+        snapshot.file = locate(member);
+        manifest.snapshots.push(snapshot);
+    }
+    for (mut log, member) in planned.logs {
+        log.file = locate(member);
+        // A snapshot of a transaction that no log contains came from a leader, in place of that part of the log.
+        let is_gap = |end: &HexZxid| {
+            manifest.snapshots.iter().any(|s| *end < s.zxid && s.zxid < log.first && s.zxid.0.counter() != 0)
+        };
+        let previous_end =
+            manifest.logs.last().map(|l| l.last).or(manifest.snapshots.first().map(|s| s.zxid));
+        log.gap_after = previous_end.filter(is_gap);
+        manifest.logs.push(log);
+    }
+    Ok(Archive {
+        disk: ArchiveDisk::new(disk.clone(), members),
+        dirs: Dirs::new(Path::new(""), Path::new("")),
+        manifest,
+        path: dirs.data().to_owned(),
+    })
+}
+
+/// Calls `plan`, and retries if it fails during a purge.
+///
+/// The server may purge a file while `plan` is reading it. If the oldest log and the oldest snapshot are the
+/// same as before the attempt, nothing was purged. The failure then has another cause and is returned at
+/// once.
+pub(crate) fn plan_with_retries(
+    disk: &RealDisk,
+    dirs: &Dirs,
+    plan: &mut dyn FnMut() -> Result<BackupPlan<RealDisk>, CommandError>,
+) -> Result<BackupPlan<RealDisk>, CommandError> {
+    for _ in 1..BACKUP_ATTEMPTS {
+        let before = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
+        let snapshots = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
+        match plan() {
+            Ok(plan) => return Ok(plan),
+            Err(e) => {
+                let logs_now = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
+                let snapshots_now = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
+                if (logs_now, snapshots_now) == (before, snapshots) {
+                    return Err(e);
+                }
+            }
+        }
+    }
+    plan()
+}
+
+/// Reads the server's `myid` and epoch files for the manifest. A file that is missing or invalid is omitted.
+pub(crate) fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
+    let line = |path: PathBuf| {
+        let bytes = disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
+        Some(String::from_utf8_lossy(&bytes).lines().next()?.trim().to_owned())
+    };
+    let epoch = |name: &str| line(dirs.snap().join(name))?.parse().ok();
+    Source {
+        myid: line(dirs.data().join("myid")).filter(|id| id.parse::<u64>().is_ok()),
+        current_epoch: epoch(names::CURRENT_EPOCH),
+        accepted_epoch: epoch(names::ACCEPTED_EPOCH),
+    }
+}

@@ -1,0 +1,6 @@
+//! Copies a server's files into an archive: once, incrementally, or on a schedule.
+
+pub(crate) mod age;
+pub(crate) mod directory;
+pub(crate) mod job;
+pub(crate) mod scheduled;

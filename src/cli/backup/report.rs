@@ -1,0 +1,63 @@
+//! The output of a backup.
+
+use std::io::{self, Write};
+
+use crate::admin::console::units::span;
+use crate::backup::archive::Manifest;
+use crate::backup::create::age::BackupStart;
+use crate::backup::create::job::Outcome;
+use crate::backup::create::scheduled::Event;
+use crate::cli::error::CommandError;
+use crate::types::java::rfc3339;
+
+/// Prints the summary, and fails if the archive lacks transactions.
+pub(super) fn summarize(
+    outcome: &Outcome,
+    start: &BackupStart,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
+    for notice in &outcome.notices {
+        eprintln!("note: {notice}");
+    }
+    for zxid in &outcome.snapshots {
+        writeln!(out, "snapshot {zxid}")?;
+    }
+    report_age(start, &outcome.manifest, out)?;
+    let from = outcome.manifest.snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
+    writeln!(out, "the backup covers zxids {from} to {}", outcome.manifest.last())?;
+    outcome.check_complete()
+}
+
+/// Prints the age of the data to `out`, and a warning to standard error unless the data is current.
+fn report_age(start: &BackupStart, manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
+    match start.current_at(manifest) {
+        Some(ms) => {
+            let age = span(start.at_ms.saturating_sub(ms));
+            writeln!(out, "the data is {age} old: it is known to be complete up to {}", rfc3339(ms))?;
+        }
+        None => writeln!(out, "the age of the data is unknown")?,
+    }
+    if !start.is_current(manifest) {
+        eprintln!(
+            "warning: recent writes may be missing, because this server is stopped, lags behind its \
+             ensemble, or does not record that it is in sync (ZooKeeper does not); check it with \
+             oxkeeper status, or back up another member"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn print_event(event: Event<'_>) {
+    match event {
+        Event::LastDamaged(e) => {
+            eprintln!("note: starting a new archive, because the last one is damaged: {e}")
+        }
+        Event::LastNotExtended(e) => {
+            eprintln!("note: starting a new archive, because the last one cannot be extended: {e}")
+        }
+        Event::Deleting(path) => println!("deleting {}", path.display()),
+        Event::NotDeleted(path, e) => {
+            eprintln!("warning: cannot delete {}: {e}; delete it by hand", path.display())
+        }
+    }
+}
