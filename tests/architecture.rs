@@ -4,7 +4,8 @@
 //!
 //! * A module imports only the modules that its entry in `ALLOWED` lists, and those in `COMMON`.
 //! * A sans-IO module does not use clocks, files, threads, sockets or entropy directly.
-//! * There are no import cycles between the files of a module in `ACYCLIC`.
+//! * There are no import cycles between the modules of the crate, or between the files of a module in `ACYCLIC`.
+//! * The parts of `server` import each other only in the order of `SERVER_PARTS`.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,6 +75,22 @@ const ACYCLIC: &[&str] = &[
     "types", "config", "disk", "jute", "lineage", "peer", "txn", "auth", "session", "replica", "driver",
     "os", "kerberos", "client", "net", "server", "cli", "watch", "storage", "tls", "admin", "metrics",
     "audit", "history", "backup",
+];
+
+/// The submodules of `server`. Each may import only from those before it.
+const SERVER_PARTS: &[&str] = &[
+    "failure",
+    "log_targets",
+    "runtime",
+    "tls",
+    "ensemble",
+    "auth",
+    "fair_share",
+    "admission",
+    "telemetry",
+    "clients",
+    "admin",
+    "lifecycle",
 ];
 
 /// The sans-IO modules, which must not perform any I/O themselves.
@@ -502,20 +519,56 @@ fn find_cycle(
     found
 }
 
+/// Returns the production code of each file of `module`, by its module path.
+fn texts_by_file(module: &str) -> BTreeMap<Vec<String>, String> {
+    let mut texts: BTreeMap<Vec<String>, String> = BTreeMap::new();
+    for line in lines(module) {
+        *texts.entry(module_of(&line.file)).or_default() += &format!("{}\n", line.text);
+    }
+    texts
+}
+
 #[test]
 fn files_have_no_import_cycles() {
     let mut problems = Vec::new();
     for module in ACYCLIC {
-        let mut texts: BTreeMap<Vec<String>, String> = BTreeMap::new();
-        for line in lines(module) {
-            *texts.entry(module_of(&line.file)).or_default() += &format!("{}\n", line.text);
-        }
+        let texts = texts_by_file(module);
         let modules: BTreeSet<Vec<String>> = texts.keys().cloned().collect();
         let graph: BTreeMap<_, _> =
             texts.iter().map(|(path, text)| (path.clone(), imports(path, text, &modules))).collect();
         assert!(graph.values().any(|others| !others.is_empty()), "{module}: no imports were found");
         let mut done = BTreeSet::new();
         problems.extend(graph.keys().filter_map(|path| find_cycle(path, &graph, &mut Vec::new(), &mut done)));
+    }
+    assert_no_problems(&problems);
+}
+
+/// [`ALLOWED`] does not rule these out, because the modules in [`COMMON`] may import each other.
+#[test]
+fn modules_have_no_import_cycles() {
+    let mut graph = BTreeMap::new();
+    for &(module, _) in ALLOWED {
+        let names = lines(module).into_iter().flat_map(|line| referenced_modules(&line.text));
+        let others = names.filter(|name| name != module).map(|name| vec![name]);
+        graph.insert(vec![module.to_owned()], others.collect());
+    }
+    let mut done = BTreeSet::new();
+    assert_eq!(graph.keys().find_map(|module| find_cycle(module, &graph, &mut Vec::new(), &mut done)), None);
+}
+
+#[test]
+fn parts_of_the_server_import_only_earlier_parts() {
+    let rank = |path: &[String]| match path.get(1) {
+        Some(part) => SERVER_PARTS.iter().position(|listed| listed == part).expect("a part in SERVER_PARTS"),
+        None => SERVER_PARTS.len(),
+    };
+    let texts = texts_by_file("server");
+    let modules: BTreeSet<Vec<String>> = texts.keys().cloned().collect();
+    let mut problems = Vec::new();
+    for (path, text) in &texts {
+        for other in imports(path, text, &modules).iter().filter(|other| rank(other) > rank(path)) {
+            problems.push(format!("{} imports {}", path.join("::"), other.join("::")));
+        }
     }
     assert_no_problems(&problems);
 }

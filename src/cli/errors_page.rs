@@ -79,7 +79,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         )],
     ),
     (
-        "server/runtime/start",
+        "server/lifecycle/start",
         &[
             ("neither clientPort nor secureClientPort is set", "set one, such as clientPort=2181"),
             ("cannot start a thread", "raise the service's limit on tasks or memory"),

@@ -4,16 +4,21 @@
 //! (`replica::Node`), not a znode. The *core loop*, or *core* for short, is the event loop that runs the
 //! node.
 //!
+//! Each module imports only from those above it in this table, which `tests/architecture.rs` checks.
+//!
 //! | module | purpose |
 //! |---|---|
-//! | [`runtime`] | starts and stops the threads: core loop, disk and snapshots |
-//! | [`state`] | whether the server is serving, and the handles to the running core |
-//! | [`clients`] | the client ports, their TLS, and the handling of client connections |
-//! | [`auth`] | SASL authentication, and limits on clients that have not authenticated |
+//! | [`failure`], [`log_targets`] | the errors that stop a server, and the names in its log |
+//! | [`runtime`] | the core loop, the disk and snapshot threads, and the state that they publish |
+//! | [`tls`] | the keys and certificates of all ports |
 //! | [`ensemble`] | the connections and files of an ensemble member |
-//! | [`telemetry`] | metrics, four-letter words and the audit log |
+//! | [`auth`] | SASL authentication, roles, and limits on clients that have not authenticated |
+//! | [`fair_share`] | per-client limits |
+//! | [`admission`] | the limits on connect requests |
+//! | [`telemetry`] | metrics, four-letter words, the audit log and the search of the history |
+//! | [`clients`] | the client ports, and the handling of client connections |
 //! | [`admin`] | the HTTP admin server, the console and the rescue socket |
-//! | [`lifecycle`] | preflight checks, startup warnings, reload and systemd integration |
+//! | [`lifecycle`] | startup, reload, shutdown, preflight checks and systemd integration |
 //!
 //! # Invariants
 //!
@@ -24,14 +29,17 @@
 //!   broken state.
 
 pub mod admin;
+pub(crate) mod admission;
 pub(crate) mod auth;
 pub(crate) mod clients;
 pub(crate) mod ensemble;
 mod failure;
+pub(crate) mod fair_share;
 pub(crate) mod lifecycle;
+mod log_targets;
 pub(crate) mod runtime;
-pub(crate) mod state;
 pub(crate) mod telemetry;
+pub(crate) mod tls;
 
 use std::sync::Arc;
 
@@ -48,8 +56,8 @@ pub(crate) use failure::ServerFailure;
 use lifecycle::memory::MemoryMonitor;
 use lifecycle::reload::ReloadedConfig;
 use lifecycle::reload_socket::{self, ReloadRequest};
+use lifecycle::{start, stop};
 use lifecycle::{systemd, warnings};
-use runtime::{start, stop};
 
 /// Runs a server until a signal asks it to stop. For a reload, `again` is called to reread the configuration.
 ///

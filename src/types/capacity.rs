@@ -11,7 +11,9 @@
 //! znodes that a snapshot retains are missing. Growth therefore also stops when the measured size of the process
 //! reaches a *ceiling* shortly below the limit.
 
-use crate::limits::BUFFERS_SCALED_WITHIN;
+/// The buffers between members shrink in proportion to the memory limit within this range. At its lower end, a
+/// link's outbox still fits the recent transactions (`WINDOW_BYTES`) and the queue of a joining learner.
+const BUFFERS_SCALED_WITHIN: std::ops::RangeInclusive<u64> = (512 << 20)..=(2 << 30);
 
 /// The reserve consists of this many bytes and this share of the memory limit.
 const RESERVE_BYTES: u64 = 80 << 20;

@@ -9,7 +9,7 @@ use crate::limits::ACTION_TIMEOUT_MS;
 use crate::replica::Input;
 use crate::replica::member::{MemberInput, TransferError};
 use crate::server::runtime::CoreMessage;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::types::{ServerId, SessionId};
 
 const ACTION_TIMEOUT: Duration = Duration::from_millis(ACTION_TIMEOUT_MS);

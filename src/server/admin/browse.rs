@@ -9,30 +9,13 @@
 use std::collections::BTreeSet;
 
 use crate::admin::console::tree::{Child, ChildPage, ChildSummary, ZnodeView};
-use crate::auth::policy::Grants;
-use crate::auth::rules::{AccessRule, VIEW_HASHES_PERMISSION, rule};
-use crate::auth::{AclCaller, any_of, masked};
+use crate::auth::masked;
+use crate::auth::rules::VIEW_HASHES_PERMISSION;
 use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_PAGE_ROWS, SEARCH_STEP};
 use crate::proto::OpCode;
 use crate::replica::Shared;
-use crate::types::{Acl, perms};
-
-/// A user of the tree browser.
-pub(crate) struct TreeReader<'a> {
-    pub caller: AclCaller<'a>,
-    pub grants: Grants,
-}
-
-impl TreeReader<'_> {
-    /// Returns whether both the ACL and the policies give the user one of the permission `bits`.
-    pub(super) fn has(&self, path: &str, acl: &[Acl], bits: i32) -> bool {
-        any_of(acl, bits, self.caller) && !self.grants.check(path, bits).is_refusal()
-    }
-
-    fn may(&self, path: &str, acl: &[Acl], op: OpCode) -> bool {
-        matches!(rule(op), AccessRule::Node(bits) if self.has(path, acl, bits))
-    }
-}
+use crate::server::auth::tree_reader::TreeReader;
+use crate::types::perms;
 
 /// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
 pub(crate) fn znode(shared: &Shared, caller: &TreeReader<'_>, path: &str, after: &str) -> ZnodeView {

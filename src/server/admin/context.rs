@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use super::history::HistoryService;
-use super::roles::AdminRoles;
 use crate::admin::console::report::ReportedProblem;
 use crate::metrics::Metrics;
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::clients::fair_share::FairShare;
-use crate::server::clients::keys::TlsKeys;
-use crate::server::state::ServerState;
+use crate::server::admission::AdmissionControl;
+use crate::server::auth::roles::AdminRoles;
+use crate::server::fair_share::FairShare;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
+use crate::server::telemetry::history::HistoryService;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::problems;
 use crate::server::telemetry::status::Facts;
+use crate::server::tls::keys::TlsKeys;
 
 /// The admin server's handles to the rest of the server. It is assembled once, at startup.
 pub(crate) struct AdminContext {

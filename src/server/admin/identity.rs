@@ -14,7 +14,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use super::roles::AdminRoles;
 use crate::auth::policy::{Client, Grants};
 use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
@@ -24,6 +23,7 @@ use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
 use crate::net::http::{HttpRequest, header};
 use crate::replica::Shared;
+use crate::server::auth::roles::AdminRoles;
 use crate::types::{Acl, Id, perms};
 
 /// A user who has authenticated to the admin server.

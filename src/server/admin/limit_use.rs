@@ -9,8 +9,8 @@ use crate::auth::Providers;
 use crate::config::fair_share::LimitSubject;
 use crate::os::clock;
 use crate::replica::Shared;
-use crate::server::clients::fair_share::meter::{ActiveLimit, Cost};
-use crate::server::clients::fair_share::rules::ActiveLimits;
+use crate::server::fair_share::meter::{ActiveLimit, Cost};
+use crate::server::fair_share::rules::ActiveLimits;
 use crate::types::Usage;
 
 /// The highest current use among the subjects (identities or paths) that one limit applies to.

@@ -6,7 +6,6 @@
 //! | [`context`] | the handles to the rest of the server |
 //! | `site` | routes and authorizes requests |
 //! | [`identity`] | authenticates users and determines their roles |
-//! | [`roles`] | the reloadable role lists |
 //! | `initiator` | determines whether a request comes from a script, one of this server's pages or another site |
 //! | [`source`] | supplies the data that the admin commands report |
 //! | [`snapshots`] | the `snapshot` and `restore` commands |
@@ -15,7 +14,6 @@
 //! | `pages` | the pages of the console |
 //! | `actions` | ends a session or transfers the leadership at an operator's request |
 //! | `browse`, `search` | list the children of a znode, and search for znodes by name |
-//! | [`history`] | searches the log and the session journal |
 //! | `limit_use` | reports how much of each limit is in use |
 //! | `members`, `reports` | query the other members, and answer their queries |
 //! | `ensemble_view`, `session_lists` | merge the answers of all members |
@@ -29,7 +27,6 @@ mod actions;
 mod browse;
 pub(crate) mod context;
 mod ensemble_view;
-pub(crate) mod history;
 pub mod identity;
 mod initiator;
 mod limit_use;
@@ -38,7 +35,6 @@ pub(crate) mod pages;
 mod probes;
 mod reports;
 pub mod rescue;
-pub(crate) mod roles;
 mod search;
 mod session_lists;
 mod shed;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use maud::{Markup, html};
 
 use super::actions;
-use super::browse::{self, TreeReader};
+use super::browse;
 use super::context::AdminContext;
 use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lines};
 use super::identity::{AuthenticatedUser, grants_of, is_basic};
@@ -47,6 +47,7 @@ use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
 use crate::replica::Shared;
+use crate::server::auth::tree_reader::TreeReader;
 use crate::server::telemetry::load::load_report;
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};

@@ -40,7 +40,7 @@ use crate::replica::member::MemberInput;
 use crate::replica::{Conn, ConnPhase};
 use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::{Auditor, Unrecorded};
 use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};

@@ -7,9 +7,9 @@
 //!   znodes. A long path counts as several znodes, so the work is bounded regardless of the length of the
 //!   names.
 
-use super::browse::TreeReader;
 use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_STEP};
 use crate::replica::Shared;
+use crate::server::auth::tree_reader::TreeReader;
 use crate::types::perms;
 
 /// Maximum total number of znodes that a search by name examines. The search then stops and reports that its

@@ -11,7 +11,7 @@ use crate::admin::json::{self, JsonObject};
 use crate::net::KillReason;
 use crate::net::http::{HttpRequest, Reply, StatusCode};
 use crate::os::entropy;
-use crate::server::clients::listeners::ClientListeners;
+use crate::server::runtime::listeners::ClientListeners;
 
 /// Closes the percentage of connections that the request body specifies. Returns the HTTP reply and the
 /// detail text for the audit record.

@@ -13,7 +13,7 @@ use crate::config::Settings;
 use crate::metrics::Metrics;
 use crate::net::http::{HeaderName, HttpRequest, Reply, ReplyBody, StatusCode};
 use crate::os::clock;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::types::{Frequency, IntervalLimiter};
 
 const LAST_ZXID: HeaderName = HeaderName::from_static("last_zxid");

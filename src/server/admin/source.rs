@@ -14,13 +14,12 @@ use crate::admin::{
     AdminSource, ConfStatus, ConnectionVisitor, DataWatchCounts, DirSizes, ExpiryBuckets, ItemVisitor,
     MemberFacts, MonitorStatus, ObserverRow, ServerStatus, SessionsStatus, StatusSource, UsageFacts,
 };
-use crate::config::Settings;
-use crate::config::keys;
 use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::config::quorum::Ensemble;
+use crate::config::{Settings, keys};
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::metrics::{Gauges, Metrics};
-use crate::server::ensemble::LearnerSummary;
+use crate::server::runtime::ensemble_status::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
 use crate::storage::names;
 use crate::tree::{SessionScan, UsageScan};

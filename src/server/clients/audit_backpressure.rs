@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::fair_share::request;
-use super::listeners::session_timeout;
 use crate::audit::Trail;
 use crate::audit::queue::AuditBacklog;
 use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::Conn;
+use crate::server::fair_share::request;
+use crate::server::runtime::listeners::session_timeout;
 use crate::types::{ConnId, Instant};
 
 /// Interval at which the sessions of clients that wait for the audit disk are marked as active, in

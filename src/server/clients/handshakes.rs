@@ -8,7 +8,6 @@
 
 use tracing::warn;
 
-use super::tls::SecureClients;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::auth::x509_identities;
@@ -16,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::net::ClientEndpoint;
 use crate::replica::Conn;
 use crate::server::telemetry::audit::Auditor;
+use crate::server::tls::clients::SecureClients;
 use crate::tls::X509Identity;
 use crate::types::text::escape;
 

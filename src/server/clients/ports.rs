@@ -17,7 +17,6 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::{error, info};
 
 use super::service::ClientService;
-use super::tls::SecureClients;
 use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
 use crate::error::ExitCode;
@@ -25,6 +24,7 @@ use crate::net::sockets::{Listener, Listening};
 use crate::net::{self, ConnectionLimits, ListenAddress, PortSecurity, accept_loop, sweep_loop};
 use crate::os::listeners;
 use crate::server::failure::ServerFailure;
+use crate::server::tls::clients::SecureClients;
 use crate::types::version::FULL_VERSION;
 
 /// A client port that is configured but not bound yet.

@@ -19,12 +19,8 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::admission::{AdmissionControl, ConnectDecision};
 use super::audit_backpressure::AuditBackpressure;
-use super::fair_share::FairShare;
 use super::handshakes;
-use super::keys::TlsKeys;
-use super::listeners::{self, ClientListeners};
 use crate::admin::{Word, WordResponse};
 use crate::auth::enforce::Enforcement;
 use crate::auth::sasl::AuthRefusal;
@@ -42,16 +38,20 @@ use crate::replica::{
     Accepted, Conn, ConnPhase, Input, Shared, Wake, accept, expected_reply, meets_auth_requirement,
     note_refusal, prepare, without_sasl,
 };
+use crate::server::admission::{AdmissionControl, ConnectDecision};
 use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::{Mechanisms, SaslAuthenticator, SaslRequest};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
-use crate::server::clients::fair_share::executor::OverLimitExecutor;
+use crate::server::fair_share::FairShare;
+use crate::server::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
-use crate::server::state::ServerState;
+use crate::server::runtime::listeners::{self, ClientListeners};
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::source::WordSource;
 use crate::server::telemetry::traffic;
+use crate::server::tls::keys::TlsKeys;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
 

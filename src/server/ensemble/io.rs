@@ -14,7 +14,6 @@ use tracing::{error, info, warn};
 
 use super::figures::MemberMetrics;
 use super::learners::LearnerTracker;
-use super::status::EnsembleStatus;
 use super::store::{LogChunks, SnapshotChunks};
 use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
@@ -28,7 +27,8 @@ use crate::replica::member::{LastCopyWarning, LinkItem, Member, MemberOutput, Ro
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::server::failure::ConfigNotSaved;
-use crate::server::state::ServerState;
+use crate::server::runtime::ensemble_status::EnsembleStatus;
+use crate::server::runtime::state::ServerState;
 use crate::storage::LogReader;
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::status::{EnsembleStatus, LearnerSummary};
 use crate::os::clock;
 use crate::replica::member::{Member, MemberInput};
+use crate::server::runtime::ensemble_status::{EnsembleStatus, LearnerSummary};
 use crate::types::{Instant, LinkId};
 
 /// Minimum interval at which a leader publishes the progress of its learners to the admin server, in

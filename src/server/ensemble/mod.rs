@@ -13,7 +13,6 @@
 //! | [`state_machine`] | adapts the member to the core loop |
 //! | [`io`] | carries out the member's actions on peer and client connections |
 //! | [`store`] | moves snapshots and logs between peer connections and the disk |
-//! | [`status`] | publishes the member's state to other threads |
 //! | [`figures`] | updates the metrics about the member's part in the ensemble |
 //! | [`learners`] | tracks the learners of this member, for the admin server |
 //! | [`config_files`] | writes the configuration files after a reconfiguration |
@@ -31,7 +30,4 @@ pub(crate) mod kept_config;
 pub(crate) mod learners;
 pub(crate) mod setup;
 pub(crate) mod state_machine;
-pub(crate) mod status;
 pub(crate) mod store;
-
-pub(crate) use status::{EnsembleStatus, LearnerSummary};

@@ -14,27 +14,28 @@ use super::figures::MemberMetrics;
 use super::io::MemberIo;
 use super::learners::LearnerTracker;
 use super::state_machine::EnsembleMember;
-use super::status::EnsembleStatus;
 use super::store::MemberStore;
-use crate::config::Settings;
-use crate::config::settings;
+use crate::config::{Settings, settings};
 use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
 use crate::limits::LINK_OUTBOX_BYTES;
-use crate::metrics::{Step, StepStart};
-use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
+use crate::metrics::{Metrics, Step, StepStart};
+use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork, Inquiries};
 use crate::net::peering::{PeerAuth, PortError};
 use crate::net::quorum::{LinkEvent, Links, LinksConfig};
 use crate::os::disk::RealDisk;
 use crate::os::{clock, entropy, memory};
-use crate::replica::ReplicaConfig;
 use crate::replica::member::{Member, MemberConfig, MemberInput, MemberStart};
+use crate::replica::{Observe, ReplicaConfig};
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
+use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::executor::Submit as _;
-use crate::server::runtime::start::{Handles, Starting};
+use crate::server::runtime::handles::Handles;
+use crate::server::runtime::state::ServerState;
+use crate::server::tls::keys::TlsKeys;
 use crate::storage::{Dirs, StorageRules};
 use crate::types::ServerId;
 use crate::types::capacity::buffer_within;
@@ -125,26 +126,38 @@ pub(crate) fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberWorke
     }
 }
 
+/// The parts of a starting server that its member needs.
+pub(crate) struct ServerParts<'a> {
+    pub settings: &'a Settings,
+    pub replica: &'a ReplicaConfig,
+    pub dirs: &'a Dirs,
+    pub state: &'a Arc<ServerState>,
+    pub keys: &'a TlsKeys,
+    pub metrics: &'a Arc<Metrics>,
+    pub inquiries: &'a Arc<Inquiries>,
+    pub observer: Arc<dyn Observe>,
+}
+
 /// Binds the election and quorum ports, starts connecting to the other members, and creates the member.
 pub(crate) fn member(
-    starting: &mut Starting,
+    server: ServerParts<'_>,
     begin: MemberStart,
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
-    let settings = &starting.settings;
+    let settings = server.settings;
     let me = own_server_id(&settings.quorum)?;
     let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble));
     let auth =
         PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string()))?;
     let auth = Arc::new(auth);
     if let Some(tls) = auth.tls() {
-        starting.keys.register_quorum_tls(tls, settings.quorum.ssl_reload_cert_files);
+        server.keys.register_quorum_tls(tls, settings.quorum.ssl_reload_cert_files);
     }
-    let net = connect(starting, me, &auth, handles)?;
-    let config = config(settings, me, starting.replica.clone());
+    let net = connect(&server, me, &auth, handles)?;
+    let config = config(settings, me, server.replica.clone());
     let io = MemberIo {
         net: Some(net),
-        server: Arc::clone(&starting.state),
+        server: Arc::clone(server.state),
         status,
         auth,
         active: Arc::new(settings.quorum.ensemble.clone()),
@@ -153,26 +166,26 @@ pub(crate) fn member(
         fallback: fallback_config(settings),
         save_error: None,
         log: handles.log.clone(),
-        metrics: MemberMetrics::new(Arc::clone(&starting.metrics), clock::mono()),
+        metrics: MemberMetrics::new(Arc::clone(server.metrics), clock::mono()),
         learners: LearnerTracker::default(),
         shutting_down: false,
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
-    let mut member = Member::new(config, begin, clock::now(), starting.observer())
-        .with_quorum_tls(settings.quorum.ssl_quorum);
+    let mut member =
+        Member::new(config, begin, clock::now(), server.observer).with_quorum_tls(settings.quorum.ssl_quorum);
     member.set_leases(settings.quorum.session_leases);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 
 /// Starts the election and quorum networks, and routes their events to the core loop.
 fn connect(
-    starting: &Starting,
+    server: &ServerParts<'_>,
     me: ServerId,
     auth: &Arc<PeerAuth>,
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<(ElectionNetwork, Links), ServerFailure> {
-    let settings = &starting.settings;
+    let settings = server.settings;
     let bound = |why: PortError| ServerFailure::new(ExitCode::QuorumPort, why.to_string());
     let core = Arc::clone(&handles.executor.inbox);
     let on_event = Arc::new(move |event| {
@@ -180,15 +193,15 @@ fn connect(
     });
     let election = ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), on_event)
         .map_err(bound)?;
-    election.enable_inquiries(&starting.inquiries);
+    election.enable_inquiries(server.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
-        dirs: starting.dirs.clone(),
+        dirs: server.dirs.clone(),
         rules: StorageRules::of(&settings.storage),
-        tree: starting.replica.tree,
+        tree: server.replica.tree,
         disk: Arc::clone(&handles.disk),
     };
-    let metrics = Arc::clone(&starting.metrics);
+    let metrics = Arc::clone(server.metrics);
     let executor = Arc::clone(&handles.executor);
     let counted = Arc::clone(&metrics);
     let on_event = Arc::new(move |event| match event {

@@ -10,7 +10,7 @@ use crate::kerberos;
 use crate::metrics::Metrics;
 use crate::os::process;
 use crate::server::failure::ServerFailure;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::{AuditBarrier, Auditor};
 
 /// Opens the audit log if it is enabled. With `audit.required`, the server

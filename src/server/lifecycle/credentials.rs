@@ -20,10 +20,10 @@ use crate::os::clock;
 use crate::os::secrecy::exposed;
 use crate::replica::{close_if_denied, survey_idle_clients};
 use crate::server::auth::logins::SaslAuthenticator;
-use crate::server::clients::key_reload;
-use crate::server::clients::keys::TlsKeys;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
+use crate::server::tls::key_reload;
+use crate::server::tls::keys::TlsKeys;
 use crate::types::problem::Problem;
 
 /// Interval at which the files are checked for changes, in milliseconds.

@@ -8,13 +8,13 @@ use std::{io, thread};
 use parking_lot::RwLockWriteGuard;
 use tracing::{info, warn};
 
+use super::start::Starting;
 use crate::metrics::Metrics;
 use crate::net::OutputBudget;
 use crate::os::clock;
 use crate::os::memory::{MemoryLimit, MemoryLimits, MemoryMeter};
 use crate::replica::{ConnPhase, MemoryGuard, Shared};
-use crate::server::runtime::start::Starting;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::types::capacity::{DataCapacity, MemoryDivision, MemoryUse};
 use crate::types::{Frequency, IntervalLimiter};
 

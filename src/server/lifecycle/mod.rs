@@ -1,10 +1,9 @@
-//! Operational tasks around a running server: checks before startup, startup warnings, reloading,
-//! watching the memory, and systemd integration.
-//!
-//! The server's threads are started and stopped in [`super::runtime`].
+//! Puts the other parts of the server together: [`start`], [`reload`] and [`stop`]. This includes the checks before
+//! startup, startup warnings, watching the memory, and systemd integration.
 
 pub(crate) mod audit;
 pub(crate) mod credentials;
+mod drain;
 mod jaas_file;
 pub(crate) mod memory;
 pub(crate) mod ports;
@@ -13,6 +12,7 @@ pub(crate) mod private_tmp;
 pub(crate) mod reload;
 pub(crate) mod reload_socket;
 pub(crate) mod session_secrets;
+pub(crate) mod start;
+pub(crate) mod stop;
 pub(crate) mod systemd;
 pub(crate) mod warnings;
-pub(crate) mod watchdog;

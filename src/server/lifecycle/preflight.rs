@@ -13,6 +13,7 @@ use std::sync::Arc;
 use rustix::fs::{Access, access as may};
 use tracing::subscriber::{NoSubscriber, with_default};
 
+use super::start;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
@@ -20,11 +21,10 @@ use crate::net::peering::PeerAuth;
 use crate::os::disk::RealDisk;
 use crate::server::admin;
 use crate::server::auth::access;
-use crate::server::clients::tls::SecureClients;
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::{session_secrets, warnings};
-use crate::server::runtime::start;
 use crate::server::telemetry::scrape::port;
+use crate::server::tls::clients::SecureClients;
 use crate::storage::recover::precheck_dirs;
 use crate::storage::{Dirs, StorageRules};
 

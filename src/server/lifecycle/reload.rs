@@ -24,15 +24,15 @@ use crate::error::Code;
 use crate::kerberos::{self, Krb5ConfChange};
 use crate::os::clock;
 use crate::replica::{close_if_denied, survey_idle_clients};
-use crate::server::admin::roles::AdminRoles;
+use crate::server::admission::AdmissionControl;
 use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::SaslAuthenticator;
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::clients::key_reload;
-use crate::server::clients::keys::TlsKeys;
-use crate::server::state::ServerState;
+use crate::server::auth::roles::AdminRoles;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
+use crate::server::tls::key_reload;
+use crate::server::tls::keys::TlsKeys;
 use crate::types::problem::{Problem, ProblemKind};
 
 /// How long the verdict waits for the rehearsal of the next start, which can depend on DNS.

@@ -1,5 +1,5 @@
 //! Reports readiness and a status line to systemd. Watchdog notifications come from the core loop instead;
-//! see [`super::watchdog`].
+//! see [`crate::server::runtime::watchdog`].
 //!
 //! Readiness is reported once the server's threads are running. With `systemd.readyWhen=quorum`, it is
 //! delayed until the server actually serves clients.
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::os::notify::Notify;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::types::ServerRole;
 
 /// Interval at which the server checks whether the status line for the service manager has changed, in

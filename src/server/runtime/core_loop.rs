@@ -39,16 +39,16 @@ use super::log_activity::update_storage_state;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
 use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome, SnapshotCause};
+use super::state::ServerState;
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
+use super::watchdog::Watchdog;
 use crate::disk::Disk;
 use crate::limits::{CORE_TICK_MS, WOKEN_AT_ONCE};
 use crate::metrics::{Metrics, Step};
 use crate::net::{KillReason, LargeGuard};
 use crate::os::clock;
 use crate::replica::{Conn, DiskDone, DiskOp, StorageState};
-use crate::server::lifecycle::watchdog::Watchdog;
-use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 
 /// Maximum number of transactions that the core thread of a standalone server writes to the log itself.

@@ -23,15 +23,17 @@
 //!   Transactions that arrive during one sync are written together by the next one (group commit).
 //! * The snapshot thread (`snapshots`) writes snapshots at a limited rate and schedules purges.
 //!
-//! A further thread (`log background`) searches the log on behalf of learners. [`start`] and [`stop`]
-//! describe the order in which the server starts and stops.
+//! A further thread (`log background`) searches the log on behalf of learners. [`super::lifecycle`]
+//! describes the order in which the server starts and stops.
 //!
 //! # Modules
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`start`] | startup, from the settings to a running server |
-//! | [`stop`] | shutdown after a signal or a fatal error |
+//! | [`state`], [`listeners`] | whether the server is serving, the handles to the running core, and the open connections |
+//! | [`ensemble_status`] | publishes a member's state to other threads |
+//! | [`handles`] | what a state machine needs before the threads exist |
+//! | [`watchdog`] | tells systemd that the core loop is alive |
 //! | [`vital`] | threads whose panic aborts the process |
 //! | [`state_machine`] | the interface that the core loop drives |
 //! | [`standalone`] | its standalone implementation; the one for a member is in [`super::ensemble`] |
@@ -41,7 +43,6 @@
 //! | [`disk_thread`] | writes the transaction log and executes other disk operations |
 //! | [`snapshots`] | the snapshot thread |
 //! | [`snapshot_service`], [`restore`] | on-demand snapshots and restores: interface and implementation |
-//! | `drain` | closes the client connections of a stopping member gradually |
 //! | [`dispose`] | frees large data structures on another thread |
 //! | [`queue`] | the queue between threads |
 //! | [`throttle`] | the request throttle |
@@ -59,8 +60,10 @@ mod batch_timing;
 pub(crate) mod core_loop;
 pub(crate) mod disk_thread;
 pub(crate) mod dispose;
-mod drain;
+pub(crate) mod ensemble_status;
 pub(crate) mod executor;
+pub(crate) mod handles;
+pub(crate) mod listeners;
 mod log_activity;
 pub(crate) mod message;
 pub(crate) mod queue;
@@ -68,11 +71,11 @@ pub(crate) mod restore;
 pub(crate) mod snapshot_service;
 pub(crate) mod snapshots;
 pub(crate) mod standalone;
-pub(crate) mod start;
+pub(crate) mod state;
 pub(crate) mod state_machine;
-pub(crate) mod stop;
 pub(crate) mod throttle;
 pub(crate) mod vital;
+pub(crate) mod watchdog;
 
 pub(crate) use message::CoreMessage;
 pub(crate) use queue::Queue;

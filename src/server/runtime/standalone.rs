@@ -11,10 +11,10 @@
 use std::sync::Arc;
 
 use super::snapshot_service::{PendingRestore, RestoreOutcome};
+use super::state::ServerState;
 use super::state_machine::StateMachine;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request, StorageState};
 use crate::server::failure::ConfigNotSaved;
-use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 use crate::zab::Proposal;
 

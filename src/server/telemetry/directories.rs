@@ -10,7 +10,7 @@ use std::{io, thread};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::storage::backup_status::{self, SyncPoint};
 use crate::storage::{Dirs, cut, set_aside};
 use crate::types::ServerRole;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::monitor::ServerMonitor;
 use crate::metrics::{Gauges, Metrics};
 use crate::os::{clock, process};
-use crate::server::ensemble::EnsembleStatus;
+use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::types::ServerRole;
 
 fn int(n: impl TryInto<i64>) -> i64 {

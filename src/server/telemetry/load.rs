@@ -17,7 +17,7 @@ use crate::limits::{TOP_REPORTED, TOP_TEXT};
 use crate::metrics::top::truncate;
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
-use crate::server::admin::roles::AdminRoles;
+use crate::server::auth::roles::AdminRoles;
 use crate::types::Instant;
 use crate::types::load::{Load, LoadReport};
 use crate::watch::Watches;

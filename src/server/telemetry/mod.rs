@@ -12,12 +12,14 @@
 //! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`session_journal`] | the records of sessions that are kept on disk |
+//! | [`history`] | searches the log and the session journal |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub(crate) mod audit;
 pub(crate) mod directories;
 pub(crate) mod ended_sessions;
 pub(crate) mod gauges;
+pub(crate) mod history;
 pub(crate) mod load;
 pub(crate) mod monitor;
 pub(crate) mod observer;

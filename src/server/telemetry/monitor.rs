@@ -10,9 +10,9 @@ use super::status::Facts;
 use crate::admin::{FourLetterWords, Whitelist};
 use crate::config::Settings;
 use crate::metrics::Metrics;
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::clients::keys::TlsKeys;
-use crate::server::state::ServerState;
+use crate::server::admission::AdmissionControl;
+use crate::server::runtime::state::ServerState;
+use crate::server::tls::keys::TlsKeys;
 use crate::types::problem::{Problem, Urgency};
 
 /// A background check whose latest result is kept.

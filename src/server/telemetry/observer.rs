@@ -14,6 +14,7 @@ use tracing::{debug, error, info, warn};
 
 use super::audit::Auditor;
 use super::ended_sessions::{EndedSessions, identity_of};
+use super::history::HistoryService;
 use super::load::LoadReporter;
 use super::request_metrics::{RequestMetrics, record_age};
 use super::session_journal::{record_connection, record_end};
@@ -28,7 +29,6 @@ use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
 use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of};
-use crate::server::admin::history::HistoryService;
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;

@@ -26,8 +26,8 @@ use crate::metrics::{Metrics, QuantileWindow};
 use crate::os::disk::RealDisk;
 use crate::os::{clock, process};
 use crate::replica::Shared;
-use crate::server::clients::fair_share::FairShare;
-use crate::server::clients::fair_share::meter::ActiveLimit;
+use crate::server::fair_share::FairShare;
+use crate::server::fair_share::meter::ActiveLimit;
 use crate::tree::UsageScan;
 use crate::types::{Instant, Subtree};
 
@@ -211,10 +211,10 @@ fn newest_keys(keytab: &Keytab) -> Vec<NewestKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::clients::admission::AdmissionControl;
-    use crate::server::clients::keys::TlsKeys;
-    use crate::server::clients::tls::SecureClients;
-    use crate::server::state::ServerState;
+    use crate::server::admission::AdmissionControl;
+    use crate::server::runtime::state::ServerState;
+    use crate::server::tls::clients::SecureClients;
+    use crate::server::tls::keys::TlsKeys;
 
     fn scraper(settings: &Settings) -> Scraper {
         let metrics = Arc::new(Metrics::new(crate::metrics::Provider::Prometheus));

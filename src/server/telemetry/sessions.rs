@@ -13,7 +13,7 @@ use crate::limits::SESSIONS_LISTED;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::ConnPhase;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 
 /// One connection with a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use crate::net::{Flow, Registry};
 use crate::os::{clock, process};
 use crate::proto::OpCode;
 use crate::replica::{Conn, ConnPhase, Connectivity, Shared};
-use crate::server::clients::listeners::session_timeout;
+use crate::server::runtime::listeners::session_timeout;
 use crate::types::headroom::{Headroom, Load};
 use crate::types::problem::ProblemKind;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};

@@ -25,7 +25,7 @@ use crate::config::selector::Selector;
 use crate::kerberos::accounts;
 use crate::os::clock;
 use crate::replica::close_if_denied;
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::storage::names::GROUP_CACHE;
 use crate::types::Instant;
 use table::{Group, GroupTable};

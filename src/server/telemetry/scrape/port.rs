@@ -22,9 +22,9 @@ use crate::net::http::{
     HttpHandler, HttpListener, HttpRequest, HttpSecurity, Method, Reply, ReplyBody, StatusCode, header, serve,
 };
 use crate::net::{self, ListenAddress};
-use crate::server::clients::keys::TlsKeys;
 use crate::server::failure::ServerFailure;
 use crate::server::telemetry::monitor::ServerMonitor;
+use crate::server::tls::keys::TlsKeys;
 use crate::tls::{ServerTls, TlsRole};
 
 /// How long a scraper's connection may be idle before it is closed, in milliseconds. The value is longer than

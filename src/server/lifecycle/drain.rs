@@ -11,8 +11,8 @@ use crate::limits::{DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
 use crate::net::KillReason;
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase, Connectivity};
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::state::ServerState;
+use crate::server::admission::AdmissionControl;
+use crate::server::runtime::state::ServerState;
 
 /// How long a stopping member waits for a connection to have no requests in flight before closing it anyway,
 /// in milliseconds. A client that pipelines its requests may never become idle.

@@ -10,11 +10,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use super::ensemble_status::EnsembleStatus;
+use super::listeners::ClientListeners;
 use crate::config::Settings;
 use crate::net::KillReason;
 use crate::replica::{Conn, ConnPhase, Shared};
-use crate::server::clients::listeners::ClientListeners;
-use crate::server::ensemble::EnsembleStatus;
 use crate::server::runtime::executor::Submit;
 use crate::server::runtime::snapshot_service::SnapshotService;
 use crate::server::runtime::{CoreMessage, Queue};

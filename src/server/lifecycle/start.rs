@@ -22,23 +22,10 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::{JoinError, JoinHandle};
 use tracing::{error, info, warn};
 
-use super::core_loop::{Core, CoreLoop};
-use super::disk_thread::{DiskService, DiskThread};
-use super::executor::{CallerRunsExecutor, Submit};
-use super::message::CoreMessage;
-use super::queue::Queue;
-use super::restore::{Restorer, SnapshotRequests};
-use super::snapshot_service::SnapshotWaiters;
-use super::snapshots::{LogService, SnapshotThread};
-use super::standalone::Standalone;
-use super::state_machine::StateMachine;
 use super::stop::RunningServer;
-use super::throttle::RequestThrottle;
-use super::vital::VitalThread;
 use crate::config::Settings;
 use crate::driver::{
-    self, HistoryLock, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig,
-    SnapshotPolicy,
+    self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, SnapshotPolicy,
 };
 use crate::error::ExitCode;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS};
@@ -47,39 +34,50 @@ use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
 use crate::os::{clock, entropy};
-use crate::replica::DigestDifference;
 use crate::replica::member::{LastCopyWarning, MemberConfig, MemberStart};
-use crate::replica::{Node, ReplicaConfig};
+use crate::replica::{DigestDifference, Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
-use crate::server::admin::history::HistoryService;
 use crate::server::admin::rescue;
-use crate::server::admin::roles::AdminRoles;
+use crate::server::admission::AdmissionControl;
 use crate::server::auth::access;
 use crate::server::auth::groups::SystemGroups;
 use crate::server::auth::logins::Mechanisms;
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::clients::keys::TlsKeys;
+use crate::server::auth::roles::AdminRoles;
 use crate::server::clients::ports::ClientPort;
 use crate::server::clients::service::ClientService;
-use crate::server::clients::tls::SecureClients;
-use crate::server::ensemble::{self, EnsembleStatus};
+use crate::server::ensemble;
+use crate::server::ensemble::setup::ServerParts;
 use crate::server::failure::ServerFailure;
-use crate::server::lifecycle::audit;
-use crate::server::lifecycle::credentials;
-use crate::server::lifecycle::private_tmp;
 use crate::server::lifecycle::reload::Reloader;
-use crate::server::lifecycle::session_secrets;
-use crate::server::lifecycle::warnings;
-use crate::server::lifecycle::watchdog::Watchdog;
-use crate::server::state::{ServerState, Serving};
+use crate::server::lifecycle::{audit, credentials, private_tmp, session_secrets, warnings};
+use crate::server::log_targets::START;
+use crate::server::runtime::core_loop::{Core, CoreLoop};
+use crate::server::runtime::disk_thread::{DiskService, DiskThread};
+use crate::server::runtime::ensemble_status::EnsembleStatus;
+use crate::server::runtime::executor::{CallerRunsExecutor, Submit};
+use crate::server::runtime::handles::Handles;
+use crate::server::runtime::message::CoreMessage;
+use crate::server::runtime::queue::Queue;
+use crate::server::runtime::restore::{Restorer, SnapshotRequests};
+use crate::server::runtime::snapshot_service::SnapshotWaiters;
+use crate::server::runtime::snapshots::{LogService, SnapshotThread};
+use crate::server::runtime::standalone::Standalone;
+use crate::server::runtime::state::{ServerState, Serving};
+use crate::server::runtime::state_machine::StateMachine;
+use crate::server::runtime::throttle::RequestThrottle;
+use crate::server::runtime::vital::VitalThread;
+use crate::server::runtime::watchdog::Watchdog;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
+use crate::server::telemetry::history::HistoryService;
 use crate::server::telemetry::load::LoadReporter;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
-use crate::storage::{Dirs, LogReader, StorageError, StorageErrorKind, StorageRules, set_aside};
+use crate::server::tls::clients::SecureClients;
+use crate::server::tls::keys::TlsKeys;
+use crate::storage::{Dirs, StorageError, StorageErrorKind, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
 /// Interval at which a slow startup logs its progress, in milliseconds.
@@ -314,7 +312,10 @@ impl Starting {
             .is_ok_and(|me| MemberConfig::can_self_repair(&self.settings, me));
         let window = self.settings.storage.commit_log_count as usize;
         let metrics = Arc::clone(&self.metrics);
-        info!(data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering");
+        info!(
+            target: START,
+            data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering"
+        );
         tokio::task::spawn_blocking(move || {
             let begun = clock::mono();
             let mut loaded = begun;
@@ -371,6 +372,7 @@ impl Starting {
     fn report_partial_log(&self, start: &LoadedDatabase<RealDisk>) {
         if let Some(notice) = &start.partial_log {
             error!(
+                target: START,
                 "{notice}; loading it because of snapshot.trust.empty; restore a snapshot unless the tree is complete"
             );
             self.metrics.own.history_incomplete.set(1);
@@ -385,16 +387,17 @@ impl Starting {
         let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
         if start.last.epoch() > 0 && !start.lineage.lineage().has_standalone_tail() {
             warn!(
+                target: START,
                 "this standalone server uses the data of an ensemble member; if that ensemble still exists, stop \
                  this server and restore its server lines, because its writes will conflict with the ensemble's"
             );
         }
         if let Some(previous_last) = start.lineage.previous_last() {
-            error!("{}", LastCopyWarning::Incomplete(previous_last));
+            error!(target: START, "{}", LastCopyWarning::Incomplete(previous_last));
             self.metrics.own.history_incomplete.set(1);
         }
         let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
-        let handles = Handles::new(worker, &self)?;
+        let handles = create_handles(worker, &self)?;
         let node = Node::new(replica, start.recovered, clock::now(), self.observer());
         let restorer = Restorer {
             shared: node.shared(),
@@ -409,11 +412,11 @@ impl Starting {
         // itself there, but only on the core thread, because connection threads must not block on the disk.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
         running.state.serving_began();
-        info!("serving");
+        info!(target: START, "serving");
         Ok(running)
     }
 
-    fn serve_member(mut self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
+    fn serve_member(self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
         self.report_partial_log(&files.start);
         let integrity = files.integrity();
         let MemberFiles { start, epochs, durable_state, window, damage: _ } = files;
@@ -422,7 +425,7 @@ impl Starting {
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
         let worker = MemberWorker::new(start.storage, epochs, durable_state.last_zxid, policy, rules);
-        let handles = Handles::new(worker, &self)?;
+        let handles = create_handles(worker, &self)?;
         let begin = MemberStart {
             recovered: start.recovered,
             divergence: start.divergence,
@@ -433,14 +436,24 @@ impl Starting {
             promises: durable_state,
             window,
         };
-        let mut machine = ensemble::setup::member(&mut self, begin, &handles)?;
+        let parts = ServerParts {
+            settings: &self.settings,
+            replica: &self.replica,
+            dirs: &self.dirs,
+            state: &self.state,
+            keys: &self.keys,
+            metrics: &self.metrics,
+            inquiries: &self.inquiries,
+            observer: self.observer(),
+        };
+        let mut machine = ensemble::setup::member(parts, begin, &handles)?;
         machine.member.set_tree_check(start.tree_check);
         let status = Arc::clone(&machine.io.status);
         let me = status.me;
         let members = self.settings.quorum.ensemble.members.len();
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
         let running = self.spawn_threads(machine, handles, None, Some(short), Some(status))?;
-        info!(server = me.0, members, "joining the ensemble");
+        info!(target: START, server = me.0, members, "joining the ensemble");
         Ok(running)
     }
 
@@ -527,7 +540,7 @@ impl Starting {
     }
 
     /// Creates the observer that turns the node's events into metrics, audit records and log lines.
-    pub(in crate::server) fn observer(&self) -> Arc<Observer> {
+    fn observer(&self) -> Arc<Observer> {
         let ended_sessions = Arc::clone(&self.ended_sessions);
         Arc::new(Observer::new(
             Arc::clone(&self.metrics),
@@ -540,37 +553,26 @@ impl Starting {
     }
 }
 
-/// The handles that the server's threads share. They are created first, because building the state machine
-/// needs them.
-pub(crate) struct Handles<M> {
-    /// Runs the core loop.
-    pub executor: Arc<CallerRunsExecutor<CoreLoop<M, RealDisk>>>,
-    pub disk: Arc<DiskService<RealDisk>>,
-    /// Tracks whether the tree in memory matches the files on disk.
-    pub branch: HistoryLock,
-    /// Reads the transaction log independently of the disk thread.
-    pub log: LogReader<RealDisk>,
-}
-
-impl<M: StateMachine> Handles<M> {
-    fn new(mut worker: MemberWorker<RealDisk>, starting: &Starting) -> Result<Handles<M>, ServerFailure> {
-        let metrics = Arc::clone(&starting.metrics);
-        let settings = starting.settings.storage.clone();
-        let inbox: Arc<Queue<CoreMessage>> = Arc::default();
-        let core = Arc::clone(&inbox);
-        let on_done = move |done| {
-            core.push(CoreMessage::Disk(vec![done]));
-        };
-        worker.set_background(ensemble::store::background_thread(on_done).map_err(spawn_failure)?);
-        let branch = worker.history_lock();
-        let log = worker.storage().reader();
-        Ok(Handles {
-            executor: Arc::new(CallerRunsExecutor::new(inbox)),
-            disk: Arc::new(DiskService::new(worker, metrics, settings)),
-            branch,
-            log,
-        })
-    }
+fn create_handles<M: StateMachine>(
+    mut worker: MemberWorker<RealDisk>,
+    starting: &Starting,
+) -> Result<Handles<M>, ServerFailure> {
+    let metrics = Arc::clone(&starting.metrics);
+    let settings = starting.settings.storage.clone();
+    let inbox: Arc<Queue<CoreMessage>> = Arc::default();
+    let core = Arc::clone(&inbox);
+    let on_done = move |done| {
+        core.push(CoreMessage::Disk(vec![done]));
+    };
+    worker.set_background(ensemble::store::background_thread(on_done).map_err(spawn_failure)?);
+    let branch = worker.history_lock();
+    let log = worker.storage().reader();
+    Ok(Handles {
+        executor: Arc::new(CallerRunsExecutor::new(inbox)),
+        disk: Arc::new(DiskService::new(worker, metrics, settings)),
+        branch,
+        log,
+    })
 }
 
 fn metrics_provider(settings: &Settings) -> Provider {
@@ -612,6 +614,7 @@ fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
         && PortClass::Client.ceiling(limit) < u64::from(max) + 64
     {
         warn!(
+            target: START,
             limit,
             maxCnxns = max,
             "the limit on open files is too low for maxCnxns connections; raise LimitNOFILE"
@@ -622,9 +625,11 @@ fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
 /// Logs the progress of recovery.
 fn log_progress(progress: LoadProgress) {
     match progress {
-        LoadProgress::Znodes(znodes) => info!(znodes, "recovering: reading the snapshot"),
+        LoadProgress::Znodes(znodes) => info!(target: START, znodes, "recovering: reading the snapshot"),
         LoadProgress::Loaded => {}
-        LoadProgress::Transactions(transactions) => info!(transactions, "recovering: replaying the log"),
+        LoadProgress::Transactions(transactions) => {
+            info!(target: START, transactions, "recovering: replaying the log")
+        }
     }
 }
 
@@ -638,8 +643,12 @@ fn recovery_failure(mut error: StorageError) -> ServerFailure {
 
 /// Logs that the member's files are damaged, and what it will do about that. The member still starts.
 fn report_damage(damage: &StorageError) {
-    error!("{damage}. Before you apply this remedy, let this member try to repair itself from the leader");
     error!(
+        target: START,
+        "{damage}. Before you apply this remedy, let this member try to repair itself from the leader"
+    );
+    error!(
+        target: START,
         "this member will not vote. If a majority of the voters is intact, it waits for them to elect a \
          leader, moves its files to version-2.damaged-* and synchronizes from scratch. If a majority of \
          the voters logs such an error, no leader can be elected and waiting will not help: apply the \
@@ -653,17 +662,19 @@ fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
         // `doubtful` means that the records missing from the end of the log may have been acknowledged.
         // Otherwise they belong to an interrupted write, which was never acknowledged and needs no warning.
         if start.doubtful {
-            warn!("{notice}");
+            warn!(target: START, "{notice}");
         } else {
-            info!("{notice}");
+            info!(target: START, "{notice}");
         }
     }
     let (own, ignored) = DigestDifference::describe(&start.differences, start.lineage.lineage().authorship());
-    own.iter()
-        .for_each(|text| warn!("the digest of the recovered tree differs from the recorded digest: {text}"));
-    ignored.iter().for_each(|text| info!("{text}"));
+    own.iter().for_each(|text| {
+        warn!(target: START, "the digest of the recovered tree differs from the recorded digest: {text}");
+    });
+    ignored.iter().for_each(|text| info!(target: START, "{text}"));
     let snapshot = start.snapshot.as_ref().map(|s| s.zxid.to_string());
     info!(
+        target: START,
         last_zxid = %start.last,
         snapshot = snapshot.as_deref().unwrap_or("none"),
         replayed = start.replayed,

@@ -65,16 +65,16 @@ impl AdminRoles {
 
     /// Returns whether any role has been assigned since the start. Taking away the last role must not open the
     /// admin server to everyone.
-    pub(super) fn were_assigned(&self) -> bool {
+    pub(crate) fn were_assigned(&self) -> bool {
         self.were_assigned.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_denied(&self, client: &Client<'_>) -> bool {
+    pub(crate) fn is_denied(&self, client: &Client<'_>) -> bool {
         self.groups.as_ref().is_some_and(|groups| groups.access().grants(client).denied_by().is_some())
     }
 
     /// Returns the client's highest role. This may block while the client's groups are looked up.
-    pub(super) fn role(&self, client: &Client<'_>) -> Option<AdminRole> {
+    pub(crate) fn role(&self, client: &Client<'_>) -> Option<AdminRole> {
         if let Some(groups) = &self.groups {
             groups.blocking_wait_for(&client.system_accounts());
         }
@@ -85,11 +85,7 @@ impl AdminRoles {
     ///
     /// Only identities that mean the same as at the admin server can have a role. That excludes addresses,
     /// DIGEST-MD5 users, and certificates, for which the admin server may have a different trust store.
-    pub(in crate::server) fn role_of_connection(
-        &self,
-        conn: &Conn,
-        providers: &Providers,
-    ) -> Option<AdminRole> {
+    pub(crate) fn role_of_connection(&self, conn: &Conn, providers: &Providers) -> Option<AdminRole> {
         let mut identities = conn.identities().to_vec();
         if is_super(&identities) || identities.contains(&Id::new("sasl", names::SUPER)) {
             return Some(AdminRole::Restore);

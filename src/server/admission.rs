@@ -18,7 +18,7 @@ use crate::net::{BlueThrottle, ConnectKind, Flow, InputBudget, LargeBudget, Outp
 use crate::os::{clock, entropy, memory};
 use crate::proto::ConnectRequest;
 use crate::replica::{Conn, ConnPhase};
-use crate::server::state::ServerState;
+use crate::server::runtime::state::ServerState;
 use crate::types::Now;
 use crate::types::capacity::MemoryDivision;
 

@@ -1,4 +1,4 @@
-//! The TLS configuration of the client ports. [`super::handshakes`] handles the result of a handshake, and
+//! The TLS configuration of the client ports. [`crate::server::clients::handshakes`] handles the result of a handshake, and
 //! [`super::key_reload`] reloads changed keys.
 
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use crate::limits::REPEATED_LOG_LINES;
 use crate::net::PortSecurity;
 use crate::os::clock;
 use crate::server::failure::ServerFailure;
+use crate::server::log_targets::CLIENT_TLS;
 use crate::tls::{ServerTls, TlsError, TlsRole};
 use crate::types::IntervalLimiter;
 
@@ -20,12 +21,12 @@ pub(crate) const CLIENT: &str = "client";
 /// The TLS acceptor and the TLS-related settings of the client ports.
 pub(crate) struct SecureClients {
     /// The acceptor, if either client port uses TLS.
-    pub(super) tls: Option<Arc<ServerTls>>,
+    pub(crate) tls: Option<Arc<ServerTls>>,
     /// The certificate subject that identifies the superuser.
-    pub(super) super_user: Option<String>,
+    pub(crate) super_user: Option<String>,
     early_drop: bool,
     /// Whether the key and trust files are polled for changes while the server runs.
-    pub(super) reload: bool,
+    pub(crate) reload: bool,
     /// Limits the log lines about failed handshakes.
     logged: IntervalLimiter,
 }
@@ -81,14 +82,14 @@ impl SecureClients {
 
     /// Counts a failed handshake, and returns whether the rate limit for the current second allows it to be
     /// logged.
-    pub(super) fn admit_log_line(&self) -> bool {
+    pub(crate) fn admit_log_line(&self) -> bool {
         self.logged.allow(REPEATED_LOG_LINES, clock::mono())
     }
 }
 
 fn acceptor(settings: &Settings) -> Result<ServerTls, TlsError> {
     let (tls, notices) = ServerTls::new(&settings.tls.client, TlsRole::Client)?;
-    notices.iter().for_each(|notice| warn!("tls: {notice}"));
+    notices.iter().for_each(|notice| warn!(target: CLIENT_TLS, "tls: {notice}"));
     Ok(match settings.client.outstanding_handshake_limit {
         Some(limit) => tls.with_handshake_limit(limit as usize),
         None => tls,

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
     use crate::config::ConfiguredId;
     use crate::config::fair_share::LimitAllowances;
-    use crate::server::clients::fair_share::meter::Cost;
+    use crate::server::fair_share::meter::Cost;
 
     fn limit(name: &str, subject: LimitSubject) -> Limit {
         Limit {

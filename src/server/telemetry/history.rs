@@ -13,8 +13,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::browse::TreeReader;
-use super::roles::AdminRoles;
 use crate::auth::policy::Client;
 use crate::auth::rules::AdminRole;
 use crate::auth::{AclCaller, Providers, is_super};
@@ -27,7 +25,9 @@ use crate::history::session::{LinkState, SessionRecord};
 use crate::limits::TIMELINE_PATH_CHARS;
 use crate::os::clock;
 use crate::replica::{Conn, Shared};
-use crate::server::state::ServerState;
+use crate::server::auth::roles::AdminRoles;
+use crate::server::auth::tree_reader::TreeReader;
+use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::session_journal::describe;
 use crate::storage::{Dirs, StorageError};
 use crate::types::{ConnId, Id, Instant, perms};
@@ -42,7 +42,7 @@ const TIMELINE_SEARCHES: usize = 2;
 static SEARCH_THREADS: Semaphore = Semaphore::const_new(TIMELINE_SEARCHES);
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum HistoryError {
+pub(crate) enum HistoryError {
     #[error("an ACL or a policy does not allow you to read this znode")]
     Forbidden,
     #[error("the server is starting or stopping")]
@@ -164,7 +164,7 @@ impl HistoryService {
     }
 
     /// Searches the log, and leaves out the znodes that `reader` may not read.
-    pub(super) fn log(
+    pub(crate) fn log(
         &self,
         shared: &Shared,
         reader: &TreeReader<'_>,
@@ -192,7 +192,7 @@ impl HistoryService {
         Ok(log)
     }
 
-    pub(super) fn sessions(&self, ids: &BTreeSet<i64>) -> Result<Vec<SessionRecord>, HistoryError> {
+    pub(crate) fn sessions(&self, ids: &BTreeSet<i64>) -> Result<Vec<SessionRecord>, HistoryError> {
         self.journal.flush(Duration::MAX);
         let mut records = journal::read(&self.dirs, ids)?;
         // A connection can be older than the oldest record in the journal.

@@ -6,8 +6,9 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tracing::warn;
 
-use super::tls::{CLIENT, SecureClients};
+use super::clients::{CLIENT, SecureClients};
 use crate::os::clock;
+use crate::server::log_targets::TLS_KEYS;
 use crate::tls::certificate::Certificate;
 use crate::tls::expiry::{ListFreshness, ListStatus};
 use crate::tls::material::Material;
@@ -22,7 +23,7 @@ const QUORUM: &str = "quorum";
 const EXPIRY_WARNING_SECONDS: i64 = 30 * 86_400;
 
 #[derive(Clone)]
-pub(super) struct TlsPort {
+pub(crate) struct TlsPort {
     pub name: &'static str,
     /// Whether changed files are loaded without a SIGHUP.
     pub is_watched: bool,
@@ -65,17 +66,17 @@ impl TlsKeys {
         let trusts: Vec<_> = ports.iter().filter_map(|port| port.tls.trust()).collect();
         for port in ports.iter() {
             for subject in BTreeSet::from_iter(port.tls.peers().enforce(&trusts)) {
-                warn!(port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
+                warn!(target: TLS_KEYS, port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
             }
         }
     }
 
-    pub(super) fn ports(&self) -> Vec<TlsPort> {
+    pub(crate) fn ports(&self) -> Vec<TlsPort> {
         self.ports.lock().clone()
     }
 
     /// Loads the changed files of a port. Ports that share the members' files also share their stricter test.
-    pub(super) fn poll(&self, port: &TlsPort) -> ReloadOutcome {
+    pub(crate) fn poll(&self, port: &TlsPort) -> ReloadOutcome {
         let outcome = match self.quorum.get() {
             Some(quorum) if Arc::ptr_eq(quorum.acceptor(), &port.tls) => quorum.poll(),
             Some(quorum) if quorum.acceptor().has_same_stores(&port.tls) => port.tls.poll(&quorum.audience()),

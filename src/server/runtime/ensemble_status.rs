@@ -21,8 +21,7 @@ use tokio::sync::oneshot;
 use crate::config::quorum::Ensemble;
 use crate::os::clock;
 use crate::replica::member::{Abstention, MemberStatus, RoleChange, TransferError};
-use crate::types::ServerRole;
-use crate::types::{Instant, ServerId, Zxid};
+use crate::types::{Instant, ServerId, ServerRole, Zxid};
 use crate::zab::sites::PromotionReport;
 
 /// The most recently reported role.

@@ -27,21 +27,22 @@ use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
 use super::drain;
-use super::message::CoreMessage;
-use super::queue::Queue;
-use super::snapshot_service::SnapshotCause;
-use super::snapshots::LogService;
-use super::vital::VitalThread;
 use crate::error::ExitCode;
 use crate::history::journal::Journal;
 use crate::limits::{DRAIN_STEP_MS, FLUSH_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
-use crate::server::clients::admission::AdmissionControl;
-use crate::server::ensemble::EnsembleStatus;
+use crate::server::admission::AdmissionControl;
 use crate::server::lifecycle::reload::Reloader;
-use crate::server::state::ServerState;
+use crate::server::log_targets::STOP;
+use crate::server::runtime::ensemble_status::EnsembleStatus;
+use crate::server::runtime::message::CoreMessage;
+use crate::server::runtime::queue::Queue;
+use crate::server::runtime::snapshot_service::SnapshotCause;
+use crate::server::runtime::snapshots::LogService;
+use crate::server::runtime::state::ServerState;
+use crate::server::runtime::vital::VitalThread;
 use crate::server::telemetry::audit::Auditor;
 use crate::types::decision::{Operation, Outcome};
 use crate::types::{Instant, ServerRole};
@@ -149,7 +150,7 @@ impl RunningServer {
         // clients.
         if drain::is_worthwhile(&self.state) {
             let connections = self.state.listeners().connection_count();
-            info!(connections, "closing client connections gradually");
+            info!(target: STOP, connections, "closing client connections gradually");
             drain::close_connections(
                 &self.state,
                 &self.admission,
@@ -167,7 +168,7 @@ impl RunningServer {
         let outcome = status
             .request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None })));
         if let Ok(Err(why)) = outcome.recv_timeout(limit) {
-            return warn!("could not transfer the leadership before closing client connections: {why}");
+            return warn!(target: STOP, "could not transfer the leadership before closing client connections: {why}");
         }
         let serves_again = || status.role().epoch > epoch && status.serves();
         while !serves_again() && clock::mono().since(begun) < limit {
@@ -182,9 +183,9 @@ impl RunningServer {
         let outcome =
             ensemble_status.request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Stop)));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
-            Ok(Ok(())) => info!("this member has given up its role in the ensemble"),
-            Ok(Err(why)) => warn!("could not transfer the leadership: {why}"),
-            Err(_) => warn!("timed out waiting for the leadership transfer"),
+            Ok(Ok(())) => info!(target: STOP, "this member has given up its role in the ensemble"),
+            Ok(Err(why)) => warn!(target: STOP, "could not transfer the leadership: {why}"),
+            Err(_) => warn!(target: STOP, "timed out waiting for the leadership transfer"),
         }
     }
 
@@ -208,12 +209,12 @@ fn flush_timeout(remaining: Duration) -> Duration {
 fn spawn_shutdown_timer(deadline: Instant, code: ExitCode) {
     let watch = move || {
         std::thread::sleep(deadline.since(clock::mono()));
-        error!("shutdown is taking too long; exiting without waiting for it to complete");
+        error!(target: STOP, "shutdown is taking too long; exiting without waiting for it to complete");
         std::thread::sleep(Duration::from_millis(100)); // Allow time for the log line to be written.
         crate::kerberos::exit_immediately(code as u8);
     };
     if let Err(e) = std::thread::Builder::new().name("last-resort".to_owned()).spawn(watch) {
-        warn!("cannot start the thread that enforces the shutdown timeout: {e}");
+        warn!(target: STOP, "cannot start the thread that enforces the shutdown timeout: {e}");
     }
 }
 
