@@ -6,6 +6,8 @@
 //! * A sans-IO module does not use clocks, files, threads, sockets or entropy directly.
 //! * There are no import cycles between the modules of the crate, or between the files of a module in `ACYCLIC`.
 //! * The parts of `server` import each other only in the order of `SERVER_PARTS`.
+//! * Backup and recovery do not print.
+//! * Deprecated items are defined in files named `deprecated.rs`.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -392,6 +394,17 @@ fn backup_and_recovery_do_not_print() {
         .flat_map(lines)
         .filter(|line| words.iter().any(|word| line.text.contains(word)))
         .map(|line| format!("{}:{}: return a value, and let cli print it", line.file.display(), line.number))
+        .collect();
+    assert_no_problems(&problems);
+}
+
+#[test]
+fn deprecated_items_have_files_of_their_own() {
+    let problems: Vec<String> = ALLOWED
+        .iter()
+        .flat_map(|(module, _)| lines(module))
+        .filter(|line| line.text.contains("#[deprecated") && !line.file.ends_with("deprecated.rs"))
+        .map(|line| format!("{}:{}: move this item to a deprecated.rs", line.file.display(), line.number))
         .collect();
     assert_no_problems(&problems);
 }

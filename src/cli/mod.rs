@@ -22,6 +22,7 @@ pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod connection;
 pub(crate) mod container;
+mod deprecated;
 pub(crate) mod diff;
 pub(crate) mod directories;
 pub(crate) mod doctor;
@@ -63,19 +64,15 @@ pub(crate) mod txnlog;
 mod undelete;
 pub mod walking;
 
-/// The name of [`error`] in the library of commit d2c76ce.
-#[deprecated(since = "0.3.0", note = "use `cli::error`")]
-pub mod fault {
-    pub use super::error::{ArchiveDamage, CommandError};
-}
-
 use std::ffi::OsString;
 use std::path::Path;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-pub use crate::backup::archive;
 use crate::types::version::LONG_VERSION;
+pub use deprecated::archive;
+#[expect(deprecated)]
+pub use deprecated::fault;
 use exit::ExitStatus;
 
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.

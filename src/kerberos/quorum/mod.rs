@@ -14,9 +14,9 @@
 //!   or have this member's service name and realm together with the host of an ensemble member. A match of
 //!   only the service name, the host or the realm is not enough.
 
-mod blocking;
 mod config;
 mod config_check;
+mod deprecated;
 mod held_tickets;
 mod host_names;
 mod judge;
@@ -28,11 +28,11 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-#[expect(deprecated)]
-pub use blocking::{DriveError, drive_learner, drive_server, member_name_mapper};
 pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use config_check::config_warning;
+#[expect(deprecated)]
+pub use deprecated::{DriveError, drive_learner, drive_server, member_name_mapper};
 pub(crate) use host_names::HostNaming;
 pub use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};

@@ -14,6 +14,7 @@ use std::fmt;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{Directive, LevelFilter};
 
+use super::deprecated::TARGET_ALIAS;
 use crate::config::finding::clip;
 
 /// The level names used by log4j, logback, syslog and `java.util.logging`, and the numeric levels of
@@ -36,9 +37,6 @@ const APPENDERS: [&str; 3] = ["console", "rollingfile", "tracefile"];
 
 /// The crate name, with which the log target of every module starts.
 const CRATE: &str = env!("CARGO_CRATE_NAME");
-
-/// A log target of earlier releases that filters may still name, and the target that it stands for.
-const TARGET_ALIAS: (&str, &str) = ("::net::peering::complain", "::net::peering::connection_log");
 
 /// A part of a log level that was not understood. The server logs it and continues.
 #[derive(Debug, Clone, PartialEq, Eq)]

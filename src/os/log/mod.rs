@@ -13,6 +13,7 @@
 //!   are dropped, and the number of dropped lines is logged later.
 //! * Each event is exactly one line. Control characters, which may come from clients, are escaped.
 
+mod deprecated;
 mod format;
 mod level;
 mod rolling;

@@ -8,6 +8,7 @@
 
 mod check;
 mod cut_off;
+mod deprecated;
 mod disk;
 mod sites;
 mod stall;
@@ -223,12 +224,6 @@ impl Member {
         } else {
             self.handle(input, now);
         }
-    }
-
-    /// Handles a COMMIT packet that is directly followed by another one.
-    #[deprecated(since = "0.3.0", note = "use `handle_batched`, which also takes proposals and ACKs")]
-    pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
-        self.handle_batched(link, packet, now);
     }
 
     /// Returns the next output. Small packets come last, combined into one item per link.
