@@ -7,17 +7,18 @@
 //! * Every child process is waited for, even after an error.
 //! * Syncing is never disabled.
 
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::fs;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 pub use crate::kind::Kind;
-use crate::support::ports;
+use crate::support::launcher::{Launcher, Purpose};
+use crate::support::{fourlw, ports};
 
 /// The locations of the server programs and their data.
 #[derive(Clone)]
@@ -89,7 +90,7 @@ pub struct RunningServer {
     /// The data directory.
     pub data: PathBuf,
     dir: PathBuf,
-    child: Child,
+    launcher: Launcher,
 }
 
 /// Creates a working directory for `kind` with an empty data directory inside, and returns the working
@@ -138,16 +139,30 @@ fn launch(
         data.display()
     );
     fs::write(&config, text)?;
-    let log = File::create(dir.join("server.log"))?;
-    let mut command = command(programs, kind, &dir, &config, port, jvm)?;
-    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    let command = command(programs, kind, &dir, &config, port, jvm)?;
+    let mut launcher = Launcher::new(Purpose::Measurement, dir.join("server.log"));
     let begun = Instant::now();
-    let child =
-        command.spawn().map_err(|e| io::Error::other(format!("cannot start {}: {e}", kind.name())))?;
-    let mut running = RunningServer { kind, addr, startup_time: Duration::ZERO, data, dir, child };
-    running.wait_until_serving(begun)?;
+    launcher.start(command).map_err(|e| io::Error::other(format!("cannot start {}: {e}", kind.name())))?;
+    let mut running = RunningServer { kind, addr, startup_time: Duration::ZERO, data, dir, launcher };
+    wait_serving(&mut running.launcher, addr, START_LIMIT, kind.name())?;
     running.startup_time = begun.elapsed();
     Ok(running)
+}
+
+/// Returns the mode that `srvr` reports, or `None` if the server is not serving.
+pub fn mode(address: SocketAddr) -> Option<String> {
+    fourlw::mode(address, Duration::from_secs(2))
+}
+
+/// Waits until the server at `address` is serving. An error starts with `name`, and includes the end of the log.
+pub fn wait_serving(
+    launcher: &mut Launcher,
+    address: SocketAddr,
+    limit: Duration,
+    name: &str,
+) -> io::Result<()> {
+    let outcome = launcher.wait_serving(limit, || mode(address));
+    outcome.map(drop).map_err(|why| io::Error::other(format!("{name} {why}:\n{}", launcher.log_end())))
 }
 
 /// Builds the command line of a server. For Java, this also writes the logging configuration into `dir`.
@@ -190,66 +205,17 @@ pub fn command(
 impl RunningServer {
     /// The process id.
     pub fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    fn wait_until_serving(&mut self, begun: Instant) -> io::Result<()> {
-        loop {
-            if self.serves() {
-                return Ok(());
-            }
-            let died = self.child.try_wait()?;
-            if died.is_some() || begun.elapsed() > START_LIMIT {
-                let log = fs::read_to_string(self.dir.join("server.log")).unwrap_or_default();
-                let mut tail: Vec<&str> = log.lines().rev().take(5).collect();
-                tail.reverse();
-                let what =
-                    if died.is_some() { "exited during startup" } else { "did not start serving in time" };
-                let text = format!("{} {what}:\n{}", self.kind.name(), tail.join("\n"));
-                return Err(io::Error::other(text));
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    /// Returns whether `srvr` reports a mode.
-    fn serves(&self) -> bool {
-        let Ok(mut stream) = TcpStream::connect(self.addr) else { return false };
-        let mut answer = String::new();
-        stream.set_read_timeout(Some(Duration::from_secs(5))).is_ok()
-            && stream.write_all(b"srvr").is_ok()
-            && stream.read_to_string(&mut answer).is_ok()
-            && answer.contains("Mode:")
-    }
-
-    fn terminate(&mut self) -> io::Result<()> {
-        if self.child.try_wait()?.is_some() {
-            return Ok(());
-        }
-        if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
-            kill_process(pid, Signal::TERM)?;
-        }
-        let begun = Instant::now();
-        while self.child.try_wait()?.is_none() {
-            if begun.elapsed() > STOP_LIMIT {
-                eprintln!("  {} did not end within {STOP_LIMIT:?}: killed", self.kind.name());
-                self.child.kill()?;
-                self.child.wait()?;
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        Ok(())
+        self.launcher.pid().expect("the server has a process until it is dropped")
     }
 }
 
 impl Drop for RunningServer {
     fn drop(&mut self) {
-        if self.terminate().is_err() {
-            // The graceful shutdown failed, so kill the process.
-            let _ = self.child.kill();
-            let _ = self.child.wait();
+        self.launcher.signal(Signal::TERM);
+        if self.launcher.wait_end(STOP_LIMIT).is_none() {
+            eprintln!("  {} did not end within {STOP_LIMIT:?}: killed", self.kind.name());
         }
+        self.launcher.kill();
         // The data is disposable, so a failure to remove it is not an error.
         let _ = fs::remove_dir_all(&self.dir);
     }

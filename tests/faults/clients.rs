@@ -15,7 +15,7 @@ use crate::setup::DEAD_CLIENT_TIMEOUT;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Member;
 use crate::support::process::Process;
-use crate::{Result, jvm};
+use crate::{Result, zookeeper};
 
 const EVENTS: &str = "events.log";
 const LOG: &str = "clients.log";
@@ -36,7 +36,7 @@ impl Clients {
         let servers: Vec<String> = ensemble.select(Members::All).map(Member::address).collect();
         let hosts: Vec<String> = ensemble.hosts().iter().map(|(ip, name)| format!("{ip} {name}\n")).collect();
         let hosts = dir.write("hosts", &format!("127.0.0.1 localhost\n{}", hosts.concat()));
-        let mut command = jvm::client_command()?;
+        let mut command = zookeeper::client_command()?;
         // The clients have their own hosts file, so that DNS faults affect only the servers.
         command.arg(format!("-Djdk.net.hosts.file={}", hosts.display()));
         if let Some(jaas) = ensemble.site().client_jaas() {

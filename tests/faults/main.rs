@@ -16,7 +16,6 @@ mod fault;
 mod firewall;
 mod injector;
 mod judge;
-mod jvm;
 mod locks;
 mod manual;
 mod matrix;
@@ -30,6 +29,7 @@ mod setup;
 mod store;
 #[path = "../support/mod.rs"]
 mod support;
+mod zookeeper;
 
 use std::process::Command;
 

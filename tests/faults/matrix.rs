@@ -9,7 +9,7 @@ use crate::comparison::{Comparison, Scope, Verdict};
 use crate::release::Variant;
 use crate::support::size;
 use crate::support::skip;
-use crate::{Result, jvm, manual, report, run, store};
+use crate::{Result, manual, report, run, store, zookeeper};
 
 #[test]
 fn compare() -> Result<()> {
@@ -42,14 +42,13 @@ fn compare() -> Result<()> {
 }
 
 fn prepare_java() -> Result<()> {
-    jvm::compile_client()?;
-    if !jvm::has_archive() {
+    zookeeper::compile_client()?;
+    zookeeper::jvm()?.prepare(|| {
         // A run with Kerberos, TLS and an election shows which classes belong in the archive.
         let case = cases::select("crash.3")?.remove(0);
         run::execute(&case, Variant::ZooKeeper, &store::dir(&case, Variant::ZooKeeper)?)?;
-        jvm::create_archive()?;
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 fn compare_all(cases: &[Case], scope: Scope) -> Vec<Comparison<'_>> {

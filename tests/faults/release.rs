@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::{env, fs};
 
 use crate::support::{Kind, Spec, ox};
-use crate::{Result, jvm};
+use crate::{Result, zookeeper};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Release {
@@ -40,7 +40,7 @@ impl Release {
 
     fn program(self) -> Result<PathBuf> {
         let variable = match self {
-            Release::ZooKeeper => return jvm::server_jar(),
+            Release::ZooKeeper => return zookeeper::server_jar(),
             Release::Tested => return Ok(ox::binary().to_owned()),
             Release::Older => "OXKEEPER_OLDER_BINARY",
             Release::Previous => "OXKEEPER_PREVIOUS_BINARY",
@@ -63,7 +63,7 @@ impl Release {
 
     pub fn serve_command(self, spec: &Spec, config: &Path) -> Result<Command> {
         match self {
-            Release::ZooKeeper => jvm::serve_command(spec, config),
+            Release::ZooKeeper => zookeeper::serve_command(spec, config),
             Release::Older | Release::Previous => Ok(ox::serve_command_of(&self.program()?, spec, config)),
             Release::Tested => Ok(ox::serve_command(spec, config)),
         }

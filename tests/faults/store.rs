@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::cases::Case;
 use crate::outcome::Outcome;
 use crate::release::{Release, Variant};
-use crate::{Result, jvm};
+use crate::{Result, zookeeper};
 
 const RESULT: &str = "result.json";
 
@@ -21,7 +21,8 @@ pub fn root() -> PathBuf {
 pub fn dir(case: &Case, variant: Variant) -> Result<PathBuf> {
     let programs = case.releases(variant).into_iter().map(Release::checksum).collect::<Result<Vec<_>>>()?;
     let scenario = &case.scenario;
-    let definition = format!("{:?} {:?} {programs:?} {}", scenario.setup, scenario.steps, jvm::CLIENT_SOURCE);
+    let definition =
+        format!("{:?} {:?} {programs:?} {}", scenario.setup, scenario.steps, zookeeper::CLIENT_SOURCE);
     Ok(root().join(case.name()).join(format!("{:08x}", crc32fast::hash(definition.as_bytes()))))
 }
 

@@ -8,14 +8,14 @@ use crate::action::{ALL, Action, Layout, Sequence};
 use crate::outcome::Observation;
 use crate::run::Run;
 use crate::site::{self, Product};
-use crate::{Result, jvm, store_dir};
+use crate::{Result, store_dir, zookeeper};
 
 /// Increment this after changing how actions are executed or observed.
 const VERSION: u32 = 2;
 
 pub fn prepare() -> Result<()> {
     fs::create_dir_all(store_dir())?;
-    jvm::prepare(|| {
+    zookeeper::jvm()?.prepare(|| {
         let actions = [Action::Start(&[1, 2]), Action::Write, Action::Stop(&[1, 2])];
         let sequence = Sequence::new("training", Layout::DataDirOnly, ALL, &actions);
         let mut run = Run::new(&sequence, Product::Java, 2)?;

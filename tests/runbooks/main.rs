@@ -12,7 +12,6 @@ mod control;
 mod draw;
 mod files;
 mod judge;
-mod jvm;
 mod named;
 mod outcome;
 mod run;
@@ -21,6 +20,7 @@ mod site;
 #[path = "../support/mod.rs"]
 mod support;
 mod way_out;
+mod zookeeper;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ fn succeed(command: &mut Command) -> Result<()> {
 
 #[test]
 fn operators_are_no_worse_off_than_with_zookeeper() {
-    need!("operators' actions on data files", jvm::installation());
+    need!("operators' actions on data files", zookeeper::installation());
     let settings = Settings::from_env().expect("valid settings");
     control::prepare().expect("ZooKeeper can be run");
     let pending = Mutex::new(settings.sequences.iter());

@@ -12,9 +12,9 @@ use tempfile::TempDir;
 
 use crate::action::{Id, Layout, Members, Solo, quorum};
 use crate::files::{DATA_DIR, DATA_LOG_DIR};
-use crate::support::process::Process;
+use crate::support::launcher::{Launcher, Purpose};
 use crate::support::{Spec, fourlw, ox, ports};
-use crate::{Result, jvm};
+use crate::{Result, zookeeper};
 
 pub const SETTINGS: &str = "tickTime=400\ninitLimit=10\nsyncLimit=10\nmaxSessionTimeout=30000\npreAllocSize=16\n\
     fastleader.maxNotificationInterval=1600\nadmin.enableServer=false\nclientPortAddress=127.0.0.1\n";
@@ -33,10 +33,8 @@ pub enum Product {
 }
 
 struct Server {
-    process: Process,
+    launcher: Launcher,
     product: Product,
-    /// The length of the log before this start.
-    log_offset: usize,
 }
 
 pub struct Site {
@@ -114,8 +112,7 @@ impl Site {
 
     /// Returns what a started member has logged since its start.
     pub fn log(&self, id: Id) -> String {
-        let server = &self.servers[&id];
-        server.process.log().get(server.log_offset..).unwrap_or_default().to_owned()
+        self.servers[&id].launcher.log_since_start()
     }
 
     /// Returns the member's role, if it serves.
@@ -124,7 +121,7 @@ impl Site {
     }
 
     pub fn exited(&mut self, id: Id) -> bool {
-        self.servers.get_mut(&id).is_none_or(|server| server.process.ended().is_some())
+        self.servers.get_mut(&id).is_none_or(|server| !server.launcher.is_running())
     }
 
     pub fn start(&mut self, members: &[Id], product: Product) -> Result<()> {
@@ -151,10 +148,10 @@ impl Site {
     pub fn stop(&mut self, members: &[Id], signal: Signal) {
         let mut stopping: Vec<_> = members.iter().filter_map(|id| self.servers.remove(id)).collect();
         for server in &mut stopping {
-            server.process.signal(signal);
+            server.launcher.signal(signal);
         }
         for server in &mut stopping {
-            server.process.wait(PROCESS_TIMEOUT);
+            server.launcher.wait_end(PROCESS_TIMEOUT);
             self.is_settled = false;
         }
     }
@@ -185,10 +182,10 @@ impl Site {
 
     fn java_processor_time(&self, id: Id) -> Duration {
         let server = &self.servers[&id];
-        if server.product != Product::Java {
+        let Some(pid) = server.launcher.pid().filter(|_| server.product == Product::Java) else {
             return Duration::ZERO;
-        }
-        let stat = fs::read_to_string(format!("/proc/{}/stat", server.process.pid())).unwrap_or_default();
+        };
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         // Fields 14 and 15 are the user and system time, in hundredths of a second.
         Duration::from_millis(10 * stat.split(' ').skip(13).take(2).flat_map(str::parse::<u64>).sum::<u64>())
     }
@@ -198,12 +195,12 @@ impl Site {
         let config = self.config(id);
         let (command, settings) = match product {
             Product::Oxkeeper => (ox::serve_command(&Spec::new(), &config), ""),
-            Product::Java => (jvm::serve_command(&config)?, jvm::SETTINGS),
+            Product::Java => (zookeeper::jvm()?.serve_command(&[], &[], &config), zookeeper::SETTINGS),
         };
         fs::write(&config, self.zoo_cfg(id, solo) + settings)?;
-        let log = self.home(id).join("server.log");
-        let log_offset = log.metadata().map_or(0, |file| file.len() as usize);
-        self.servers.insert(id, Server { process: Process::start(command, &log)?, product, log_offset });
+        let mut launcher = Launcher::new(Purpose::Test, self.home(id).join("server.log"));
+        launcher.start(command)?;
+        self.servers.insert(id, Server { launcher, product });
         self.is_settled = false;
         poll(PROCESS_TIMEOUT, || self.exited(id) || fourlw::ask(self.port(id), "srvr").is_ok());
         Ok(())

@@ -47,6 +47,11 @@ pub fn serves(port: u16) -> bool {
     ask(port, "srvr").is_ok_and(|answer| answer.contains("Mode:"))
 }
 
+/// Returns the mode that `srvr` reports, or `None` if the server is not serving.
+pub fn mode(address: SocketAddr, timeout: Duration) -> Option<String> {
+    value(&ask_at(address, "srvr", timeout).ok()?, "Mode").map(str::to_owned)
+}
+
 /// Returns the value of `key` in a response whose lines have the form `Key: value` (`srvr`), `key<TAB>value`
 /// (`mntr`) or `key=value` (`conf`).
 pub fn value<'a>(answer: &'a str, key: &str) -> Option<&'a str> {

@@ -34,10 +34,24 @@ impl Process {
     }
 
     /// Like [`Process::start`], but keeps the standard input that `command` already has.
-    pub fn start_with_input(mut command: Command, log: &Path) -> io::Result<Self> {
+    pub fn start_with_input(command: Command, log: &Path) -> io::Result<Self> {
+        Self::start_by(platform::spawn, command, log)
+    }
+
+    /// Like [`Process::start`], but never on the simulated old kernel.
+    pub fn start_on_real_kernel(mut command: Command, log: &Path) -> io::Result<Self> {
+        command.stdin(Stdio::null());
+        Self::start_by(Command::spawn, command, log)
+    }
+
+    fn start_by(
+        spawn: fn(&mut Command) -> io::Result<Child>,
+        mut command: Command,
+        log: &Path,
+    ) -> io::Result<Self> {
         let out = File::options().create(true).append(true).open(log)?;
         let err = out.try_clone()?;
-        let child = platform::spawn(command.stdout(out).stderr(err))?;
+        let child = spawn(command.stdout(out).stderr(err))?;
         Ok(Self { child, log: log.to_path_buf(), ended: None })
     }
 

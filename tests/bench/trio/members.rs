@@ -3,17 +3,17 @@
 //! Members keep their ports and directories across restarts. Dropping the [`Trio`] kills them and removes the
 //! directories.
 
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use crate::scrape;
-use crate::servers::{self, Kind, Programs};
+use crate::servers::{self, Kind, Programs, mode};
+use crate::support::launcher::{Launcher, Purpose};
 use crate::support::ports;
 
 /// How long a member may take to start serving.
@@ -27,7 +27,7 @@ struct Member {
     address: SocketAddr,
     /// The Prometheus port. Only Oxkeeper members have one.
     metrics: Option<u16>,
-    child: Option<Child>,
+    launcher: Launcher,
 }
 
 /// An ensemble of three.
@@ -129,7 +129,8 @@ impl Trio {
         );
         fs::write(dir.join("zoo.cfg"), text)?;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        self.members.push(Member { dir, address, metrics, child: None });
+        let launcher = Launcher::new(Purpose::Measurement, dir.join("server.log"));
+        self.members.push(Member { dir, address, metrics, launcher });
         Ok(())
     }
 
@@ -143,37 +144,16 @@ impl Trio {
         let jvm = self.jvm.clone();
         let kind = self.kind;
         let member = self.member(n)?;
-        let log = File::options().create(true).append(true).open(member.dir.join("server.log"))?;
         let config = member.dir.join("zoo.cfg");
-        let mut command =
-            servers::command(&programs, kind, &member.dir, &config, member.address.port(), &jvm)?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        member.child = Some(command.spawn()?);
-        Ok(())
+        let command = servers::command(&programs, kind, &member.dir, &config, member.address.port(), &jvm)?;
+        member.launcher.start(command)
     }
 
     /// Waits until a member is serving.
     pub fn wait(&mut self, n: usize) -> io::Result<()> {
-        let begun = Instant::now();
-        let kind = self.kind;
+        let name = format!("{} {}", self.kind.name(), n + 1);
         let member = self.member(n)?;
-        loop {
-            if mode(member.address).is_some() {
-                return Ok(());
-            }
-            let ended = member.child.as_mut().map_or(Ok(None), Child::try_wait)?;
-            if ended.is_some() || begun.elapsed() > START_LIMIT {
-                let log = fs::read_to_string(member.dir.join("server.log")).unwrap_or_default();
-                let lines: Vec<&str> = log.lines().collect();
-                let tail = lines.get(lines.len().saturating_sub(8)..).unwrap_or_default().join("\n");
-                return Err(io::Error::other(format!(
-                    "{} {} did not start serving:\n{tail}",
-                    kind.name(),
-                    n + 1
-                )));
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        servers::wait_serving(&mut member.launcher, member.address, START_LIMIT, &name)
     }
 
     /// Client addresses of all members.
@@ -188,7 +168,7 @@ impl Trio {
 
     /// Process ids of all members.
     pub fn pids(&self) -> Vec<u32> {
-        self.members.iter().filter_map(|m| m.child.as_ref().map(Child::id)).collect()
+        self.members.iter().filter_map(|m| m.launcher.pid()).collect()
     }
 
     /// Waits until there is a leader and returns its index.
@@ -216,10 +196,7 @@ impl Trio {
 
     /// Kills a member with SIGKILL.
     pub fn kill(&mut self, n: usize) -> io::Result<()> {
-        if let Some(mut child) = self.member(n)?.child.take() {
-            child.kill()?;
-            child.wait()?;
-        }
+        self.member(n)?.launcher.kill();
         Ok(())
     }
 
@@ -246,24 +223,17 @@ impl Trio {
     }
 
     fn signal(&mut self, n: usize, signal: Signal) -> io::Result<()> {
-        let pid = self.member(n)?.child.as_ref().and_then(|c| i32::try_from(c.id()).ok());
-        if let Some(pid) = pid.and_then(Pid::from_raw) {
-            kill_process(pid, signal)?;
-        }
+        self.member(n)?.launcher.signal(signal);
         Ok(())
     }
 
     /// Waits for a member to exit after [`Trio::terminate`].
     pub fn wait_for_exit(&mut self, n: usize) -> io::Result<()> {
-        let Some(mut child) = self.member(n)?.child.take() else { return Ok(()) };
-        let begun = Instant::now();
-        while child.try_wait()?.is_none() {
-            if begun.elapsed() > STOP_LIMIT {
-                child.kill()?;
-                child.wait()?;
-                return Err(io::Error::other(format!("member {} did not exit within {STOP_LIMIT:?}", n + 1)));
-            }
-            std::thread::sleep(Duration::from_millis(2));
+        let launcher = &mut self.member(n)?.launcher;
+        let is_stuck = launcher.is_running() && launcher.wait_end(STOP_LIMIT).is_none();
+        launcher.kill();
+        if is_stuck {
+            return Err(io::Error::other(format!("member {} did not exit within {STOP_LIMIT:?}", n + 1)));
         }
         Ok(())
     }
@@ -276,14 +246,4 @@ impl Drop for Trio {
         }
         let _ = fs::remove_dir_all(&self.dir);
     }
-}
-
-/// Returns the mode that `srvr` reports, or `None` if the server is not serving.
-fn mode(address: SocketAddr) -> Option<String> {
-    let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
-    stream.write_all(b"srvr").ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    answer.lines().find_map(|l| l.strip_prefix("Mode: ")).map(str::to_owned)
 }

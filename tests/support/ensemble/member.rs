@@ -7,15 +7,14 @@ use std::ffi::OsStr;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 
 use super::network::Namespace;
 use super::site::Site;
 use crate::support::dirs::Dir;
-use crate::support::process::Process;
+use crate::support::launcher::{Launcher, NotServing, Purpose};
 use crate::support::verdict::Verdict;
 use crate::support::{Kind, Spec, fourlw, java, ox, ports};
 
@@ -28,6 +27,17 @@ pub enum Mode {
     Leader,
     Follower,
     Observer,
+}
+
+impl Mode {
+    fn at(address: SocketAddr) -> Option<Mode> {
+        match fourlw::mode(address, FOURLW_TIMEOUT)?.as_str() {
+            "leader" => Some(Mode::Leader),
+            "follower" => Some(Mode::Follower),
+            "observer" => Some(Mode::Observer),
+            _ => None,
+        }
+    }
 }
 
 /// A member of an ensemble.
@@ -54,7 +64,7 @@ pub struct Member {
     election: u16,
     home: Dir,
     data: PathBuf,
-    process: Option<Process>,
+    launcher: Launcher,
     verdict: Option<Verdict>,
 }
 
@@ -76,6 +86,7 @@ impl Member {
         let host = if named { "localhost".to_owned() } else { ip.to_string() };
         let [client, quorum, election] = [ports::free(), ports::free(), ports::free()];
         let data = home.path().join("data");
+        let launcher = Launcher::new(Purpose::Test, home.path().join("log"));
         Member {
             id,
             kind,
@@ -91,7 +102,7 @@ impl Member {
             election,
             home,
             data,
-            process: None,
+            launcher,
             verdict: None,
         }
     }
@@ -211,9 +222,7 @@ impl Member {
     }
 
     fn spawn(&mut self, command: Command) -> Result<(), String> {
-        let log = self.home.path().join("log");
-        self.process = Some(Process::start(command, &log).map_err(|e| format!("{:?}: {e}", self.kind))?);
-        Ok(())
+        self.launcher.start(command).map_err(|e| format!("{:?}: {e}", self.kind))
     }
 
     /// Wraps `command` so that it runs in the member's namespace. `ip netns exec` replaces itself with the
@@ -245,12 +254,7 @@ impl Member {
 
     /// Returns the member's role, or `None` if it is not serving.
     pub fn mode(&self) -> Option<Mode> {
-        match fourlw::value(&self.ask("srvr").ok()?, "Mode")? {
-            "leader" => Some(Mode::Leader),
-            "follower" => Some(Mode::Follower),
-            "observer" => Some(Mode::Observer),
-            _ => None,
-        }
+        Mode::at(SocketAddr::new(self.ip, self.client))
     }
 
     /// Returns the last zxid that the member has applied, according to `srvr`.
@@ -264,58 +268,44 @@ impl Member {
     /// # Errors
     /// Fails if the process exits or is not serving within `limit`. The error contains the end of its log.
     pub fn wait_serving(&mut self, limit: Duration) -> Result<Mode, String> {
-        let deadline = Instant::now() + limit;
-        loop {
-            let mode = self.mode();
-            let ended = self.process.as_mut().and_then(Process::ended);
-            if let Some(mut verdict) = self.verdict.take_if(|_| mode.is_some() || ended.is_some()) {
-                verdict.verify(mode.is_some(), &self.log_end());
-                self.verdict = Some(verdict);
-            }
-            if let Some(mode) = mode {
-                return Ok(mode);
-            }
-            if ended.is_some() || Instant::now() > deadline {
-                let why = ended
-                    .map_or_else(|| format!("does not serve within {limit:?}"), |s| format!("ended: {s}"));
-                return Err(format!("server {} ({:?}) {why}:\n{}", self.id, self.kind, self.log_end()));
-            }
-            sleep(Duration::from_millis(25));
+        let address = SocketAddr::new(self.ip, self.client);
+        let outcome = self.launcher.wait_serving(limit, || Mode::at(address));
+        if let Some(verdict) = &mut self.verdict
+            && !matches!(outcome, Err(NotServing::TimedOut(_)))
+        {
+            verdict.verify(outcome.is_ok(), &self.launcher.log_end());
         }
+        outcome.map_err(|why| format!("server {} ({:?}) {why}:\n{}", self.id, self.kind, self.log_end()))
     }
 
     /// Returns whether the member's process is running.
     pub fn is_running(&mut self) -> bool {
-        self.process.as_mut().is_some_and(|p| p.ended().is_none())
+        self.launcher.is_running()
     }
 
     /// Returns the process id, or `None` if the member has not been started or was stopped.
     pub fn pid(&self) -> Option<u32> {
-        self.process.as_ref().map(Process::pid)
+        self.launcher.pid()
     }
 
     /// Sends SIGTERM, then SIGKILL after ten seconds. Returns the exit status.
     pub fn stop(&mut self) -> Option<ExitStatus> {
-        self.process.take().and_then(|mut p| p.stop())
+        self.launcher.stop()
     }
 
     /// Kills the process with SIGKILL and waits for it to exit.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill();
-        }
+        self.launcher.kill();
     }
 
     /// Sends a signal to the process, if there is one.
     pub fn signal(&mut self, signal: Signal) {
-        if let Some(process) = &mut self.process {
-            process.signal(signal);
-        }
+        self.launcher.signal(signal);
     }
 
     /// Waits up to `limit` for the process to exit by itself.
     pub fn wait_end(&mut self, limit: Duration) -> Option<ExitStatus> {
-        self.process.as_mut().and_then(|p| p.wait(limit))
+        self.launcher.wait_end(limit)
     }
 
     /// Returns the output of the `oxkeeper check` that ran before the member's last start.
@@ -328,15 +318,12 @@ impl Member {
 
     /// Returns the member's log, which includes the output of all its earlier runs.
     pub fn log(&self) -> String {
-        std::fs::read(self.home.path().join("log"))
-            .map_or_else(|e| e.to_string(), |b| String::from_utf8_lossy(&b).into_owned())
+        self.launcher.log()
     }
 
     /// Returns the last 40 lines of the log.
     pub fn log_end(&self) -> String {
-        let log = self.log();
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(40)..].join("\n")
+        self.launcher.log_end()
     }
 }
 
