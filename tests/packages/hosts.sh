@@ -24,7 +24,7 @@ umask 022
 . tests/packages/hosts/hand_built.sh
 . tests/packages/hosts/adoption.sh
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
-    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} adoption_{tarball,kerberos}
+    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} adoption_{tarball,kerberos,other_tree}
 
 clean_up() {
     local host

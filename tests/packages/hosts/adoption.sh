@@ -40,6 +40,17 @@ refuses_other_directory() {
 
 adopts_again() { on admin 'mv ensemble first' && stops_no_server play migrate && on admin 'diff -r first ensemble && rm -r first'; }
 
+# while_writing COMMAND...: the members' numbers of znodes never stand still.
+while_writing() {
+    local status
+    on admin 'systemd-run --unit=writer -p Restart=always -p StandardOutput=null sh -c \
+        "while echo create -s /written x; do sleep 0.05; done | sh /root/ensemble/shell.sh"' && "$@"
+    status=$?
+    on admin 'systemctl stop writer' && return $status
+}
+
+shows_edit() { refuses_while zk2 "echo maxCnxns=77 >> $1" "sed -i --follow-symlinks '\$d' $1" 'differ.*maxCnxns' apply && said oxkeeper_force; }
+
 migrate_back_and_forth() {
     tree_of zk1 > "$work/tree"
     requires 'the tree is recorded' grep -x 数据50 "$work/tree" || return
@@ -49,16 +60,17 @@ migrate_back_and_forth() {
     holds 'apply leaves ZooKeeper alone' stops_no_server is_refused 'ZooKeeper runs' apply
     holds "the site's own commands restart a ZooKeeper" undisturbed on admin "ssh -tt ops@zk1.example.com sudo $1"
     holds 'it serves' eventually has_the_tree zk1
-    requires 'it migrates again' switches_to oxkeeper migrate
+    requires 'it migrates again, while a client writes' while_writing switches_to oxkeeper migrate
 }
 
-manage_the_site() {
+manage_the_site() { # manage_the_site ZOO_CFG
     holds 'a migrated site gets its directory with one command' adopts_again
     holds 'the directory of a new ensemble is refused, even with force' refuses_other_directory
     holds 'another dataLogDir is refused' refuses_while admin 'echo dataLogDir=/data3 >> ensemble/site.cfg' \
         "sed -i '\$d' ensemble/site.cfg" 'would use /data3' apply
     holds 'so is an invalid setting' with_setting maxClientCnxns=many stops_no_server is_refused maxClientCnxns apply
     set_site snapCount=50000
+    holds 'an edit on one member is named' shows_edit "$1"
     holds 'a setting is changed' keeps_the_site play apply
     holds "commands find the service's zoo.cfg" eventually each on 'oxkeeper status --ensemble && oxkeeper check | grep snapCount=50000'
     setup --backups > /dev/null 2>&1
@@ -81,7 +93,7 @@ replace_dead_member() {
     holds 'apply asks before it interrupts the service' stops_no_server is_refused oxkeeper_allow_outage install
     MEMBERS+=(zk4)
     requires 'it replaces the member' survives_outage || return
-    holds 'the new member votes' has_voters "${MEMBERS[@]}"
+    holds 'the new member votes' on zk4 'oxkeeper status --ensemble | grep "Safe to stop.*: 11, 12, 14"'
 }
 
 stage() { step admin securing "$1" && keeps_the_site play apply; }
@@ -130,8 +142,30 @@ scenario_adoption_tarball() {
         'echo /home/ops/zookeeper/bin/zkServer.sh start > /etc/rc.local' 'rm /etc/rc.local' rc.local migrate
     migrate_back_and_forth 'zookeeper/bin/zkServer.sh restart' || return
     holds 'a container znode bars the way back to 3.4' refuses_container_for_3_4
-    manage_the_site
+    manage_the_site /home/ops/zookeeper/conf/zoo.cfg
     replace_dead_member create_tarball_host && secure_the_site new-kerberos
+}
+
+# ZooKeeper 3.4 trusts the name of a snapshot, so an empty one leaves a member in sync without the tree.
+empty_the_tree_of_zk1() {
+    eventually on admin 'timeout 5 oxkeeper serve 2182 empty || ls empty/version-2/snapshot.0' &&
+        cp "$work/admin/root/root/empty/version-2/snapshot.0" "$work/zk1/root/root" &&
+        on zk1 'data=/data1/zookeeper/version-2
+            zxid=$(exec 3<> /dev/tcp/localhost/2181; printf srvr >&3; sed -n "s/^Zxid: 0x//p" <&3)
+            ~ops/zookeeper/bin/zkServer.sh stop
+            rm -f $data/{log,snapshot}.*
+            cp snapshot.0 $data/snapshot.$zxid' &&
+        on admin 'ssh -tt ops@zk1.example.com sudo zookeeper/bin/zkServer.sh start' &&
+        eventually on admin 'oxkeeper status --server zk1.example.com:2181'
+}
+
+scenario_adoption_other_tree() {
+    local inventory=hosts.ini package="\$(ls /test/new/*.$MACHINE.rpm)"
+    destroy zk4
+    requires 'root runs a tarball of ZooKeeper 3.4 on RPM hosts' create_tarball_site || return
+    requires 'one member loses its tree unnoticed' empty_the_tree_of_zk1 || return
+    holds 'the migration stops before it replaces a server' \
+        stops_no_server is_refused 'tree of node-a differs|znodes' migrate '-e oxkeeper_add_lines=true -e oxkeeper_timeout=10'
 }
 
 scenario_adoption_kerberos() {
@@ -143,7 +177,7 @@ scenario_adoption_kerberos() {
         "sed -i s/^Requires/BindsTo/ $unit" "sed -i s/^BindsTo/Requires/ $unit" 'kafka.service cannot run' migrate
     migrate_back_and_forth 'systemctl restart zookeeper' || return
     holds 'the dependent unit can be restarted' stops_no_server each on 'systemctl restart kafka && systemctl is-active kafka'
-    manage_the_site
+    manage_the_site /opt/zookeeper/conf/zoo.cfg
     replace_dead_member create_hadoop_host && secure_the_site own-kerberos || return
     holds 'zoo.cfg is still a link' on zk1 'test -L /opt/zookeeper/conf/zoo.cfg'
     holds 'the dependent unit has started at boot' on zk1 'systemctl is-active kafka'

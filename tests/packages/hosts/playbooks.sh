@@ -215,7 +215,7 @@ scenario_playbook_migration() {
     holds 'it changes a setting in a zoo.cfg that the server rewrites' undisturbed play apply
     holds 'an interrupted way back is completed' migrates interrupted migrate-back java
     on zk3 'systemctl stop zookeeper'
-    holds 'no server is replaced while a member is down' undisturbed is_refused 'DIFFERS' migrate
+    holds 'no server is replaced while a member is down' undisturbed is_refused 'zk3.*Neither Oxkeeper nor ZooKeeper is running' migrate
     on zk3 'systemctl start zookeeper' && each has_joined > /dev/null 2>&1
     holds 'an interrupted migration is completed' migrates interrupted migrate oxkeeper
 }
