@@ -311,7 +311,14 @@ impl<'a> Assessment<'a> {
         let followers =
             self.members.iter().filter(|member| member.in_sync && member.role == MemberRole::Follower);
         let followers = followers.count() as u64;
-        let confirmed = self.survey.probes[leader].metric("synced_followers")?;
+        let leader = &self.survey.probes[leader];
+        // During a rolling promotion, the leader does not yet count a member that this list has as a voter.
+        let non_voting = self.members.iter().filter(|own| !own.voter && own.role == MemberRole::Follower);
+        let promoted = leader
+            .metric("synced_non_voting_followers")
+            .unwrap_or(0)
+            .saturating_sub(non_voting.count() as u64);
+        let confirmed = leader.metric("synced_followers")? + promoted;
         (confirmed < followers).then(|| {
             format!(
                 "{followers} members report that they are followers, but the leader counts only {confirmed}"

@@ -118,6 +118,15 @@ fn followers_of_a_new_leader_are_in_sync_until_it_has_written() {
 }
 
 #[test]
+fn a_promotion_that_has_not_reached_the_leader_raises_no_doubt() {
+    let mut survey = survey("LFFF", "");
+    set(&mut survey, 1, "zk_synced_followers", "2");
+    assert!(report(&survey).can_stop.is_empty());
+    set(&mut survey, 1, "zk_synced_non_voting_followers", "1");
+    assert_eq!(report(&survey).can_stop, [1, 2, 3, 4]);
+}
+
+#[test]
 fn doubt_counts_against_stopping() {
     for (id, key, value, can_stop) in [
         (3, "zk_oxkeeper_disk_stalled", "1.0", &[3][..]),
