@@ -148,13 +148,15 @@ scenario_adoption_tarball() {
 
 # ZooKeeper 3.4 trusts the name of a snapshot, so an empty one leaves a member in sync without the tree.
 empty_the_tree_of_zk1() {
-    eventually on admin 'timeout 5 oxkeeper serve 2182 empty || ls empty/version-2/snapshot.0' &&
-        cp "$work/admin/root/root/empty/version-2/snapshot.0" "$work/zk1/root/root" &&
+    on zk1 'systemd-run --unit=empty java -Dzookeeper.snapCount=2 -cp ~ops/zookeeper/lib/\* \
+            org.apache.zookeeper.server.ZooKeeperServerMain 2182 /root/empty' &&
+        eventually on admin 'for _ in 1 2 3; do zkCli.sh -server zk1.example.com:2182 ls /; done' &&
         on zk1 'data=/data1/zookeeper/version-2
             zxid=$(exec 3<> /dev/tcp/localhost/2181; printf srvr >&3; sed -n "s/^Zxid: 0x//p" <&3)
             ~ops/zookeeper/bin/zkServer.sh stop
             rm -f $data/{log,snapshot}.*
-            cp snapshot.0 $data/snapshot.$zxid' &&
+            systemctl stop empty
+            cp "$(ls empty/version-2/snapshot.* | head -n 1)" $data/snapshot.$zxid' &&
         on admin 'ssh -tt ops@zk1.example.com sudo zookeeper/bin/zkServer.sh start' &&
         eventually on admin 'oxkeeper status --server zk1.example.com:2181'
 }
@@ -165,7 +167,7 @@ scenario_adoption_other_tree() {
     requires 'root runs a tarball of ZooKeeper 3.4 on RPM hosts' create_tarball_site || return
     requires 'one member loses its tree unnoticed' empty_the_tree_of_zk1 || return
     holds 'the migration stops before it replaces a server' \
-        stops_no_server is_refused 'tree of node-a differs|znodes' migrate '-e oxkeeper_add_lines=true -e oxkeeper_timeout=10'
+        stops_no_server is_refused 'tree of node-a differs' migrate '-e oxkeeper_add_lines=true -e oxkeeper_timeout=10'
 }
 
 scenario_adoption_kerberos() {
