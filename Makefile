@@ -132,7 +132,7 @@ sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FR
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(SIM) sites:: -- --nocapture
 	OXKEEPER_SIM_SCRIPTED=$${OXKEEPER_SIM_SCRIPTED:-200} OXKEEPER_SIM_LAGGING=200 $(SIM) -- --skip no_seed --skip images:: --skip acl:: --skip every_mutant
 
-bench:      ## compare speed and memory with ZooKeeper, etcd and the previous release; a full run takes hours, and writes docs/benchmarks.md
+bench:      ## compare speed and memory with ZooKeeper, etcd and the previous release; a full run takes hours, and writes tests/bench/results.md
 	@packaging/setup.sh bench
 	$(CARGO) build --release --locked
 	$(CARGO) bench --locked --bench bench -- $(ARGS)

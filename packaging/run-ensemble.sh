@@ -160,7 +160,7 @@ $(print_transfer)
 
 Console: http://127.0.0.1:$(key_of 1 admin.serverPort)/ (user admin, password $(sed -n 's/^user = admin://p' "$dir/curlrc"))
 Metrics: http://127.0.0.1:$(key_of 1 metricsProvider.httpPort)/metrics
-Next, kill the leader while a client holds a lock: see docs/first-look.md.
+Next, kill the leader while a client holds a lock: see docs/guide/first-look.md.
 Ctrl-C stops the demo.
 
 X

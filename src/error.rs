@@ -82,7 +82,7 @@ impl Code {
 }
 
 impl Code {
-    /// Returns the meaning of the code and the recommended remedy, for `docs/errors.md`.
+    /// Returns the meaning of the code and the recommended remedy, for `docs/reference/errors.md`.
     #[cfg(test)]
     pub(crate) const fn explained(self) -> (&'static str, &'static str) {
         match self {
@@ -196,7 +196,8 @@ impl Code {
                  setquota or limit.<name>.*",
             ),
             Code::ThrottledOp => (
-                "the request waited longer than throttled_op_wait_time, or would exceed limit.<name>.watches",
+                "the memory for watches is full, or the request would exceed limit.<name>.watches or waited \
+                 longer than throttled_op_wait_time",
                 "send fewer requests at once, or set fewer watches; the metric oxkeeper_top_principals \
                  shows the busiest clients",
             ),
@@ -315,7 +316,7 @@ impl ExitCode {
         ExitCode::QuorumPort,
     ];
 
-    /// Returns the meaning of the exit status and the recommended remedy, for `docs/errors.md`.
+    /// Returns the meaning of the exit status and the recommended remedy, for `docs/reference/errors.md`.
     #[cfg(test)]
     pub(crate) const fn explained(self) -> (&'static str, &'static str) {
         match self {

@@ -62,18 +62,18 @@ broken_links() {
 mkdir "$book/pages"
 cp packaging/site/{book.toml,site.css} "$book"
 contents > "$book/pages/SUMMARY.md"
-for page in docs/*.md security/*.md; do
+for page in docs/upgrading.md docs/{guide,reference}/*.md security/*.md; do
     grep -qF "]($page)" "$book/pages/SUMMARY.md" || die "$page has no row in docs/README.md"
 done
 mapfile -t pages < <(sed -nE 's/.*\]\((.*)\)$/\1/p' "$book/pages/SUMMARY.md")
-cp --parents "${pages[@]}" docs/*.svg docs/images/* packaging/NOTICE "$book/pages"
+cp --parents "${pages[@]}" docs/images/* packaging/NOTICE "$book/pages"
 
 # mdBook only warns about text such as <name> outside a code span, although browsers do not show it.
 warnings=$(MDBOOK_LOG=warn mdbook build --dest-dir "$site" "$book" 2>&1) || die "$warnings"
 [ -z "$warnings" ] || die "$warnings"
 cd "$site"
 # Browsers choose the shapes of Chinese characters by the language of the page.
-sed -i 's/<html lang="en"/<html lang="zh-CN"/' docs/*.zh-CN.html
+sed -i 's/<html lang="en"/<html lang="zh-CN"/' docs/guide/*.zh-CN.html
 broken=$(broken_links)
 [ -z "$broken" ] || die "These links are broken:"$'\n'"$broken"
 echo "Open file://$site/index.html, or copy the directory to a web server."

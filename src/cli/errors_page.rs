@@ -1,4 +1,4 @@
-//! Generates `docs/errors.md`, the list of error messages and their remedies, and tests that the committed
+//! Generates `docs/reference/errors.md`, the list of error messages and their remedies, and tests that the committed
 //! page is up to date.
 //!
 //! Exit codes, error codes and reason codes come from their tables in the code. The messages that stop a
@@ -10,7 +10,7 @@ use crate::error::{self, ExitCode};
 use std::fmt::Write as _;
 
 const DAMAGE_REMEDY: &str =
-    "restore the data from another member or [a backup](backup.md), or run `oxkeeper resolve`";
+    "restore the data from another member or [a backup](../guide/backup.md), or run `oxkeeper resolve`";
 
 /// The messages that stop a server, by the module that produces them: a literal part of each, and the remedy.
 const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
@@ -158,8 +158,8 @@ const KINDS: &[(&str, &str)] = &[
     ),
     (
         "`disk:`, followed by a description of the damage and the file that it is in",
-        "[a damaged member](damaged-members.md) can fetch the data from the leader again; otherwise \
-         restore [a backup](backup.md)",
+        "[a damaged member](../guide/damaged-members.md) can fetch the data from the leader again; otherwise \
+         restore [a backup](../guide/backup.md)",
     ),
     ("`refused:` with `reason=`", "see [Reasons for refusals](#reasons-for-refusals)"),
     ("`bug:`", "report the bug, and include the server's log"),
@@ -196,7 +196,7 @@ fn page() -> String {
     }
     out += "\nThese are the exit codes of `serve`. For those of `check` and `doctor`, see their `--help`.\n";
     out += "\n## Messages that stop a server\n\nA member with damaged files first tries to \
-         [repair itself](damaged-members.md), so wait for that before you restore its data. For errors in \
+         [repair itself](../guide/damaged-members.md), so wait for that before you restore its data. For errors in \
          zoo.cfg, the JAAS file, keytabs and key stores, `oxkeeper check` gives the cause and the remedy.\n\n\
          | the message contains | remedy |\n|---|---|\n";
     for (messages, remedy) in fatal_messages_by_remedy() {
@@ -236,13 +236,16 @@ fn cell(text: &str) -> String {
 
 #[test]
 fn the_committed_page_is_up_to_date() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/errors.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/errors.md");
     let want = page();
     if std::env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
         std::fs::write(path, &want).unwrap();
     }
     let have = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(have == want, "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/errors.md");
+    assert!(
+        have == want,
+        "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/reference/errors.md"
+    );
 }
 
 #[test]

@@ -97,9 +97,13 @@ mod tests {
     #[test]
     fn the_manual_lists_every_command() {
         let page =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/command-line.md")).unwrap();
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/command-line.md"))
+                .unwrap();
         for name in GROUPS.iter().flat_map(|(_, names)| names.iter()) {
-            assert!(page.contains(&format!("\n| `{name}` |")), "docs/command-line.md does not list {name}");
+            assert!(
+                page.contains(&format!("\n| `{name}` |")),
+                "docs/reference/command-line.md does not list {name}"
+            );
         }
     }
 

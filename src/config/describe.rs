@@ -1,4 +1,4 @@
-//! Renders the key table as plain text for `oxkeeper keys`, and as Markdown for `docs/configuration.md`.
+//! Renders the key table as plain text for `oxkeeper keys`, and as Markdown for `docs/reference/configuration.md`.
 //!
 //! A test checks that the committed page equals the output of `markdown`.
 
@@ -200,7 +200,7 @@ fn differences_table() -> String {
     out
 }
 
-/// Renders the key table as Markdown, which is the content of `docs/configuration.md`.
+/// Renders the key table as Markdown, which is the content of `docs/reference/configuration.md`.
 #[cfg(test)]
 pub(crate) fn markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn the_committed_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/configuration.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/configuration.md");
         let want = markdown();
         if std::env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
             std::fs::write(path, &want).unwrap();
@@ -316,7 +316,7 @@ mod tests {
         let have = std::fs::read_to_string(path).unwrap_or_default();
         assert!(
             have == want,
-            "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/configuration.md"
+            "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/reference/configuration.md"
         );
     }
 

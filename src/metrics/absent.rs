@@ -4,7 +4,7 @@
 //! Oxkeeper, so that dashboards and scripts that expect them keep working. A test checks that every counter
 //! and summary is either recorded somewhere in the code or listed here.
 
-/// The reason why the metrics in [`ABSENT`] are missing. In `docs/metrics.md` it completes a sentence that
+/// The reason why the metrics in [`ABSENT`] are missing. In `docs/reference/metrics.md` it completes a sentence that
 /// starts with "Each of these".
 pub(crate) const REASON: &str = "describes the Java virtual machine, which Oxkeeper does not use. Memory, CPU time, open files and \
      the start time are available as `process_*` metrics. Set `metricsProvider.jvmAliases=true` to \

@@ -1,6 +1,6 @@
 //! The names, types, labels and help texts of Oxkeeper-specific metrics.
 
-/// The documentation of one Oxkeeper-specific metric, used for its help text and for `docs/metrics.md`.
+/// The documentation of one Oxkeeper-specific metric, used for its help text and for `docs/reference/metrics.md`.
 pub(crate) struct MetricDoc {
     pub name: &'static str,
     /// The Prometheus metric type.
@@ -33,7 +33,7 @@ own_rows! {
          `admit`, `fsync`, `quorum`, `apply` and `reply`.";
     "oxkeeper_longest_step_seconds" "gauge" "step" "Duration of the longest step since startup, in seconds. \
          A step is an uninterrupted piece of work on the core loop, the disk thread or a link between \
-         members, and other work has to wait for it. Investigate values above 0.01, except for `disk_sync`, \
+         members, and other work has to wait for it. Investigate values above 0.1, except for `disk_sync`, \
          which measures the disk itself.";
     "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step (an uninterrupted piece of work) has used, in seconds. If it \
          is far below `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or \

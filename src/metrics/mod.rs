@@ -19,7 +19,7 @@
 //! | [`mntr`], [`exposition`](mod@exposition) | the two output formats |
 //! | [`window`] | the sliding window for the quantiles in the Prometheus output |
 //! | [`history`] | samples of the last hour, for the console's charts |
-//! | `reference` | the generator for `docs/metrics.md` |
+//! | `reference` | the generator for `docs/reference/metrics.md` |
 //!
 //! The remaining modules hold metrics that only Oxkeeper has:
 //!

@@ -1,4 +1,4 @@
-//! Generates the reference page `docs/metrics.md` from the metric tables.
+//! Generates the reference page `docs/reference/metrics.md` from the metric tables.
 //!
 //! The page lists every metric that the Prometheus endpoint can export. A test fails if the committed page is
 //! out of date; run it with `OXKEEPER_WRITE_DOCS=1` to regenerate the page.
@@ -38,7 +38,7 @@ fn table(out: &mut String, rows: &mut Vec<(String, &str, &str, String)>) {
     out.push('\n');
 }
 
-/// Returns the contents of `docs/metrics.md`.
+/// Returns the contents of `docs/reference/metrics.md`.
 pub(crate) fn markdown() -> String {
     let mut out = String::new();
     let minutes = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64 / 60;
@@ -129,13 +129,16 @@ mod tests {
 
     #[test]
     fn the_committed_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/metrics.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md");
         let want = markdown();
         if std::env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
             std::fs::write(path, &want).expect("written");
         }
         let have = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(have == want, "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/metrics.md");
+        assert!(
+            have == want,
+            "run the tests once with OXKEEPER_WRITE_DOCS=1 and commit docs/reference/metrics.md"
+        );
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub(crate) struct Row {
     /// The metric's name in ZooKeeper.
     pub name: &'static str,
     pub kind: Kind,
-    /// A description of the metric, including its unit. It appears in `docs/metrics.md`.
+    /// A description of the metric, including its unit. It appears in `docs/reference/metrics.md`.
     pub meaning: &'static str,
 }
 

@@ -1,4 +1,4 @@
-"""Finds the largest load that Oxkeeper and ZooKeeper hold under the same memory limit. docs/sizing.md has the method.
+"""Finds the largest load that Oxkeeper and ZooKeeper hold under the same memory limit. README.md has the method.
 
 usage: capacity.py BINARY [--limits 512,4096] [--rows small,large,...] [--servers java,oxkeeper]
 

@@ -111,6 +111,7 @@ fn a_row_whose_spread_exceeds_its_margin_is_inconclusive() {
     assert_eq!(judge("site", &noisy, &[20.0, 20.0]), Verdict::Inconclusive);
     assert_eq!(judge("site", &noisy, &[31.25, 31.25]), Verdict::Inconclusive);
     assert_eq!(judge("site", &calm, &[15.0, 20.0, 25.0]), Verdict::Inconclusive);
+    assert_eq!(judge("site", &calm, &[0.5, 1.0, 2.0]), Verdict::Inconclusive);
     assert_eq!(judge("site", &[], &[20.0, 20.0]), Verdict::NotJudged);
 }
 
@@ -156,15 +157,12 @@ fn a_percentile_is_the_same_in_both_tables() {
 }
 
 #[test]
-fn the_chart_omits_a_pipelined_row_only_if_oxkeeper_is_ahead() {
-    let is_drawn = |id, oxkeeper| {
-        let runs = [(Kind::Java, 10.0), (Kind::Oxkeeper, oxkeeper)];
-        let runs = runs.map(|(server, value)| run(server, &[value, value], Ending::Steady));
-        plot::svg(&record("today", id, runs)).contains(rows::find(id).unwrap().title)
-    };
-    assert!(is_drawn("site", 1.0));
-    assert!(!is_drawn("get-pipe", 1.0));
-    assert!(is_drawn("get-pipe", 11.0));
+fn the_bars_of_the_chart_are_proportional_to_the_figures() {
+    let runs = [run(Kind::Java, &[200.0], Ending::Steady), run(Kind::Oxkeeper, &[50.0], Ending::Steady)];
+    let chart = plot::svg(&record("today", "site", runs));
+    for part in ["CPU time", "width=\"520\"", "200 µs", "width=\"130\"", "50.0 µs"] {
+        assert!(chart.contains(part), "{part}: {chart}");
+    }
 }
 
 #[test]
@@ -206,11 +204,12 @@ fn publishing_some_rows_keeps_the_others_with_their_own_conditions() {
 fn the_published_page_is_generated_from_the_record() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let record = Record::load(&root.join("tests/bench/results.json")).unwrap();
-    for (file, generated) in
-        [("benchmarks.md", report::markdown(&record)), ("benchmarks.svg", plot::svg(&record))]
-    {
-        let published = std::fs::read_to_string(root.join("docs").join(file)).unwrap();
-        assert!(published == generated, "docs/{file} is out of date: run `make bench ARGS=--report`");
+    for (file, generated) in [
+        ("tests/bench/results.md", report::markdown(&record)),
+        ("docs/images/benchmarks.svg", plot::svg(&record)),
+    ] {
+        let published = std::fs::read_to_string(root.join(file)).unwrap();
+        assert!(published == generated, "{file} is out of date: run `make bench ARGS=--report`");
     }
 }
 

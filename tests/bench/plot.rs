@@ -1,4 +1,4 @@
-//! Draws the report's chart, in which bars show the ratio of Oxkeeper to Java on a logarithmic axis.
+//! Draws the README's chart: pairs of bars for ZooKeeper and Oxkeeper, each on a linear scale from zero.
 //!
 //! The SVG is self-contained, with no scripts or external fonts, and is readable on both dark and light
 //! pages.
@@ -8,114 +8,56 @@ use std::fmt::Write as _;
 use crate::format::number;
 use crate::kind::Kind;
 use crate::record::Record;
-use crate::verdict::{Line, Verdict, lines};
+use crate::verdict::lines;
 
-/// The rows that sum up the results. The README shows the chart without the method, so the deeply pipelined rows,
-/// which favor Oxkeeper, are not among them.
-const SUMMARY: &[&str] = &[
-    "site",
-    "site-paced",
-    "3-writers",
-    "3-set-16",
-    "get",
-    "writer",
-    "fanout",
-    "churn",
-    "start",
-    "heap",
-    "krb-login",
-    "tls-full",
-    "3-writer",
-    "3-kill",
+/// The id, title and unit of each row in the chart. The README shows it without the method, so it omits the
+/// pipelined rows, which favor Oxkeeper, and includes the latency that the disk determines for both servers.
+///
+/// CPU seconds per million requests are microseconds per request.
+const PAIRS: [(&str, &str, &str); 5] = [
+    ("site", "CPU time per request: Kerberos and TLS, 90% reads, at full speed", "µs"),
+    ("site-paced", "CPU time per request: the same at 2,000 requests per second", "µs"),
+    ("3-writers", "CPU time per write: 16 synchronous writers", "µs"),
+    ("heap", "Memory per small znode on one server: Java's live heap, Oxkeeper's resident memory", "bytes"),
+    ("3-open", "Write latency, 99th percentile: 500 writes per second", "µs"),
 ];
 
-const LEFT: f64 = 400.0;
-const WIDTH: f64 = 520.0;
-const STEP: f64 = 26.0;
-const TOP: f64 = 60.0;
-/// `LOW` and `HIGH` are the ratios at the two ends of the axis.
-const LOW: f64 = 0.005;
-const HIGH: f64 = 2.0;
+const TOP: usize = 64;
+const PAIR_HEIGHT: usize = 78;
+const LEFT: f64 = 104.0;
+const LONGEST_BAR: f64 = 520.0;
 
-/// Returns the x coordinate of a ratio.
-fn x(ratio: f64) -> f64 {
-    let share = (ratio.clamp(LOW, HIGH) / LOW).ln() / (HIGH / LOW).ln();
-    LEFT + share * WIDTH
-}
-
-fn has_bar(line: &Line) -> bool {
-    let Some(ratio) = line.ratio_of(Kind::Oxkeeper) else { return false };
-    // A bar would lend false precision to a figure whose runs differ by more than the figure itself.
-    let is_precise = line.spread().is_none_or(|spread| spread < 1.0);
-    is_precise && (SUMMARY.contains(&line.row.id) || ratio >= 1.0)
-}
-
-/// Draws the summary rows of `record`, and any other row in which Oxkeeper is not ahead.
+/// Draws those of the [`PAIRS`] for which `record` has the figures of both servers.
 pub fn svg(record: &Record) -> String {
-    let mut rows = lines(record);
-    rows.retain(has_bar);
-    let bottom = TOP + STEP * rows.len() as f64;
-    let width = LEFT + WIDTH + 80.0;
-    let height = bottom + 50.0;
-    let mut s = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
-         font-family=\"sans-serif\" font-size=\"13\">\n\
-         <rect width=\"{width}\" height=\"{height}\" fill=\"#ffffff\"/>\n\
-         <text x=\"16\" y=\"26\" font-size=\"16\">Oxkeeper divided by ZooKeeper (lower is better, logarithmic scale)</text>\n"
-    );
-    for tick in [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0] {
-        let at = x(tick);
-        let colour = if tick == 1.0 { "#555555" } else { "#dddddd" };
-        let _ = writeln!(
-            s,
-            "<line x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{TOP}\" y2=\"{bottom}\" stroke=\"{colour}\"/>\
-             <text x=\"{at:.1}\" y=\"{:.1}\" text-anchor=\"middle\" fill=\"#555555\">{tick}</text>",
-            bottom + 18.0
-        );
-    }
-    for (n, line) in rows.iter().enumerate() {
-        let y = TOP + STEP * n as f64;
-        let ratio = line.ratio_of(Kind::Oxkeeper).unwrap_or(HIGH);
-        let colour = match line.verdict() {
-            Verdict::Met => "#3a7d5d",
-            Verdict::Missed(_) => "#d1742f",
-            Verdict::Inconclusive | Verdict::NotJudged => "#999999",
-        };
-        let _ = writeln!(
-            s,
-            "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>\
-             <rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{:.1}\" height=\"14\" fill=\"{colour}\"/>\
-             <text x=\"{:.1}\" y=\"{:.1}\">{}</text>",
-            LEFT - 8.0,
-            y + 16.0,
-            line.row.title,
-            y + 5.0,
-            x(ratio) - LEFT,
-            LEFT + WIDTH + 15.0,
-            y + 16.0,
-            number(Some(ratio)),
-        );
-        if let Some(goal) = line.goal_ratio() {
-            mark(&mut s, x(goal), y, "#000000");
+    let measured = lines(record);
+    let mut body = String::new();
+    let mut y = TOP;
+    for (id, title, unit) in PAIRS {
+        let Some(line) = measured.iter().find(|line| line.row.id == id) else { continue };
+        let Some(java) = line.value(Kind::Java) else { continue };
+        let Some(oxkeeper) = line.value(Kind::Oxkeeper) else { continue };
+        let _ = writeln!(body, "<text x=\"16\" y=\"{y}\">{title}</text>");
+        let bars = [("ZooKeeper", "#9aa3ad", java, y + 9), ("Oxkeeper", "#2f7d5b", oxkeeper, y + 30)];
+        for (name, color, value, top) in bars {
+            let length = (value / java.max(oxkeeper) * LONGEST_BAR).floor();
+            let end = LEFT + length + 8.0;
+            let baseline = top + 14;
+            let figure = number(Some(value));
+            let _ = writeln!(
+                body,
+                "<text x=\"16\" y=\"{baseline}\" fill=\"#555555\">{name}</text>\
+                 <rect x=\"{LEFT}\" y=\"{top}\" width=\"{length}\" height=\"18\" fill=\"{color}\"/>\
+                 <text x=\"{end}\" y=\"{baseline}\">{figure} {unit}</text>"
+            );
         }
-        if let Some(floor) = line.ratio_of(Kind::Floor) {
-            mark(&mut s, x(floor), y, "#2b6cb0");
-        }
+        y += PAIR_HEIGHT;
     }
-    let _ = writeln!(
-        s,
-        "<text x=\"{LEFT}\" y=\"{:.1}\" fill=\"#555555\">black mark: goal, blue mark: floor, \
-         green: met, orange: missed, gray: inconclusive</text>\n</svg>",
-        bottom + 40.0
-    );
-    s
-}
-
-fn mark(s: &mut String, at: f64, y: f64, colour: &str) {
-    let _ = writeln!(
-        s,
-        "<rect x=\"{:.1}\" y=\"{:.1}\" width=\"3\" height=\"20\" fill=\"{colour}\"/>",
-        at - 1.5,
-        y + 2.0
-    );
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 720 {y}\" width=\"720\" \
+         font-family=\"sans-serif\" font-size=\"14\">\n\
+         <rect width=\"720\" height=\"{y}\" fill=\"#ffffff\"/>\n\
+         <text x=\"16\" y=\"30\" font-size=\"17\" font-weight=\"bold\">\
+         An ensemble of three members (shorter is better)</text>\n\
+         {body}</svg>\n"
+    )
 }

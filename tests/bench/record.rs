@@ -1,6 +1,6 @@
 //! The published measurements, which are kept in `results.json`.
 //!
-//! The page in `docs/` is generated from this record alone, so some rows can be measured again and published
+//! `results.md` is generated from this record alone, so some rows can be measured again and published
 //! without running the others.
 //!
 //! # Invariants

@@ -1,4 +1,4 @@
-//! Formats a record for the terminal, and as the Markdown page in `docs/`.
+//! Formats a record for the terminal, and as `results.md`.
 //!
 //! # Invariants
 //!
@@ -20,7 +20,7 @@ const COLUMNS: [Kind; 4] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Fl
 const INTRODUCTION: &str = "\
 # Benchmarks
 
-`make bench` generates this page. [Performance](performance.md) explains what limits each row.
+`make bench` generates this page. The [README](README.md#what-limits-the-rows) explains what limits each row.
 
 Lower is better in every row, and the ratio is Oxkeeper divided by Java. *Previous* is the previous release of Oxkeeper, and the
 *floor* is what sockets and the disk alone cost. The first row is the closest to what a Kerberized site runs. See the
@@ -62,11 +62,11 @@ pub fn text(record: &Record) -> String {
     format!("{}\n\n{}", record.conditions().concat().join("\n"), parts.join("\n"))
 }
 
-/// Formats a record as the page in `docs/`.
+/// Formats a record as `results.md`.
 pub fn markdown(record: &Record) -> String {
     let lines = lines(record);
     let mut page = format!("{INTRODUCTION}\n**{}.**\n\n", summary(&lines));
-    page += "![Ratio of Oxkeeper to Java for the main rows](benchmarks.svg)\n";
+    page += "![ZooKeeper and Oxkeeper in the main rows](../../docs/images/benchmarks.svg)\n";
     // The conditions of the first row come first.
     let mut order: Vec<usize> = Vec::new();
     for line in &lines {

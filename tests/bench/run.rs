@@ -75,7 +75,7 @@ usage: cargo bench --bench bench -- [options] [rows]
   --previous FILE the previous release, as a further server in the tables
   --before FILE   an earlier build: only the two builds run, and the rows that are worse are named
   --dir D         where data directories are made (default: below target/)
-  --write         publish the measured rows in docs/benchmarks.md, and keep the other rows
+  --write         publish the measured rows in tests/bench/results.md, and keep the other rows
   --append        like --write, but keep earlier runs of these rows under the same conditions
   --note TEXT     a further line for the published conditions
   --report        measure nothing, and generate the page again from tests/bench/results.json
@@ -402,9 +402,9 @@ fn publish(newer: Record, merge: Merge) -> io::Result<()> {
     let mut record = Record::load(&file)?;
     record.merge(newer, merge);
     record.save(&file)?;
-    std::fs::write(root.join("docs/benchmarks.md"), report::markdown(&record))?;
-    std::fs::write(root.join("docs/benchmarks.svg"), plot::svg(&record))?;
-    println!("written: tests/bench/results.json, docs/benchmarks.md, docs/benchmarks.svg");
+    std::fs::write(root.join("tests/bench/results.md"), report::markdown(&record))?;
+    std::fs::write(root.join("docs/images/benchmarks.svg"), plot::svg(&record))?;
+    println!("written: tests/bench/results.json, tests/bench/results.md, docs/images/benchmarks.svg");
     Ok(())
 }
 

@@ -90,15 +90,6 @@ impl Line<'_> {
         Some(self.value(server)? / self.value(Kind::Java)?).filter(|ratio| ratio.is_finite())
     }
 
-    /// Returns the goal on the scale of [`Line::ratio_of`].
-    pub fn goal_ratio(&self) -> Option<f64> {
-        match self.row.goal {
-            Goal::Ratio(goal) => Some(goal),
-            Goal::Absolute(goal) => Some(goal / self.value(Kind::Java)?),
-            Goal::Slowdown(_) => None,
-        }
-    }
-
     pub fn spread_of(&self, server: Kind) -> Option<f64> {
         spread(&self.values(server))
     }
@@ -129,7 +120,8 @@ impl Line<'_> {
         // The share by which the larger of the result and the goal exceeds the smaller.
         let margin = excess.max(1.0 / excess) - 1.0;
         let is_exact = matches!(self.row.goal, Goal::Absolute(0.0));
-        let is_noisy = !is_exact && self.spread().is_none_or(|spread| spread > margin);
+        // A figure whose runs differ by more than the figure itself supports no verdict, whatever the margin.
+        let is_noisy = !is_exact && self.spread().is_none_or(|spread| spread > margin.min(1.0));
         // The windows of one process agree far better than two processes do, above all for a JVM.
         let is_unrepeated = self.judged().any(|server| self.runs(server).count() < 2);
         let is_unsteady = self.judged().any(|server| self.ending(server) > Some(Ending::Steady));

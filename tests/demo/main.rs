@@ -1,4 +1,4 @@
-//! Runs every command that the demos print and that `docs/first-look.md` shows, in their order.
+//! Runs every command that the demos print and that `docs/guide/first-look.md` shows, in their order.
 
 mod checkout;
 #[path = "../support/mod.rs"]
@@ -96,7 +96,7 @@ fn the_first_look_works_after_the_commands_of_the_demo() {
     let mut reader = Reader { shell: None, demo: None, checkout, output: None };
     let mut language = "";
     let mut demo_output = String::new();
-    for line in repository::read("docs/first-look.md").lines() {
+    for line in repository::read("docs/guide/first-look.md").lines() {
         if let Some(name) = line.strip_prefix("```") {
             assert_ne!(name.is_empty(), language.is_empty(), "every block needs a language");
             language = name;

@@ -7,7 +7,7 @@ use crate::judge::Figure;
 use crate::release::Variant;
 use crate::{Result, report};
 
-const PAGE: &str = "docs/availability.md";
+const PAGE: &str = "docs/reference/failover.md";
 const FIGURES: [Figure; 4] = [Figure::WriteOutage, Figure::ReadOutage, Figure::Disconnects, Figure::Expired];
 
 /// The cases that the manual shows, with their descriptions.

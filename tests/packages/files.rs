@@ -110,8 +110,7 @@ fn every_package_has_the_attribution_notice() {
     }
 }
 
-#[test]
-fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
+fn installed_manual() -> Dir {
     let manual = Dir::new("manual");
     let mut stage = Command::new(root().join("packaging/manual.sh"));
     stage.arg(manual.path());
@@ -119,6 +118,31 @@ fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
     assert!(status.success(), "{said}");
     // Both the deb and the rpm package install the images in this directory.
     std::os::unix::fs::symlink(root().join("docs/images"), manual.path().join("images")).expect("a link");
+    manual
+}
+
+#[test]
+fn the_pages_and_alerts_that_releases_link_to_are_installed() {
+    let manual = installed_manual();
+    let links = include_str!("../data/released-links.txt").lines().filter(|line| !line.starts_with('#'));
+    for link in links {
+        let (page, anchor) = link.split_once('#').unwrap_or((link, ""));
+        let text = fs::read_to_string(manual.path().join(page)).expect(link).to_lowercase();
+        assert!(anchor.is_empty() || text.contains(&format!("# {anchor}\n")), "{link}");
+    }
+}
+
+#[test]
+fn no_page_of_the_reference_replaces_one_of_the_guide_when_installed() {
+    for page in fs::read_dir(root().join("docs/reference")).expect("a directory") {
+        let twin = root().join("docs/guide").join(page.expect("a file").file_name());
+        assert!(!twin.exists(), "{}", twin.display());
+    }
+}
+
+#[test]
+fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
+    let manual = installed_manual();
     let files = fs::read_dir(manual.path()).expect("a directory").map(|file| file.expect("a file").path());
     let mut links = 0;
     for page in files.filter(|file| file.extension().is_some_and(|kind| kind == "md")) {

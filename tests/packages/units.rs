@@ -103,12 +103,13 @@ fn the_manual_names_every_directive_that_systemd_239_ignores() {
     let later: BTreeMap<_, _> = NEWER_DIRECTIVES.iter().copied().collect();
     assert!(old.values().all(|since| *since <= WITHOUT_DROP_IN));
     assert!(later.values().all(|since| *since > WITHOUT_DROP_IN));
-    let manual = fs::read_to_string(root().join("../docs/packages.md")).expect("docs/packages.md");
+    let manual =
+        fs::read_to_string(root().join("../docs/reference/packages.md")).expect("docs/reference/packages.md");
     for (directive, since) in NEWER_DIRECTIVES {
         let named = [format!("`{directive}` ({since})"), format!("`{directive}` (from {since} on)")];
         assert!(
             named.iter().any(|named| manual.contains(named)),
-            "{directive} is not mentioned in docs/packages.md"
+            "{directive} is not mentioned in docs/reference/packages.md"
         );
     }
     for file in ["oxkeeper.service", "oxkeeper@.service", "ip-allow.conf", "zookeeper.conf", "mrs.conf"] {

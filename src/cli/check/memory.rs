@@ -27,7 +27,8 @@ pub(super) fn check(loaded: &mut LoadedConfig) {
         describe(limit),
         MemoryDivision::of_limit(limit.bytes).watches / WATCH_BYTES
     );
-    let remedy = "add up zk_watch_count of all members, allow for that as docs/sizing.md describes, and remove the key";
+    let remedy =
+        "add up zk_watch_count of all members, allow for that as sizing.md describes, and remove the key";
     loaded.findings.warn(&location, WATCH_MANAGER, what, remedy);
 }
 

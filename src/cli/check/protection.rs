@@ -25,7 +25,7 @@ pub(super) fn check(loaded: &mut LoadedConfig) {
             &ConfigLocation::whole("configuration"),
             "sessionSecret.file",
             "policies cover sessions and their ephemeral znodes only together with a session secret",
-            "once all members run this release, introduce one as docs/security.md describes",
+            "once all members run this release, introduce one as security.md describes",
         );
     }
     if crate::server::lifecycle::session_secrets::has_doubtful_line(settings) {

@@ -59,9 +59,9 @@ fn set(profile: &mut ConnectionConfig, key: &str, value: &str, directory: &Path)
         }
         // A file that is not a profile may hold a secret, so only a plausible key is quoted.
         _ if key.len() < 20 => {
-            return Err(format!("{} is not a connection option; see docs/command-line.md", clip(key)));
+            return Err(format!("{} is not a connection option; see command-line.md", clip(key)));
         }
-        _ => return Err("this is not a connection option; see docs/command-line.md".to_owned()),
+        _ => return Err("this is not a connection option; see command-line.md".to_owned()),
     }
     Ok(())
 }

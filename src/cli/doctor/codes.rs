@@ -267,7 +267,8 @@ mod tests {
     #[test]
     fn the_manual_names_codes_that_exist() {
         let manual =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/troubleshooting.md")).unwrap();
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/authentication.md"))
+                .unwrap();
         let table = manual.lines().skip_while(|line| !line.starts_with("| Message or symptom |"));
         let rows: Vec<&str> = table.skip(2).take_while(|line| line.starts_with('|')).collect();
         assert_eq!(rows.len(), 24);

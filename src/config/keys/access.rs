@@ -58,7 +58,7 @@ table! {
                  providers are available.";
         ACL_EXISTS_NEEDS_READ: bool =
             "acl.existsNeedsRead" "zookeeper.acl.existsNeedsRead" BOOL, "true" "" WORKS, oxkeeper_only, "With false, exists returns the stat of a znode whatever its ACL says, as in ZooKeeper up \
-                 to 3.7.2, 3.8.3 and 3.9.1. Policies still apply. See acls.md.";
+                 to 3.7.2, 3.8.3 and 3.9.1. Policies still apply. See rules.md.";
         ACL_COMPARE_SHORT_NAME: bool =
             "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, oxkeeper_only, "Compare SASL ids in ACLs by their first component only, for principals in the default \
                  realm. This key comes from FusionInsight MRS.";
@@ -101,7 +101,7 @@ table! {
         SESSIONS_WITHOUT_LOGIN_MAX_PER_SOURCE: i64 =
             "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  one IP address. A connection that has used half of its timeout is closed to make room. \
-                 See fair-share.md.";
+                 See rules.md.";
         SESSIONS_WITHOUT_LOGIN_MAX: i64 =
             "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, oxkeeper_only, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
                  all addresses combined.";

@@ -2,7 +2,7 @@
 //!
 //! Each entry gives a key's name and system property, the values it accepts, its default, its description,
 //! and how far Oxkeeper supports it. The loader, `oxkeeper check`, `oxkeeper keys` and the generator of
-//! `docs/configuration.md` all use this table. The entries are split by topic over the submodules.
+//! `docs/reference/configuration.md` all use this table. The entries are split by topic over the submodules.
 //!
 //! An entry that the code refers to starts with a name and a type, as in `TICK_TIME: i64 = ...`. This defines
 //! the constant [`TICK_TIME`], a [`TypedKey`], which is the only way to read the key's value. To add a

@@ -63,7 +63,7 @@ table! {
         CONNECTION_THROTTLE_RENEW_SESSION_WEIGHT: i64 =
             "connection_throttle_renew_session_weight" "zookeeper.connection_throttle_renew_session_weight" from(1), "2" "tokens" WORKS, "Token cost of renewing a session. It is never less than the cost of a local session.";
         LIMITS: Family =
-            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Limits the resources that a client or a subtree may use. See fair-share.md.";
+            "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, oxkeeper_only, reloadable, "Limits the resources that a client or a subtree may use. See rules.md.";
         COMPATIBLE_ERROR_CODES: bool =
             "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, oxkeeper_only, "Replace error codes that Java clients before 3.7 or kazoo before 2.11 do \
                  not recognize. See clients.md.";

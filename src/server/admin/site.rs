@@ -267,7 +267,7 @@ impl AdminSite {
         // Scripts expect ZooKeeper's text from a command.
         let is_for_person = refusal.is_none() && !matches!(route, Route::Command(..));
         let advice = "You are not logged in. For Kerberos, run kinit, and allow your browser to use Negotiate \
-            authentication with this host. Otherwise, present a client certificate or a password. See docs/admin.md.";
+            authentication with this host. Otherwise, present a client certificate or a password. See admin.md.";
         self.challenge(asked, route, if is_for_person { advice } else { text })
     }
 

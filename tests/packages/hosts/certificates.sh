@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2016 # hosts.sh sets $work; quoted scripts are expanded on the hosts
-# certificates.sh: follows docs/certificates.md on the ensemble of the tutorial.
+# certificates.sh: follows docs/guide/certificates.md on the ensemble of the tutorial.
 
 presented() { # presented HOST: prints the certificate of its client port.
     on admin "{ openssl s_client -connect $1.example.com:2281 2> /dev/null || true; } | openssl x509"
@@ -14,7 +14,7 @@ presents_issued() { # presents_issued HOST: it presents the certificate that `ox
 roll_out() {
     local before
     before=$(each process_id)
-    step admin certificates "$1" && step admin certificates copy-all && each step certificates install-certificates &&
+    step admin certificates,setup "$1" && step admin setup copy-all && each step setup install-certificates &&
         eventually each presents_issued && each serves && eventually each is_healthy && [ "$(each process_id)" = "$before" ]
 }
 

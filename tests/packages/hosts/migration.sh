@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016 # quoted scripts are expanded on the hosts
-# migration.sh: follows docs/migration.md from Debian's own package to its end.
+# migration.sh: follows docs/reference/migration-details.md from Debian's own package to its end.
 
 install_zookeeper() { # install_zookeeper HOST
     on "$1" 'dpkg -i /opt/zookeeper_*.deb
@@ -25,9 +25,9 @@ fits_the_ensemble() {
 }
 
 replace_server() {
-    fits_the_ensemble "$1" && step "$1" migration stop-zookeeper &&
+    fits_the_ensemble "$1" && step "$1" migration-details stop-zookeeper &&
         on "$1" '! grep -qsx java /proc/[0-9]*/comm && oxkeeper fsck /var/lib/zookeeper' &&
-        step "$1" migration start-oxkeeper && runs "$1" oxkeeper && fits_the_ensemble "$1"
+        step "$1" migration-details start-oxkeeper && runs "$1" oxkeeper && fits_the_ensemble "$1"
 }
 
 # runs HOST java|oxkeeper: that program is the only server on the host, and serves the data.
@@ -41,13 +41,13 @@ reconfigure() { on zk1 "printf '%s\n' 'addauth digest super:secret' 'reconfig $1
 file_has_observer() { on "$1" 'grep ^server.4 "$(sed -n s/^dynamicConfigFile=//p /etc/zookeeper/conf/zoo.cfg)"'; }
 
 finish_migration() {
-    step "$1" migration copy && step "$1" migration adopt && step "$1" migration start-alone && has_joined "$1" &&
-        step "$1" migration purge && on "$1" '! getent passwd zookeeper && rm -r /{etc,var/lib,var/log}/zookeeper.old'
+    step "$1" migration-details copy && step "$1" migration-details adopt && step "$1" migration-details start-alone && has_joined "$1" &&
+        step "$1" migration-details purge && on "$1" '! getent passwd zookeeper && rm -r /{etc,var/lib,var/log}/zookeeper.old'
 }
 
 undo_finished_migration() {
     on "$1" 'systemctl mask zookeeper && dpkg -i /opt/zookeeper*.deb' &&
-        step "$1" migration copy-back && step "$1" migration go-back
+        step "$1" migration-details copy-back && step "$1" migration-details go-back
 }
 
 scenario_migration() {
@@ -62,7 +62,7 @@ scenario_migration() {
     holds 'an observer is added' reconfigure "-add $observer"
     holds 'the file that ZooKeeper would read lists it' eventually each file_has_observer
     holds 'the observer is removed' reconfigure '-remove 4'
-    holds 'a host goes back' step zk2 migration go-back
+    holds 'a host goes back' step zk2 migration-details go-back
     requires 'it runs ZooKeeper' runs zk2 java || return
     holds 'it is replaced again' replace_server zk2
     requires 'each host finishes the migration and purges ZooKeeper' each finish_migration || return

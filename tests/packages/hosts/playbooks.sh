@@ -1,11 +1,11 @@
 # shellcheck shell=bash disable=SC2154,SC2016 # hosts.sh sets $work; quoted scripts are expanded on the hosts
-# playbooks.sh: follows docs/ansible.md. Each task is one command of that page, after at most one other command.
+# playbooks.sh: follows the guide. Each task is one playbook command from it, after at most one other command.
 
 package_of() { echo "\$(ls /test/$1/*_$ARCH.deb)"; } # package_of old|new
 
 # play STEP [OPTIONS [WRAPPER]]: runs a playbook of the manual. Its output is in $work/played, and is added to $work/log.
 play() {
-    step admin ansible "$1" "PACKAGE=${package:-$(package_of new)} HOSTS=${inventory:-zk1.example.com,zk2.example.com,zk3.example.com}
+    step admin ansible,migration,certificates,security "$1" "PACKAGE=${package:-$(package_of new)} HOSTS=${inventory:-zk1.example.com,zk2.example.com,zk3.example.com}
         ansible-playbook() { ${3:-command} ${OXKEEPER_ANSIBLE:+$OXKEEPER_ANSIBLE/bin/}ansible-playbook \"\$@\" -e oxkeeper_timeout=90 ${2:-}; }" 2>&1 |
         tee "$work/played" | tee -a "$work/log" | grep -vE '^(TASK|PLAY|$)'
     return "${PIPESTATUS[0]}"

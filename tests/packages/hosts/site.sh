@@ -42,14 +42,16 @@ each() {
     for member in "${MEMBERS[@]}"; do "$1" "$member" "${@:2}" || { echo "on $member"; return 1; }; done
 }
 
-# step HOST PAGE NAME [PREPARATION]: runs the commands that follow <!-- step: NAME --> in docs/PAGE.md.
+# step HOST PAGE NAME [PREPARATION]: runs the commands that follow <!-- step: NAME --> in that page of the manual.
+# PAGE may also be several pages, separated by commas.
 step() {
-    local commands
+    local commands page pages=()
+    for page in ${2//,/ }; do pages+=(docs/*/"$page.md"); done
     commands=$(awk -v marker="<!-- step: $3 -->" '
         index($0, marker) { found = 1; next }
         found && /^    / { print substr($0, 5); next }
-        found && NF { exit }' "docs/$2.md")
-    [ -n "$commands" ] || { echo "docs/$2.md has no step $3"; return 1; }
+        found && NF { exit }' "${pages[@]}")
+    [ -n "$commands" ] || { echo "$2 has no step $3"; return 1; }
     on "$1" "${4:-}"$'\n'"$commands"
 }
 

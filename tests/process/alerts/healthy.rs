@@ -28,7 +28,7 @@ pub fn a_rolling_restart_among_other_targets() -> Recording {
     Ok(phases)
 }
 
-/// The worked example of docs/sizing.md, with the clients of a failed member and all buffers but the last
+/// The example of docs/guide/sizing.md, with the clients of a failed member and all buffers but the last
 /// 256 MiB in use.
 pub fn the_sizing_example() -> Recording {
     let mut lab = Lab::plain(3, &[]);

@@ -94,6 +94,6 @@ fn every_alert_has_a_case_and_links_to_its_entry_in_the_manual() {
         assert!(alerts.insert(name), "{name} is defined twice");
     }
     assert_eq!(alerts, TESTED.iter().flat_map(|names| names.split_whitespace()).collect(), "cases");
-    let manual = std::fs::read_to_string(project_file("docs/alerts.md")).unwrap();
+    let manual = std::fs::read_to_string(project_file("docs/reference/alerts.md")).unwrap();
     assert_eq!(alerts, manual.lines().filter_map(|line| line.strip_prefix("### ")).collect(), "entries");
 }

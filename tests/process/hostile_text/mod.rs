@@ -186,7 +186,7 @@ fn in_every_audit_layout() {
 /// Reads the allowed values of `audit.layout` from the reference page, which is generated from the table of
 /// configuration keys.
 fn offered_audit_layouts() -> Vec<String> {
-    let reference = crate::support::repository::read("docs/configuration.md");
+    let reference = crate::support::repository::read("docs/reference/configuration.md");
     let row = reference.lines().find(|line| line.starts_with("| `audit.layout`")).expect("a row");
     row.split(" | ").nth(1).expect("a list of values").split(", ").map(str::to_owned).collect()
 }

@@ -1,4 +1,4 @@
-//! Runs the procedures of `docs/certificates.md` on running members.
+//! Runs the procedures of `docs/guide/certificates.md` on running members.
 
 use super::THREE;
 use super::site::{ADMIN, Site, full_name};

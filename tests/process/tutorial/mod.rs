@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/tutorial.md`, `docs/members.md` and `docs/certificates.md` on simulated
+//! Runs the commands of the manual for installation, members, certificates and restores on simulated
 //! hosts with a real KDC.
 //!
 //! CI runs the tutorial. `make process` also runs the maintenance procedures on the resulting

@@ -6,7 +6,7 @@
 //! and a remedy that fits the case.
 //!
 //! The case numbers in these tests are the row numbers of the table of Kerberos and ACL messages in
-//! `docs/troubleshooting.md`.
+//! `docs/reference/authentication.md`.
 
 mod aliases;
 mod files;

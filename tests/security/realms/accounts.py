@@ -7,7 +7,7 @@ from ensemble import Ensemble
 from host import REALM, TRUSTING_REALM, run, within, write_krb5_conf
 from kdcs import LOCKOUT_THRESHOLD, Mit, Samba, account_of, write_keytab
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/active-directory.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/guide/active-directory.md"
 SERVICE = "zookeeper/zk1.example.com"
 CLIENT = "client zk1.example.com:2181"
 

@@ -1,4 +1,4 @@
-//! An independent model of the access policies as docs/access.md describes them, and a generator of random ones.
+//! An independent model of the access policies as docs/reference/rules.md describes them, and a generator of random ones.
 //!
 //! The server receives the policies as lines of zoo.cfg, so the comparison covers their parser too.
 

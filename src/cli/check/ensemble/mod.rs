@@ -2,7 +2,7 @@
 //!
 //! The command sends `srvr`, `conf` and `mntr` to each server. If `conf` does not list the members, it reads the
 //! znode `/zookeeper/config`. Operators run it between the steps of a rolling replacement, as described in
-//! `docs/migration.md`.
+//! `docs/guide/migration.md`.
 //!
 //! # Invariants
 //!

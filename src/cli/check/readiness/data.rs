@@ -111,7 +111,7 @@ impl Member<'_> {
 
     fn report_failure(&self, error: &StorageError, report: &mut Readiness) {
         let remedy = if error.is_damage() {
-            "run oxkeeper fsck, and see docs/damaged-members.md"
+            "run oxkeeper fsck, and see damaged-members.md"
         } else if self.service.has_known_rights() {
             "make sure that the service's user can read all files in version-2"
         } else {

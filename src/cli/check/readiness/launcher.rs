@@ -40,7 +40,7 @@ pub(super) fn compare(
     let theirs = load_as(process);
     if theirs.is_none() {
         report.skip(
-            "the settings of the running ZooKeeper: it was not started with a zoo.cfg; see docs/migration.md",
+            "the settings of the running ZooKeeper: it was not started with a zoo.cfg; see migration.md",
         );
     }
     let directories = theirs.as_ref().and_then(|theirs| theirs.directories.as_ref());
@@ -187,7 +187,7 @@ fn check_heap_limit(
         let problem =
             format!("{option} limits ZooKeeper's memory, but Oxkeeper could take most of the host's");
         let remedy = format!(
-            "on a shared host, set {}= in the unit or memory.maxDataMb, as docs/sizing.md describes",
+            "on a shared host, set {}= in the unit or memory.maxDataMb, as sizing.md describes",
             memory_directive()
         );
         report.add("heap-limit", Urgency::Advised, problem, remedy);
@@ -268,12 +268,7 @@ fn check_monitoring(
     let is_reported = loaded.findings.iter().any(|finding| finding.message.starts_with(&option));
     if !is_reported && !settings.metrics.prometheus {
         let problem = format!("ZooKeeper runs with {option}, but monitoring that uses it would get no data");
-        report.add(
-            "jmx",
-            Urgency::Advised,
-            problem,
-            "use the Prometheus metrics, as docs/metrics.md describes",
-        );
+        report.add("jmx", Urgency::Advised, problem, "use the Prometheus metrics, as metrics.md describes");
     }
 }
 

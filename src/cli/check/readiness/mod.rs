@@ -68,13 +68,13 @@ pub(super) fn assess(
             acls::check(&site, data.tree.as_ref(), &mut report);
         }
         if settings.client.secure_client_port.is_some() || settings.client.port_unification {
-            report.skip("the clients' TLS versions and certificates; see security/ciphers.md");
+            report.skip("the clients' TLS versions and certificates; see ciphers.md");
         }
     }
     if let Some(problem) = memory::shortage(settings, service.memory, tree_bytes, servers) {
         // Without the data, the size is only an estimate.
         let urgency = if tree_bytes.is_some() { Urgency::Required } else { Urgency::Advised };
-        report.add("memory", urgency, problem, "give the service more memory, as docs/sizing.md describes");
+        report.add("memory", urgency, problem, "give the service more memory, as sizing.md describes");
     }
     report
 }

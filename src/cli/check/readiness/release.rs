@@ -184,7 +184,7 @@ impl Release {
                 "admin-access",
                 Urgency::Advised,
                 "admin commands other than ruok and monitor will need a role",
-                "if scripts use them, give those credentials as docs/admin.md describes, or set admin.serverAddress=127.0.0.1",
+                "if scripts use them, give those credentials as admin.md describes, or set admin.serverAddress=127.0.0.1",
             );
         } else if !has_server && !admin.address_is_explicit && !is_set(settings, key) {
             let problem = format!(

@@ -1,4 +1,4 @@
-//! Follows the recipes of `docs/incidents.md` for `prune` and `undelete` while YARN and Kafka are running. Only
+//! Follows the recipes of `docs/guide/incidents.md` for `prune` and `undelete` while YARN and Kafka are running. Only
 //! `make hadoop` runs these tests.
 
 use super::actor::{Actor, LIMIT};

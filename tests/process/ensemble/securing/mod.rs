@@ -1,4 +1,4 @@
-//! The stages of `docs/securing.md` on a whole ensemble, and the check that guards them.
+//! The stages of `docs/guide/securing.md` on a whole ensemble, and the check that guards them.
 
 mod site;
 

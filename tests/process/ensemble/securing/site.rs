@@ -1,4 +1,4 @@
-//! Three members whose settings come from the commands in `docs/securing.md`.
+//! Three members whose settings come from the commands in `docs/guide/securing.md`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -45,7 +45,7 @@ fn host(id: usize) -> String {
 /// Runs the commands after `<!-- step: NAME -->`, except those that create credentials.
 fn run_step(dir: &Dir, name: &str) {
     let (_, rest) =
-        repository::read("docs/securing.md").split_once(&format!("<!-- step: {name} -->\n\n")).unwrap();
+        repository::read("docs/guide/securing.md").split_once(&format!("<!-- step: {name} -->\n\n")).unwrap();
     let lines = rest.lines().map_while(|line| line.strip_prefix("    "));
     let edits: Vec<&str> =
         lines.filter(|line| !line.starts_with("oxkeeper ") && !line.starts_with("sh ")).collect();
