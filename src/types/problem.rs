@@ -154,7 +154,7 @@ kinds! {
         "run oxkeeper doctor kerberos, correct the file, and reload";
     PeerTicketsFailing "peer_tickets_failing" Warning Degraded MayNotReturn
         "this member can no longer obtain Kerberos tickets for the other members",
-        "run oxkeeper doctor keytab, correct the cause, and reload; restart it only if that command finds no error";
+        "run oxkeeper doctor jaas, correct the cause, and reload; restart it only if that command finds no error";
     Lagging "lagging" Warning Degraded Restartable
         "this member applies transactions more slowly than the leader commits them",
         "check its CPU and the watches of its clients";

@@ -30,8 +30,16 @@ impl Backlog {
         self.input_bytes
     }
 
-    pub(super) fn take_input(&mut self) -> Option<Vec<u8>> {
-        self.input.pop_front().inspect(|chunk| self.input_bytes -= chunk.len())
+    /// Moves buffered input to `into`, and returns its size. The rest stays here, where it is charged to the budget.
+    pub(super) fn take_input(&mut self, into: &mut [u8]) -> Option<usize> {
+        let chunk = self.input.pop_front()?;
+        let (taken, rest) = chunk.split_at(into.len().min(chunk.len()));
+        into[..taken.len()].copy_from_slice(taken);
+        if !rest.is_empty() {
+            self.input.push_front(rest.to_vec());
+        }
+        self.input_bytes -= taken.len();
+        Some(taken.len())
     }
 
     pub(super) fn push_input(&mut self, bytes: &[u8]) {

@@ -17,11 +17,10 @@
 //! Waiting never renews, and sending watch events otherwise does not, because the kernel of a frozen client accepts
 //! them too.
 
-use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Connection, ConnectionStage, READS_PER_POLL, Scratch};
 use crate::limits::READ_BUFFER;
@@ -46,9 +45,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
     #[inline]
     pub(super) fn update_backlog(&mut self, is_blocked: bool, cx: &mut Context<'_>, scratch: &mut Scratch) {
         let has_input = self.backlog.as_ref().is_some_and(|backlog| backlog.input_bytes() > 0);
-        if is_blocked || self.is_backlogged() {
+        if is_blocked || has_input || self.is_backlogged() {
             self.schedule_retry(cx);
-        } else if !has_input && !self.writer.status().has_more_chunks {
+        } else if !self.writer.status().has_more_chunks {
             self.service.take_event_bytes(self.registration.client());
             self.backlog = None;
             return;
@@ -105,17 +104,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
             return None;
         }
         for _ in 0..READS_PER_POLL {
-            let backlog = self.backlog.as_mut()?;
-            let room @ 1.. = backlog.input_room().min(READ_BUFFER) else { return None };
-            let mut buffer = ReadBuf::new(&mut scratch.input[..room]);
-            match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
+            let room @ 1.. = self.backlog.as_ref()?.input_room().min(READ_BUFFER) else { return None };
+            match self.poll_socket(cx, &mut scratch.input[..room]) {
                 Poll::Pending => return None,
                 Poll::Ready(Err(e)) => return Some(CloseReason::Io(e)),
                 // A client that has closed only its sending side still gets its replies, unless memory is short.
-                Poll::Ready(Ok(())) if buffer.filled().is_empty() => {
+                Poll::Ready(Ok(0)) => {
                     return self.throttle.is_queued().then_some(CloseReason::PeerClosed);
                 }
-                Poll::Ready(Ok(())) => backlog.push_input(buffer.filled()),
+                Poll::Ready(Ok(n)) => self.backlog.as_mut()?.push_input(&scratch.input[..n]),
             }
             self.renew(self.service.now());
             self.charge(false);

@@ -262,6 +262,7 @@ where
             }
             match ready!(self.poll_input(cx, &mut scratch.input)) {
                 Err(e) => return Poll::Ready(CloseReason::Io(e)),
+                Ok(0) if is_blocked => self.begin_closing(CloseReason::PeerClosed),
                 Ok(0) => return Poll::Ready(CloseReason::PeerClosed),
                 Ok(n) => self.process_input(n, scratch),
             }

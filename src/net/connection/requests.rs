@@ -42,17 +42,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         {
             ready!(self.input_turn.poll_begin(cx, budget, whole));
         }
-        if let Some(chunk) = self.backlog.as_mut().and_then(|backlog| backlog.take_input()) {
-            input[..chunk.len()].copy_from_slice(&chunk);
-            return Poll::Ready(Ok(chunk.len()));
-        }
         let missing = self.expected_frame_len.saturating_sub(self.leftover.bytes().len());
-        let mut buffer = ReadBuf::new(&mut input[..self.throttle.read_limit(missing)]);
-        let read = Pin::new(&mut self.stream).poll_read(cx, &mut buffer);
+        let input = &mut input[..self.throttle.read_limit(missing)];
+        if let Some(n) = self.backlog.as_mut().and_then(|backlog| backlog.take_input(input)) {
+            return Poll::Ready(Ok(n));
+        }
+        let read = self.poll_socket(cx, input);
         if read.is_pending() {
             self.input_turn.wait_for_client(cx);
         }
-        read.map_ok(|()| buffer.filled().len())
+        read
+    }
+
+    /// Reads from the stream, and returns 0 at its end.
+    #[inline]
+    pub(super) fn poll_socket(&mut self, cx: &mut Context<'_>, input: &mut [u8]) -> Poll<io::Result<usize>> {
+        let mut buffer = ReadBuf::new(input);
+        Pin::new(&mut self.stream).poll_read(cx, &mut buffer).map(|read| match read {
+            // Many TLS clients send no `close_notify`. Frames have lengths, so a truncated one is never processed.
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
+            read => read.map(|()| buffer.filled().len()),
+        })
     }
 
     /// Processes the `n` bytes that were just read into the thread's input buffer.

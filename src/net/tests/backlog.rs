@@ -68,7 +68,7 @@ async fn a_full_input_buffer_pauses_the_reading_and_loses_nothing() {
         assert_eq!(budget.used() - output, bound);
         rig.client_stream.shutdown().await.expect("closed for sending");
         rig.reply().await;
-        for request in &frames[..frames.len() - OUTGOING_HIGH_WATER / 10_000 - 1] {
+        for request in &frames {
             assert!(rig.reply().await == request[4..]);
         }
         assert_eq!(rig.end().await.1, CloseReason::PeerClosed.to_string());
