@@ -140,7 +140,9 @@ fn ports_are_opened_in_one_place() {
         files.dedup();
         files
     };
-    assert_eq!(files_with(&["TcpListener", "TcpSocket"]), ["src/net/sockets.rs"]);
+    // `check --rolling-to` accepts one connection from itself on the loopback address.
+    let listeners = ["src/cli/check/ensemble/rolling/handshake.rs", "src/net/sockets.rs"];
+    assert_eq!(files_with(&["TcpListener", "TcpSocket"]), listeners);
     // `oxkeeper check` binds a socket to find out which addresses are local, but never listens on it.
     let callers = ["src/cli/check/addresses.rs", "src/net/listener.rs", "src/net/peering/listen.rs"];
     assert_eq!(files_with(&["Sockets::bind("]), callers);
