@@ -114,7 +114,7 @@ pub(crate) enum SetupError {
     #[error("the settings name {KEYS}/{name}, but the site has its own file; change {} instead", path.display())]
     OwnFile { name: &'static str, path: PathBuf },
     #[error(
-        "no setting names {KEYS}/server.pem, so setup manages no certificates; replace the site's own stores in \
+        "setup manages no certificates in this directory; replace the site's own stores in \
          hosts/HOST, or follow securing.md"
     )]
     NoCertificates,

@@ -142,6 +142,15 @@ protect_rotation() {
     fi
 }
 
+# Other programs may renew a site's own keys and stores. The copy from before that must not return, even with --force.
+protect_renewal() {
+    [ "$3" = site-credentials ] && [ "$1" != session.secret ] && [ -s "$old/$1" ] && [ -e "$new/$1" ] || return 0
+    if ! is_same "$new/$1" "$old/$1" && [ "$(checksum "$new/$1")" = "$(cat "$records/$1" 2> /dev/null)" ]; then
+        echo "kept: $2, which was replaced on this host; copy it to the setup directory, or delete it here"
+        rm "$new/$1"
+    fi
+}
+
 # is_default FILE NAME: a reinstalled package leaves its defaults, and a zoo.cfg without settings.
 is_default() {
     default=/usr/share/oxkeeper/defaults/$2
@@ -158,6 +167,9 @@ differing_keys() {
 
 # Drops the new version of a file that has changed only on this host, and fails if it has changed on both sides.
 protect_edits() {
+    if [ "$3" = site-public ] && [ ! -e "$old/$1" ] && [ -e "$records/$1" ]; then
+        fail "$2 was deleted on this host, so nothing was installed. To install it again, use --force."
+    fi
     if [ ! -e "$old/$1" ] || [ ! -e "$new/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
     if is_default "$old/$1" "${2##*/}"; then return 0; fi
     # If zoo.cfg is not ours, the records describe files that are gone.
@@ -217,7 +229,14 @@ put() {
 }
 
 apply() { [ ! -e "$new/$1" ] || put "$new/$1" "$2" "$3"; }
-restore() { [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || put "$old/$1" "$2" "$3"; }
+restore() {
+    [ -e "$new/$1" ] || return 0
+    if [ -e "$old/$1" ]; then put "$old/$1" "$2" "$3"; else remove_drop_in "$@"; fi
+}
+
+# Unlike other new files, a drop-in takes effect although no restored setting names it.
+remove_drop_in() { [ "${3#site-}" != public ] || { rm -f "$2" "$records/$1" && systemctl daemon-reload; }; }
+undo_creation() { [ ! -e "$undo/$1.created" ] || remove_drop_in "$@"; }
 record() { [ ! -e "$new/$1" ] || checksum "$new/$1" > "$records/$1"; }
 adopt() { [ ! -e "$old/$1" ] || [ "$(checksum "$new/$1")" != "$(checksum "$old/$1")" ] || record "$1"; }
 
@@ -234,6 +253,7 @@ restore_record() {
 }
 
 save() {
+    [ ! -e "$new/$1" ] || [ -e "$old/$1" ] || touch "$save/$1.created"
     if [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || [ -e "$save/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
     [ ! -e "$records/$1" ] || cp "$records/$1" "$save/$1.record"
     cp "$old/$1" "$save/saving"
@@ -300,7 +320,12 @@ examine_host() {
     [ "$installed_host" != "$host" ] || installed=true
     if [ "$scope" = all ] && [ -z "$undo" ]; then
         protect_server "$config"
-        protect_server "$(systemctl show -p ExecStart oxkeeper 2> /dev/null | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p')"
+        in_use=$(systemctl show -p ExecStart oxkeeper 2> /dev/null | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p')
+        if $adopted && ! is_default "$in_use" zoo.cfg && [ "$(realpath "$in_use")" != "$(realpath -m "$config")" ]; then
+            fail "the service reads $in_use, but this directory describes $config, so nothing was installed.
+Let the playbook migrate write a new setup directory."
+        fi
+        protect_server "$in_use"
     fi
     [ -e "$data/version-2" ] || return 0
     present_id=$(as service head -n 1 "$data/myid" 2> /dev/null | tr -dc 0-9)
@@ -395,7 +420,7 @@ needs_restart=false needs_reload=false
 if [ -n "$undo" ]; then
     each_file stage
     each_file apply
-    $dry_run || each_file restore_record
+    $dry_run || { each_file restore_record; each_file undo_creation; }
     [ ! -e "$changes" ] || cat "$changes"
     report_changes
     exit 0
@@ -410,7 +435,7 @@ if $adopting; then
     each_file adopt
     exit 0
 fi
-if $installed; then each_file protect_rotation; fi
+if $installed; then each_file protect_rotation; each_file protect_renewal; fi
 if { $installed || $adopted; } && [ "$scope" != certificates ] && [ -z "$force" ]; then
     if $linked && [ -e "$conf/zoo.cfg" ] && [ ! -L "$conf/zoo.cfg" ]; then
         fail "$conf/zoo.cfg is no longer a link, so the service does not read it. Nothing was installed.
