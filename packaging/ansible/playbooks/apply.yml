@@ -7,3 +7,5 @@
     - name: Plan the change, and make it on one member at a time
       ansible.legacy.oxkeeper_procedure:
         name: apply
+      # A limit in ansible.cfg is meant for short tasks. oxkeeper_timeout limits each step of this one.
+      timeout: 0

@@ -38,7 +38,15 @@ refuses_other_directory() {
         on zk1 'if sh other/install.sh --force 2> said; then exit 1; fi; grep "keeps data in /data1/zookeeper" said'
 }
 
-adopts_again() { on admin 'mv ensemble first' && stops_no_server play migrate && on admin 'diff -r first ensemble && rm -r first'; }
+adopts_again() {
+    on admin 'mv ensemble first' && play migrate && said 'manages this member already' &&
+        stops_no_server play migrate '-e oxkeeper_force=true' && on admin 'diff -r first ensemble && rm -r first'
+}
+
+uses_variables_of_the_play() {
+    on admin 'echo "[{import_playbook: oxkeeper.ensemble.upgrade, vars: {ansible_user: ops, ansible_become: true}}]" > own.yml
+        ansible-playbook -i zk1.example.com, --check own.yml'
+}
 
 # while_writing COMMAND...: the members' numbers of znodes never stand still.
 while_writing() {
@@ -64,10 +72,14 @@ migrate_back_and_forth() {
 }
 
 manage_the_site() { # manage_the_site ZOO_CFG
+    local drop_in=/etc/systemd/system/oxkeeper.service.d/zookeeper.conf
     holds 'a migrated site gets its directory with one command' adopts_again
     holds 'the directory of a new ensemble is refused, even with force' refuses_other_directory
     holds 'another dataLogDir is refused' refuses_while admin 'echo dataLogDir=/data3 >> ensemble/site.cfg' \
         "sed -i '\$d' ensemble/site.cfg" 'would use /data3' apply
+    holds 'so is a service that has moved to another zoo.cfg' refuses_while zk2 \
+        "cp $1 /etc/moved.cfg && sed -i.old '/^ExecStart=./s| [^ ]*\$| /etc/moved.cfg|' $drop_in && systemctl daemon-reload" \
+        "mv $drop_in.old $drop_in && systemctl daemon-reload" 'reads /etc/moved.cfg' apply
     holds 'so is an invalid setting' with_setting maxClientCnxns=many stops_no_server is_refused maxClientCnxns apply
     set_site snapCount=50000
     holds 'an edit on one member is named' shows_edit "$1"
@@ -79,18 +91,33 @@ manage_the_site() { # manage_the_site ZOO_CFG
 }
 
 # The restarts interrupt the service, but not for as long as a session lasts.
-survives_outage() { play install '-e oxkeeper_allow_outage=true' && keeps_the_site true; }
+survives_outage() { play install '-e oxkeeper_allow_outage=true' && undisturbed each has_the_tree; }
+
+# A survivor could not log in after its restart, so the outage would not end.
+refuses_outage_without_kdc() {
+    local MEMBERS=(zk1 zk2)
+    destroy zk4 && setup --remove zk4.example.com && refuses_while admin 'systemctl stop krb5-kdc' 'systemctl start krb5-kdc' \
+        'not safe to stop' apply '-e oxkeeper_allow_outage=true -e oxkeeper_timeout=10'
+}
+
+keeps_renewed_keytab() {
+    local keytab=/etc/security/keytabs/zk.service.keytab
+    on zk1 "printf '%s\n' 'addent -password -p other -k 1 -e aes256-cts' any 'wkt $keytab' | ktutil" &&
+        is_settled apply '-e oxkeeper_force=true' && on zk1 "klist -k $keytab | grep other"
+}
 
 # replace_dead_member CREATOR: first under the same name, and then under a new one.
 replace_dead_member() {
     holds 'an empty machine takes the name of a dead one' "$1" zk3
     requires 'apply makes it a member' keeps_the_site play install || return
-    destroy zk3
     MEMBERS=(zk1 zk2)
-    holds 'it dies too, and a machine with a new name is ready' "$1" zk4
+    holds 'a machine with a new name is ready' "$1" zk4
     setup --add zk4.example.com --remove zk3.example.com > /dev/null 2>&1
     on admin '[ ! -e ensemble/kadmin.sh ] || sh ensemble/kadmin.sh' > /dev/null 2>&1
-    holds 'apply asks before it interrupts the service' stops_no_server is_refused oxkeeper_allow_outage install
+    on zk3 'rm /etc/sudoers.d/ops'
+    holds 'a member that only refuses the login does not count as dead' play install --check
+    destroy zk3
+    holds 'once it is dead, apply asks before it interrupts the service' stops_no_server is_refused oxkeeper_allow_outage install
     MEMBERS+=(zk4)
     requires 'it replaces the member' survives_outage || return
     holds 'the new member votes' on zk4 'oxkeeper status --ensemble | grep "Safe to stop.*: 11, 12, 14"'
@@ -118,6 +145,7 @@ secure_the_site() { # secure_the_site new-kerberos|own-kerberos
     requires 'Kerberos is prepared' step admin securing "$1" || return
     requires 'stage 1: the members accept Kerberos and TLS' stage accept || return
     holds 'a stage cannot be skipped' refuses_skipped_stage
+    holds 'the way back is refused' stops_no_server is_refused 'First undo' migrate-back '-e oxkeeper_directory=ensemble -i ensemble/inventory'
     requires 'stage 2: they use both' stage use || return
     requires 'the elector gets credentials' give_elector_credentials || return
     requires 'stage 3: they require both' stage require || return
@@ -140,6 +168,9 @@ scenario_adoption_tarball() {
     requires 'root runs a tarball of ZooKeeper 3.4 on RPM hosts' create_tarball_site || return
     holds 'a boot script on the last host stops the migration' refuses_while zk3 \
         'echo /home/ops/zookeeper/bin/zkServer.sh start > /etc/rc.local' 'rm /etc/rc.local' rc.local migrate
+    holds 'so does an enabled unit that is not in use' refuses_while zk3 \
+        'printf "[Service]\nExecStart=/opt/zkServer.sh --config /etc start\n" > /etc/systemd/system/zk.service
+        systemctl add-wants multi-user.target zk' 'systemctl disable zk' zk.service migrate
     migrate_back_and_forth 'zookeeper/bin/zkServer.sh restart' || return
     holds 'a container znode bars the way back to 3.4' refuses_container_for_3_4
     manage_the_site /home/ops/zookeeper/conf/zoo.cfg
@@ -179,13 +210,17 @@ scenario_adoption_kerberos() {
         "sed -i s/^Requires/BindsTo/ $unit" "sed -i s/^BindsTo/Requires/ $unit" 'kafka.service cannot run' migrate
     migrate_back_and_forth 'systemctl restart zookeeper' || return
     holds 'the dependent unit can be restarted' stops_no_server each on 'systemctl restart kafka && systemctl is-active kafka'
+    holds "a site's own playbook can import one, with its variables" uses_variables_of_the_play
     manage_the_site /opt/zookeeper/conf/zoo.cfg
+    holds 'force spares a keytab that was renewed on its host' keeps_renewed_keytab
     replace_dead_member create_hadoop_host && secure_the_site own-kerberos || return
     holds 'zoo.cfg is still a link' on zk1 'test -L /opt/zookeeper/conf/zoo.cfg'
     holds 'the dependent unit has started at boot' on zk1 'systemctl is-active kafka'
     holds 'the CA is rotated' keeps_the_site rotate_adopted_ca
     setup --session-secret > /dev/null 2>&1
     holds 'a session secret is put into use' keeps_the_site play replace-secret
+    holds 'no outage begins while the KDC is down' refuses_outage_without_kdc
+    holds 'with the KDC, the dead member is removed' play apply '-e oxkeeper_allow_outage=true'
 }
 
 rotate_adopted_ca() {

@@ -37,7 +37,7 @@ start_tarball_member() {
 
 # ZooKeeper 3.4 in a home directory on RPM hosts, which root starts by hand.
 create_tarball_site() {
-    make_rpm_root && create_admin_host && each start_tarball_member && write_inventory ansible_pipelining=false && start_clients
+    make_rpm_root && each destroy && create_admin_host && each start_tarball_member && write_inventory ansible_pipelining=false && start_clients
 }
 
 create_hadoop_host() { create "$1" && create_login "$1" && on "$1" 'useradd -m hadoop'; }
@@ -66,7 +66,7 @@ X
 }
 
 # ZooKeeper 3.6 with Kerberos for clients, under a unit that another one requires.
-create_hadoop_site() { create_admin_host && each start_hadoop_member && write_inventory && start_clients; }
+create_hadoop_site() { each destroy && create_admin_host && each start_hadoop_member && write_inventory ansible_become_flags=-i && start_clients; }
 
 # write_inventory [VARIABLE]: its names are not those of the server lines.
 write_inventory() {

@@ -7,6 +7,8 @@ import os
 import shlex
 import sys
 import tempfile
+import textwrap
+from base64 import b64encode
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +45,9 @@ class ActionModule(ActionBase):
             run_procedure(self._task.args["name"], self)
         except Failure as failure:
             self._display.display(str(failure), color=constants.COLOR_ERROR)
-            return {"changed": self.has_changed, "failed": True, "msg": "See the reason above."}
+            # Ansible prints this as JSON, in which several lines are unreadable.
+            summary = textwrap.shorten(str(failure), 200)
+            return {"changed": self.has_changed, "failed": True, "msg": summary}
         finally:
             for remote in self._remotes.values():
                 remote._connection.close()
@@ -56,6 +60,8 @@ class ActionModule(ActionBase):
         return self._templar.template(self._variables[name]) if name in self._variables else default
 
     def host_option(self, host: str, name: str, default: Any = None) -> Any:
+        if name in self._task.play.vars:
+            return self.option(name)
         all_hosts = self._variables["hostvars"]
         if host not in all_hosts:
             # A member that leaves is no longer listed, but group_vars and host_vars still say how to reach it.
@@ -63,13 +69,18 @@ class ActionModule(ActionBase):
             all_hosts._inventory.add_host(host, "oxkeeper")
         return all_hosts[host].get(name, default)
 
+    def is_literal(self, host: str, name: str) -> bool:
+        value = self._variables["hostvars"].raw_get(host).get(name)
+        return isinstance(value, (str, int)) and "{" not in str(value)
+
     def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
         try:
             if host not in self._remotes:
                 self._remotes[host] = self._connect(host)
             remote = self._remotes[host]
             remote._play_context.no_log = prints_secrets
-            command = f"/bin/sh -c {shlex.quote(script)}"
+            # `sudo -i` and csh would change a command that has newlines or variables.
+            command = "/bin/sh -c " + shlex.quote(f'eval "`echo {b64encode(script.encode()).decode()} | base64 --decode`"')
             if self._can_pipe(host, remote._connection):
                 result = remote._low_level_execute_command(command, in_data=data)
             else:

@@ -24,15 +24,14 @@ CONNECTION_VARIABLES = (
     "ssh_user",
     "ssh_private_key_file",
     "ssh_pipelining",
-    "ssh_args",
-    "ssh_common_args",
-    "ssh_extra_args",
     "become",
     "become_method",
     "become_user",
     "become_exe",
     "become_flags",
 )
+# These can contain a password, for example in a ProxyCommand.
+FREE_FORM_VARIABLES = ("ssh_args", "ssh_common_args", "ssh_extra_args")
 
 
 def adopt(ensemble: Ensemble, path: Path) -> None:
@@ -41,7 +40,7 @@ def adopt(ensemble: Ensemble, path: Path) -> None:
         listed = {Server.parse(line).host for reply in ensemble.survey for line in reply.all("server")}
         if not (path / "setup.json").exists() or not {folder.name for folder in path.glob("hosts/*")} & listed:
             raise Failure(f"{path} is in use for something else. Run the playbook again with -e oxkeeper_directory=DIR.")
-        site.say(f"{path} exists, and was kept. To describe the members again, move it away first.")
+        site.say(f"{path} exists, and was kept.")
         return
     if site.is_dry_run:
         site.say(f"plan: write the setup directory {path}")
@@ -61,6 +60,8 @@ def create(ensemble: Ensemble, work: Path) -> Path:
         hosts[json.loads(description)["id"]] = host
     directory = Directory(ensemble.site, work / "ensemble")
     run_locally("oxkeeper", "setup", "--out", directory.path, "--adopt", *work.glob("*.json"))
+    # The working directory is often a checkout of the site's playbooks.
+    (directory.path / ".gitignore").write_text("# This directory holds keys.\n*\n")
     # The directory names the members as their server lines do, which the site's inventory need not.
     names = {name: hosts[own["oxkeeper_id"]] for name, own in directory.hosts.items()}
     save_connections(ensemble.site, directory.path, names)
@@ -70,12 +71,19 @@ def create(ensemble: Ensemble, work: Path) -> Path:
 
 
 def save_connections(site: Site, path: Path, names: dict[str, str]) -> None:
-    settings = {}
+    settings: dict[str, dict[str, str]] = {}
+    omitted = set()
     for name, host in names.items():
-        found = {f"ansible_{key}": site.host_option(host, f"ansible_{key}") for key in CONNECTION_VARIABLES}
-        if name != host:
-            found["ansible_host"] = found["ansible_host"] or host
-        settings[name] = {key: str(value) for key, value in found.items() if value is not None}
+        settings[name] = {} if name == host else {"ansible_host": host}
+        for key in CONNECTION_VARIABLES + FREE_FORM_VARIABLES:
+            variable = f"ansible_{key}"
+            value = site.host_option(host, variable)
+            if key in CONNECTION_VARIABLES and site.is_literal(host, variable):
+                settings[name][variable] = str(value)
+            elif value is not None:
+                omitted.add(variable)
+    if omitted:
+        site.say(f"Add these variables to the new directory's group_vars or host_vars yourself: {', '.join(sorted(omitted))}")
     # What all members share also applies to those that are added later.
     common = dict(set.intersection(*(set(own.items()) for own in settings.values())))
     common = {key: value for key, value in common.items() if not key.endswith("_host")}

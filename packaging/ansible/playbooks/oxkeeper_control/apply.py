@@ -84,6 +84,15 @@ class Apply:
                 self._site.say(f"{failure}\nContinuing without {host}, which leaves the ensemble.")
         return replies
 
+    def _dead_members(self, leaving: list[Reply]) -> set[str]:
+        """A member that leaves may be serving although nobody can log in to it."""
+        silent = self._former - {reply.host for reply in leaving if reply.has("serving")}
+        witness = next((reply for reply in self._ensemble.survey if reply.has("serving")), None)
+        if not silent or witness is None:
+            return silent
+        in_sync = self._ensemble.call("members_in_sync", witness.host).all("id")
+        return silent - {server.host for server in view_of(witness) if str(server.id) in in_sync}
+
     def _needs_outage(self, down: set[str]) -> bool:
         """Returns whether the restarts have to cost the quorum. Fails if the operator has not allowed that."""
         if self._directory.state["reconfig"] or not down or all(survives_restart(view, down) for view in self._views):
@@ -98,7 +107,7 @@ class Apply:
         )
 
     def _run_steps(self, leaving: list[Reply]) -> None:
-        down = self._former - {reply.host for reply in leaving if reply.has("serving")}
+        down = self._dead_members(leaving)
         needs_outage = self._needs_outage(down)
         steps = plan_steps(self._views, self._wanted, down if needs_outage else set())
         for number, servers in enumerate(steps, 1):

@@ -28,7 +28,7 @@ def migrate(ensemble: Ensemble, directory: Path) -> None:
         try:
             adopt(ensemble, directory)
         except (Failure, OSError) as failure:
-            message = f"The members run Oxkeeper, but there is no setup directory for them yet:\n{failure}"
+            message = f"The members run Oxkeeper, but no setup directory was written:\n{failure}"
             # A migration that has succeeded must not look as if it had to be undone.
             if site.option("oxkeeper_directory") is not None:
                 raise Failure(message) from None

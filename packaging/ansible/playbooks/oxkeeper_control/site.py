@@ -25,6 +25,9 @@ class Site(Protocol):
 
     def host_option(self, host: str, name: str, default: Any = None) -> Any: ...
 
+    def is_literal(self, host: str, name: str) -> bool:
+        """Returns whether the inventory has this variable without a template or encryption."""
+
     def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
         """Runs a shell script with `data` as its input. Raises `Failure` if the host cannot be reached."""
 

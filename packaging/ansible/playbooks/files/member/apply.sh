@@ -158,6 +158,21 @@ begin_installation() {
     reply changed true
 }
 
+# Takes the place of the check before a stop if the operator has allowed an outage, which has to end with the restart.
+can_rejoin() {
+    local absent
+    absent=$(wanted_servers | grep -v :observer | sed 's/^server\.//; s/=.*//' | grep -vxFf <(ids_without_lag) | paste -sd' ' -)
+    [ -z "$absent" ] || { echo "These voters are not in sync: $absent"; return 1; }
+    ! own_status | problem_kinds | grep -E '_rejected|startup_file_unusable|peer_tickets' || return 1
+    [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || return 0
+    with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1
+    ! grep -E '^error |\(-17653[0-9]+\)' "$folder/doctor"
+} > "$folder/verdict"
+
+ids_without_lag() {
+    with_login oxkeeper status --json --config "$CONFIG" | awk '$1 == "\"id\":" { id = $2 + 0 } /"lag": 0,/ { print id }'
+}
+
 # reload_first [OPTION]: a member with a rejected file or an outdated keytab is not safe to stop until a reload has
 # accepted the replacement.
 reload_first() {
@@ -217,6 +232,11 @@ start() {
     # The others may take long to start, which is no reason to undo anything.
     end_change
     mkdir "$PENDING" && say "done: $need"
+}
+
+members_in_sync() {
+    ids_without_lag | reply_list id
+    [ ! -s "$REJECTED_LOGIN" ] || fail "$(cat "$REJECTED_LOGIN")"
 }
 
 retire() {

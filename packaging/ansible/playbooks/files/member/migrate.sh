@@ -60,8 +60,8 @@ refuse_way_back() {
         fail "This host has no ZooKeeper to go back to. Install one with a unit, and name that with -e oxkeeper_zookeeper_unit=UNIT."
     ! grep -qE '^[[:space:]]*(sessionSecret\.file|policy\.|access\.)' "$CONFIG" ||
         fail "ZooKeeper has no session secret, policies or deny lists. First remove them from $CONFIG, as migration.md describes."
-    [ "$(setting java.security.auth.login.config)" != /etc/oxkeeper-keys/jaas.conf ] || $FORCE ||
-        fail "ZooKeeper does not read the JAAS file that zoo.cfg names. First undo the stages of securing.md."
+    ! grep -q '^[^#]*/etc/oxkeeper-keys/' "$CONFIG" || $FORCE ||
+        fail "ZooKeeper needs other settings for Kerberos and TLS. First undo the stages of securing.md."
     found=$(active_units oxkeeper RequiredBy BoundBy ConsistsOf | paste -sd' ' -)
     [ -z "$found" ] || fail "$found would stop with oxkeeper.service. Change that dependency to Wants=, and run systemctl daemon-reload."
 }
@@ -114,6 +114,7 @@ plan() {
     find_need
     if [ "$MIGRATE_TO" = zookeeper ]; then
         [ -d "$PENDING" ] || refuse_way_back_to_3_4
+        [ ! -e "$SAVED/launch" ] || say "ZooKeeper has no unit. To start it at boot, restore the script or the line that did that."
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi
@@ -171,6 +172,11 @@ change() {
 }
 
 describe() {
+    if { [ -e /etc/oxkeeper-keys/.installed/host ] || [ -e "${CONFIG%/*}/.installed" ] || [ -e /etc/oxkeeper/.installed ]; } && ! $FORCE; then
+        fail "A setup directory manages this member already. Keep using that one." \
+            "If it is lost or outdated, add -e oxkeeper_force=true, and never apply the old one again." \
+            "A new directory lacks the key of any CA that setup has generated, so it cannot renew those certificates."
+    fi
     can_adopt || fail "The installed release cannot describe a member. Run the playbook upgrade, and then this one again."
     oxkeeper setup --describe "$CONFIG" --out "$folder/description" >&2 && reply description "$(cat "$folder/description/member.json")"
 }

@@ -84,8 +84,9 @@ is_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --c
 
 # may_stop: a server that does not run is not part of the quorum. The verdict goes to the operator if it is negative.
 may_stop() {
-    if ${ALLOW_OUTAGE:-false}; then return 0; fi
-    ! is_running || retry_login $GUARD_SECONDS is_safe_to_stop || { cat "$folder/verdict" >&2; return 1; }
+    local guard=is_safe_to_stop
+    ! ${ALLOW_OUTAGE:-false} || guard=can_rejoin
+    ! is_running || retry_login $GUARD_SECONDS $guard || { cat "$folder/verdict" >&2; return 1; }
 }
 
 require_safe_stop() {

@@ -46,6 +46,13 @@ active_units() {
     done
 }
 
+# Prints the enabled units, init scripts and jobs that start a ZooKeeper, apart from ZOOKEEPER_UNIT.
+boot_scripts() {
+    grep -RlsE '^[^#]*(zkServer\.sh[^;&|]* ((re)?start|"?\$[{1@*])|zookeeper-server-start|java .*QuorumPeerMain)' \
+        /etc/rc.local /etc/rc.d/rc.local /etc/cron* /var/spool/cron /etc/rc[35].d/S* "$SITE_UNITS"/*.wants |
+        grep -vE "/(S[0-9]+$ZOOKEEPER_UNIT|$ZOOKEEPER_UNIT\.service)\$"
+}
+
 # Fails if something would start ZooKeeper again, or could not run without it.
 refuse_ties_to_zookeeper() {
     local found
@@ -57,10 +64,10 @@ refuse_ties_to_zookeeper() {
     found=$(active_units "$ZOOKEEPER_UNIT" BoundBy RequisiteOf | paste -sd' ' -)
     [ -z "$found" ] || fail "$found cannot run without $ZOOKEEPER_UNIT.service." \
         "Change BindsTo= or Requisite= to Wants= there, and run systemctl daemon-reload. That needs no restart."
-    found=$(grep -RlsE '^[^#]*(zkServer\.sh["'\'']? +(re)?start|zookeeper-server-start)' \
-        /etc/rc.local /etc/rc.d/rc.local /etc/cron* /var/spool/cron | paste -sd' ' -)
-    [ -z "$found" ] || $FORCE || fail "A line in $found would start ZooKeeper beside Oxkeeper, which systemd starts at boot." \
-        "Comment it out. If it starts another server, add -e oxkeeper_force=true."
+    found=$(boot_scripts | paste -sd' ' -)
+    [ -z "$found" ] || $FORCE || fail "$found would start ZooKeeper beside Oxkeeper, which systemd starts at boot." \
+        "Name such a service with -e oxkeeper_zookeeper_unit=NAME, or comment out such a line." \
+        "If it starts another server, add -e oxkeeper_force=true."
 }
 
 # launch_script PID PID_FILE: prints a script that starts the process again as it was started.
