@@ -162,7 +162,8 @@ begin_installation() {
 can_rejoin() {
     local absent
     absent=$(wanted_servers | grep -v :observer | sed 's/^server\.//; s/=.*//' | grep -vxFf <(ids_without_lag) | paste -sd' ' -)
-    [ -z "$absent" ] || { echo "These voters are not in sync: $absent"; return 1; }
+    # A member does not serve under a new leader that it still lists as an observer. Its restart then costs nothing.
+    [ -z "$absent" ] || ! is_serving || { echo "These voters are not in sync: $absent"; return 1; }
     ! own_status | problem_kinds | grep -E '_rejected|startup_file_unusable|peer_tickets' || return 1
     [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || return 0
     with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1

@@ -118,8 +118,6 @@ plan() {
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi
-    # A file that the server is writing can look damaged for a moment.
-    ! has oxkeeper || retry 10 check_data 2> /dev/null || check_data || exit 1
     if has oxkeeper && can_adopt && is_serving; then verify_tree || exit 1; fi
     kept=$(active_units "$ZOOKEEPER_UNIT" RequiredBy ConsistsOf | sort -u | paste -sd' ' -)
     reply_plan "$need" "replace ZooKeeper with Oxkeeper, using $CONFIG${kept:+; keep $kept running}"
