@@ -167,7 +167,7 @@ can_rejoin() {
     ! own_status | problem_kinds | grep -E '_rejected|startup_file_unusable|peer_tickets' || return 1
     [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || return 0
     with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1
-    ! grep -E '^error |\(-17653[0-9]+\)' "$folder/doctor"
+    ! grep -E '^error |no KDC answers|\(-17653[0-9]+\)' "$folder/doctor"
 } > "$folder/verdict"
 
 ids_without_lag() {

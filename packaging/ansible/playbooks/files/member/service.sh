@@ -119,8 +119,8 @@ begin_change() {
 
 end_change() { rm -rf "$PENDING"; }
 
-# Old versions of systemd log every directive that they do not know.
-show_log() { journalctl --no-pager -o cat -n 200 -u "$UNIT" | grep -av 'Unknown lvalue' | tail -n 15 >&2; }
+# Old versions of systemd log every directive that they do not know, and `status` first tries TLS under the name localhost.
+show_log() { journalctl --no-pager -o cat -n 200 -u "$UNIT" | grep -avE 'Unknown lvalue|peer=127.0.0.1:.*TLS_HANDSHAKE' | tail -n 15 >&2; }
 
 has_stopped_or_serves() { ! is_running || is_serving; }
 
