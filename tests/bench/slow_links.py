@@ -18,7 +18,18 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from capacity import CREATE, EXISTS, JAVA, OPEN_ACL, Client, Run, Server, isolate, number, text
+from capacity import (
+    CREATE,
+    EXISTS,
+    JAVA,
+    OPEN_ACL,
+    Client,
+    Run,
+    Server,
+    isolate,
+    number,
+    text,
+)
 
 SOURCES = Path(__file__).with_suffix("")
 # More than the kernel buffers on the way, so that the server's output waits for the whole run.
