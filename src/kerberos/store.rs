@@ -27,9 +27,6 @@ use crate::types::problem::{Problem, ProblemKind};
 /// Identifies one version of a file by its device, inode, size and `ctime` (seconds and nanoseconds).
 type FileFingerprint = (u64, u64, u64, i64, i64);
 
-/// The time by which the KDC's clock may be ahead, in seconds. This is the default `clockskew`.
-const KDC_CLOCK_SKEW_SECONDS: i64 = 300;
-
 /// The keytabs that this process uses: for clients, for members in both directions, and for HTTP.
 static OPEN: Mutex<Vec<Weak<KeytabFile>>> = Mutex::new(Vec::new());
 
@@ -191,16 +188,16 @@ impl KeytabFile {
         let loaded_at = cached.loaded_at;
         drop(cached);
         let principal = self.own_key(&newest).principal();
-        // An old ticket must not confirm an outdated file. A recent one may confirm a lower key version, which a
-        // principal has after it was created again.
-        let is_recent = issued > loaded_at + KDC_CLOCK_SKEW_SECONDS;
+        // An old ticket must not confirm an outdated file. One from after the change may confirm a lower key
+        // version, which a principal has after it was created again.
+        let is_recent = issued > loaded_at;
         let highest: Vec<_> =
             lockout::newest_keys(&principal, if is_recent { &newest } else { &merged }).collect();
         let mut keys = Keytab::clone(&newest);
         keys.entries.retain(|entry| highest.contains(&entry));
         if decrypts(&keys) {
             self.confirm(&newest);
-        } else if issued > loaded_at && !decrypts(&newest) {
+        } else if is_recent && !decrypts(&newest) {
             // Only a previous version has the key, so this client could not authenticate after a restart.
             self.record_failure(&newest, &lockout::mismatch());
         }

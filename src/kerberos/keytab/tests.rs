@@ -86,7 +86,7 @@ fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
     install(key_of(&["zookeeper"], 2, 18, Some(2)));
     file.refresh().unwrap();
     let now = crate::os::clock::unix_seconds();
-    for (issued, keys_in_use) in [(now, 2), (now + 600, 1)] {
+    for (issued, keys_in_use) in [(now - 60, 2), (now + 1, 1)] {
         file.record_accepted_ticket(issued, |keys| keys.entries.iter().any(|entry| entry.kvno == 2));
         assert_eq!(file.current().entries.len(), keys_in_use);
     }
