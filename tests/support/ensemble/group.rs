@@ -303,9 +303,7 @@ impl Group {
         }
         self.wait_in_sync()?;
         let rules = StorageRules { trust_empty_snapshot: self.has_3_4_member, ..StorageRules::default() };
-        if self.members.iter().any(|member| member.kind != Kind::Oxkeeper) {
-            self.wait_for_logs(&rules);
-        }
+        self.wait_for_logs(&rules);
         // Signal all members before waiting for any of them. Members that outlived the leader would start a
         // new epoch.
         for member in &mut self.members {
@@ -324,8 +322,8 @@ impl Group {
         Ok((faults, state))
     }
 
-    /// Gives the members' files time to reach the same zxid. A ZooKeeper follower reports a transaction once
-    /// it has applied it, which can be long before it has logged it.
+    /// Gives the members' files time to reach the same zxid. A member reports a transaction once it has
+    /// applied it. If the quorum did not need that member, this can be long before it has logged it.
     fn wait_for_logs(&self, rules: &StorageRules) {
         let deadline = Instant::now() + Duration::from_secs(20);
         let logged = |member: &Member| Some(State::read_with(member.data_dir(), rules).ok()?.zxid);
