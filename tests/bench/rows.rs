@@ -89,6 +89,13 @@ const fn setup(id: &'static str, title: &'static str, goal: f64) -> Row {
 pub const ROWS: &[Row] = &[
     setup("site", "three secured servers: 120 Java clients, 90% reads", 0.25),
     setup("site-paced", "three secured servers: the same at 2,000/s", 1.0),
+    other(
+        "site-idle",
+        "three secured servers: idle, per member",
+        "CPU ms / s",
+        Goal::Ratio(1.0),
+        Group::Setup,
+    ),
     trio_cpu("3-writers", "three servers: 16 synchronous writers, set 1 KiB", 0.33),
     trio_cpu("3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", 0.15),
     cpu("get", "get 1 KiB, depth 1", 1.0 / 3.0),
@@ -129,7 +136,7 @@ pub const ROWS: &[Row] = &[
         Goal::Ratio(1.0),
         Group::Grown,
     ),
-    secure("krb-login", "connect, authenticate with Kerberos and close", 1.0 / 2.0),
+    secure("krb-login", "connect, authenticate with Kerberos and close", 0.4),
     secure("tls-full", "full TLS 1.3 handshake", 1.0 / 2.0),
     secure("tls-resumed", "TLS 1.3 handshake of a resuming client", 1.0 / 3.0),
     secure("tls-get", "get 1 KiB through TLS, pipelined", 1.0 / 4.0),

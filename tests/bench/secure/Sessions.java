@@ -26,6 +26,7 @@ import org.apache.zookeeper.data.Stat;
  *   count      the number of completed requests
  *   reset      forget the latencies so far
  *   pace N     from now on, send N requests per second in total instead of as many as possible
+ *   rest       send no further requests, and keep the sessions open
  *   latencies  pairs of a latency in microseconds and its frequency
  *
  * A failed request or a lost connection ends the program with status 1.
@@ -42,6 +43,7 @@ public class Sessions {
     static final List<Session> SESSIONS = new ArrayList<>();
     /** The time between two requests of all sessions together, or 0 if they do not wait. */
     static volatile long gapNanos;
+    static volatile boolean isResting;
 
     public static void main(String[] args) throws Exception {
         String[] members = args[0].split(",");
@@ -61,6 +63,9 @@ public class Sessions {
         switch (words[0]) {
             case "pace":
                 gapNanos = TimeUnit.SECONDS.toNanos(1) / Long.parseLong(words[1]);
+                return "";
+            case "rest":
+                isResting = true;
                 return "";
             case "count":
                 return Long.toString(COMPLETED.sum());
@@ -139,6 +144,9 @@ public class Sessions {
             long bucket = (System.nanoTime() - sent) / 1000 / BUCKET_MICROS;
             BUCKETS.incrementAndGet((int) Math.min(bucket, BUCKETS.length() - 1));
             COMPLETED.increment();
+            if (isResting) {
+                return;
+            }
             if (gapNanos == 0) {
                 send();
             } else {

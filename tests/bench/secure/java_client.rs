@@ -20,6 +20,10 @@ use crate::warm::{self, Phase, Times};
 
 const SESSIONS: usize = 120;
 
+/// The length of a window without requests. Each client pings once in this time.
+const IDLE_WINDOW: Duration = Duration::from_secs(10);
+const IDLE_WINDOWS: usize = 3;
+
 /// The client logs only errors, and not to its standard output, which carries its answers.
 const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logback.core.ConsoleAppender\">\
     <target>System.err</target><encoder><pattern>%p %m%n</pattern></encoder></appender>\
@@ -102,6 +106,23 @@ impl JavaClient {
         }
         let system_calls = syscalls::per_operation(servers, || self.completed().unwrap_or(0));
         Ok(Outcome { series, latency, system_calls }.into())
+    }
+
+    /// Ends the load, and measures the CPU milliseconds per second of each of `servers` while the sessions only ping.
+    pub fn measure_idle(&self, servers: &[u32], times: Times) -> io::Result<Measurement> {
+        self.ask("rest")?;
+        // The servers finish their snapshots and garbage collections.
+        std::thread::sleep(times.window);
+        let mut values = Vec::new();
+        for _ in 0..IDLE_WINDOWS {
+            let meter = Meter::start(servers)?;
+            std::thread::sleep(IDLE_WINDOW);
+            let window = meter.finish(servers.len() as u64)?;
+            values.push(window.cpu_per_million / 1000.0 / window.length.as_secs_f64());
+        }
+        // This fails if the client has lost a connection.
+        self.completed()?;
+        Ok(Measurement { values, ..Measurement::default() })
     }
 
     fn completed(&self) -> io::Result<u64> {

@@ -54,7 +54,7 @@ pub fn run(
         })?;
         io::Result::Ok((trio, addresses))
     };
-    if wanted("site") || wanted("site-paced") {
+    if ["site", "site-paced", "site-idle"].into_iter().any(wanted) {
         let (trio, addresses) = start(false)?;
         let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), &addresses)?;
         // The paced load alone would need many minutes to warm up the JVMs.
@@ -62,6 +62,9 @@ pub fn run(
         if wanted("site-paced") {
             client.pace(PACED_PER_SECOND)?;
             results.push(("site-paced", client.measure(&trio.pids(), pace.times)?));
+        }
+        if wanted("site-idle") {
+            results.push(("site-idle", client.measure_idle(&trio.pids(), pace.times)?));
         }
     }
     for (set, get, audit_required) in
