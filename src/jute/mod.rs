@@ -19,12 +19,11 @@ pub use read::Reader;
 pub use write::Writer;
 pub(crate) use write::{Buffer, Sink};
 
-use std::fmt;
-
 /// The reason why a record could not be decoded.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum JuteError {
     /// The input ends in the middle of a field.
+    #[error("record ends early: {want} bytes needed, {have} left")]
     End {
         /// Number of bytes that the field needs.
         want: usize,
@@ -32,29 +31,19 @@ pub enum JuteError {
         have: usize,
     },
     /// A length is negative (other than -1 for null) or larger than the rest of the input.
+    #[error("unreasonable length {0}")]
     Length(i32),
     /// The named field is null, which is not allowed.
+    #[error("{0} is null")]
     Null(&'static str),
     /// The named field has an invalid value.
+    #[error("{0} has the invalid value {1}")]
     Value(&'static str, i64),
     /// A string of this many bytes is malformed UTF-8, and is too long for the malformed bytes to be replaced
     /// (see [`crate::limits::LOSSY_STRING`]).
+    #[error("a string of {0} bytes is not valid UTF-8")]
     Text(usize),
 }
-
-impl fmt::Display for JuteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            JuteError::End { want, have } => write!(f, "record ends early: {want} bytes needed, {have} left"),
-            JuteError::Length(n) => write!(f, "unreasonable length {n}"),
-            JuteError::Null(what) => write!(f, "{what} is null"),
-            JuteError::Value(what, n) => write!(f, "{what} has the invalid value {n}"),
-            JuteError::Text(n) => write!(f, "a string of {n} bytes is not valid UTF-8"),
-        }
-    }
-}
-
-impl std::error::Error for JuteError {}
 
 #[cfg(test)]
 mod tests {

@@ -9,8 +9,6 @@
 //! * A server-side or temporary problem is never reported to the client as `AUTHFAILED`, because clients do
 //!   not retry after that error.
 
-use std::fmt;
-
 use libgssapi::error::Error;
 
 use super::auth_error::AuthError;
@@ -22,7 +20,8 @@ use crate::auth::sasl::AuthRefusal;
 use crate::error::Culprit;
 
 /// An error in setting up Kerberos or SASL.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{culprit}: {problem}; {remedy}")]
 pub struct KerberosError {
     /// Whether the configuration or Oxkeeper itself is at fault.
     pub culprit: Culprit,
@@ -47,14 +46,6 @@ impl KerberosError {
         }
     }
 }
-
-impl fmt::Display for KerberosError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}; {}", self.culprit, self.problem, self.remedy)
-    }
-}
-
-impl std::error::Error for KerberosError {}
 
 /// GSSAPI routine errors (RFC 2744, section 3.9.1). They are numbers stored in bits 16 to 23 of the major
 /// status, and must not be tested as bit flags.

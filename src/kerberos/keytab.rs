@@ -77,7 +77,8 @@ impl fmt::Debug for KeytabEntry {
 }
 
 /// An error in parsing a keytab.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("not a keytab: {what} at byte {at}")]
 pub struct BadKeytab {
     /// The byte offset of the invalid entry, or 0 if the error concerns the file as a whole.
     pub at: usize,
@@ -85,31 +86,16 @@ pub struct BadKeytab {
     pub what: &'static str,
 }
 
-impl fmt::Display for BadKeytab {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "not a keytab: {} at byte {}", self.what, self.at)
-    }
-}
-
 /// An error in loading a keytab file.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum KeytabError {
     /// The file cannot be read.
+    #[error("{0}")]
     Io(io::Error),
     /// The file is not a valid keytab.
+    #[error("{0}")]
     Bad(BadKeytab),
 }
-
-impl fmt::Display for KeytabError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            KeytabError::Io(error) => write!(f, "{error}"),
-            KeytabError::Bad(bad) => write!(f, "{bad}"),
-        }
-    }
-}
-
-impl std::error::Error for KeytabError {}
 
 impl Keytab {
     /// Returns the keys that have the given encryption type.

@@ -98,49 +98,75 @@ pub(crate) struct OutputStatus {
 }
 
 /// The reason why a client connection was closed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
     /// The client closed the connection.
+    #[error("closed by the client")]
     PeerClosed,
     /// The server sent its final reply, such as the reply to `closeSession` or a refusal.
+    #[error("closed after the last reply")]
     Answered,
     /// A four-letter word was answered.
+    #[error("four-letter word answered")]
     Word,
     /// A frame's length is negative or above `jute.maxbuffer`.
+    #[error(
+        "frame length {length} is outside 0..{limit}: either this is not a ZooKeeper client, or \
+         the request is larger than jute.maxbuffer"
+    )]
     FrameLength {
         length: i32,
         /// `jute.maxbuffer`.
         limit: usize,
     },
     /// A frame is not a valid request. The text describes the problem.
+    #[error("malformed frame: {0}")]
     Malformed(&'static str),
     /// The large requests of all clients together would exceed `largeRequestMaxBytes`.
+    #[error("large requests exceed largeRequestMaxBytes")]
     LargeRequests,
     /// The connection throttle refused the connect request.
+    #[error("refused by the connection throttle (connection_throttle_*)")]
     Throttled,
     /// A `limit.<name>.sessions` rule refused the connect request.
+    #[error("the client has reached its limit on sessions (limit.<name>.sessions)")]
     SessionLimit,
     /// The server is not serving requests, either not yet or no longer.
+    #[error("the server is not serving requests")]
     NotServing,
     /// The connection was idle for longer than its session timeout or, if it has no session, the sessionless
     /// timeout.
+    #[error("idle for too long")]
     Idle,
     /// The client is not reading, and more than [`crate::limits::OUTGOING_HARD`] bytes of output are waiting.
+    #[error(
+        "the client is not reading: {unsent} bytes of replies and watch events are waiting \
+         to be sent"
+    )]
     SlowReader {
         /// The number of bytes waiting to be sent.
         unsent: usize,
     },
     /// The client has a large share of the output that exceeds the [`OutputBudget`].
+    #[error(
+        "the client is not reading fast enough, and the unread replies and watch events of all \
+         clients take too much memory"
+    )]
     UnreadOutput,
     /// The server closed the connection for the given reason.
+    #[error("{0}")]
     Ended(&'static str),
     /// The session moved to a newer connection.
+    #[error("the session moved to another connection")]
     Replaced,
     /// The TLS handshake was refused. The details are reported through [`Service::tls_refused`].
+    #[error("TLS refused: {0}")]
     Handshake(Reason),
     /// The server is shutting down.
+    #[error("the server is shutting down")]
     Shutdown,
     /// The socket failed.
+    #[error("socket error: {0}")]
     Io(io::Error),
 }
 
@@ -171,47 +197,6 @@ impl CloseReason {
                 | CloseReason::UnreadOutput
                 | CloseReason::Handshake(_)
         )
-    }
-}
-
-impl fmt::Display for CloseReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CloseReason::PeerClosed => f.write_str("closed by the client"),
-            CloseReason::Answered => f.write_str("closed after the last reply"),
-            CloseReason::Word => f.write_str("four-letter word answered"),
-            CloseReason::FrameLength { length, limit } => write!(
-                f,
-                "frame length {length} is outside 0..{limit}: either this is not a ZooKeeper client, or \
-                 the request is larger than jute.maxbuffer"
-            ),
-            CloseReason::Malformed(why) => write!(f, "malformed frame: {why}"),
-            CloseReason::LargeRequests => f.write_str("large requests exceed largeRequestMaxBytes"),
-            CloseReason::Throttled => {
-                f.write_str("refused by the connection throttle (connection_throttle_*)")
-            }
-            CloseReason::SessionLimit => {
-                f.write_str("the client has reached its limit on sessions (limit.<name>.sessions)")
-            }
-            CloseReason::NotServing => f.write_str("the server is not serving requests"),
-            CloseReason::Idle => f.write_str("idle for too long"),
-            CloseReason::SlowReader { unsent } => {
-                write!(
-                    f,
-                    "the client is not reading: {unsent} bytes of replies and watch events are waiting \
-                     to be sent"
-                )
-            }
-            CloseReason::UnreadOutput => f.write_str(
-                "the client is not reading fast enough, and the unread replies and watch events of all \
-                 clients take too much memory",
-            ),
-            CloseReason::Ended(why) => f.write_str(why),
-            CloseReason::Replaced => f.write_str("the session moved to another connection"),
-            CloseReason::Handshake(reason) => write!(f, "TLS refused: {reason}"),
-            CloseReason::Shutdown => f.write_str("the server is shutting down"),
-            CloseReason::Io(e) => write!(f, "socket error: {e}"),
-        }
     }
 }
 

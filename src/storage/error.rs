@@ -46,7 +46,8 @@ pub enum StorageErrorKind {
 
 /// An error from the storage layer. It is `Clone` because a fatal error is stored and returned by every later
 /// operation.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}. Remedy: {remedy}", WithoutRemedy(self))]
 pub struct StorageError {
     pub kind: StorageErrorKind,
     /// A description of what happened.
@@ -213,14 +214,6 @@ impl fmt::Display for WithoutRemedy<'_> {
         Ok(())
     }
 }
-
-impl fmt::Display for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}. Remedy: {}", WithoutRemedy(self), self.remedy)
-    }
-}
-
-impl std::error::Error for StorageError {}
 
 /// A line for the server log about something that recovery or a purge found or did.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -7,7 +7,6 @@
 //! * Different names produce different output. Java's format loses information if a value is not valid UTF-8
 //!   or contains a NUL, so such names are rejected as ambiguous. The empty name is also rejected.
 
-use std::fmt;
 use std::fmt::Write as _;
 
 use crate::types::der::{Der, Malformed, OID, SEQUENCE, SET};
@@ -34,32 +33,25 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 const TEXT_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
 /// The reason why a certificate's subject cannot be used as an identity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidSubject {
     /// The bytes are not a DER-encoded name.
+    #[error("the subject is malformed")]
     Malformed,
     /// The name has no attributes.
+    #[error("the subject is empty")]
     Empty,
     /// The name is longer than [`X509_NAME_BYTES`], or a component of an OID is too large.
+    #[error("the subject is too long")]
     TooLong,
     /// Another name could produce the same text.
+    #[error("the subject contains invalid UTF-8 or a NUL character")]
     Ambiguous,
 }
 
 impl From<Malformed> for InvalidSubject {
     fn from(_: Malformed) -> InvalidSubject {
         InvalidSubject::Malformed
-    }
-}
-
-impl fmt::Display for InvalidSubject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            InvalidSubject::Malformed => "the subject is malformed",
-            InvalidSubject::Empty => "the subject is empty",
-            InvalidSubject::TooLong => "the subject is too long",
-            InvalidSubject::Ambiguous => "the subject contains invalid UTF-8 or a NUL character",
-        })
     }
 }
 

@@ -5,7 +5,6 @@
 //! with a generic error. This module provides a message that names the certificate and its weakness, both for
 //! refusals and for warnings when a store is loaded.
 
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::{CertificateError, OtherError};
@@ -30,16 +29,9 @@ const WEAK_SIGNATURES: [(&[u8], &str); 6] = [
 ];
 
 /// A message that names a weak certificate and its weakness.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct WeakCertificate(pub String);
-
-impl fmt::Display for WeakCertificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for WeakCertificate {}
 
 impl From<WeakCertificate> for CertificateError {
     fn from(weak: WeakCertificate) -> CertificateError {

@@ -14,41 +14,23 @@ use crate::jute::{Buffer, JuteError, Reader, Sink, Writer};
 use crate::limits::MULTI_OPS;
 use crate::types::Zxid;
 use bytes::Bytes;
-use std::fmt;
 
 /// The reason why a transaction could not be decoded.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum TxnError {
     /// A field is truncated or invalid.
-    Jute(JuteError),
+    #[error(transparent)]
+    Jute(#[from] JuteError),
     /// The transaction type is unknown.
+    #[error("unknown transaction type {0}")]
     UnknownKind(i32),
     /// A multi contains a part of a type that is not allowed there, such as another multi.
+    #[error("transaction type {0} cannot be part of a multi")]
     BadPart(i32),
     /// A multi has more than [`MULTI_OPS`] parts.
+    #[error("a multi has {0} operations, which exceeds the limit of {MULTI_OPS}")]
     TooManyParts(i32),
 }
-
-impl From<JuteError> for TxnError {
-    fn from(e: JuteError) -> TxnError {
-        TxnError::Jute(e)
-    }
-}
-
-impl fmt::Display for TxnError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TxnError::Jute(e) => e.fmt(f),
-            TxnError::UnknownKind(k) => write!(f, "unknown transaction type {k}"),
-            TxnError::BadPart(k) => write!(f, "transaction type {k} cannot be part of a multi"),
-            TxnError::TooManyParts(n) => {
-                write!(f, "a multi has {n} operations, which exceeds the limit of {MULTI_OPS}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for TxnError {}
 
 /// Appends the encoded header, body and digest of `record` to `out`.
 pub(crate) fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {

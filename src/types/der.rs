@@ -7,8 +7,6 @@
 //! and definite lengths. Lengths must use the shortest encoding, as they do in certificates and key stores.
 //! [`Der::loose_element`] drops that last rule, because Kerberos libraries accept longer encodings.
 
-use std::fmt;
-
 /// `BOOLEAN`.
 pub(crate) const BOOLEAN: u8 = 0x01;
 /// `INTEGER`.
@@ -29,14 +27,9 @@ pub(crate) const UTC_TIME: u8 = 0x17;
 pub(crate) const GENERALIZED_TIME: u8 = 0x18;
 
 /// The input is not valid DER, or does not have the expected structure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("malformed DER")]
 pub struct Malformed;
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("malformed DER")
-    }
-}
 
 /// One DER element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -22,41 +22,34 @@ pub struct Principal {
 }
 
 /// The reason why a string is not a valid [`Principal`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum InvalidPrincipal {
     /// The name is longer than [`PRINCIPAL_MAX`] bytes.
+    #[error("the name is too long")]
     TooLong,
     /// There is no realm.
+    #[error("the name has no realm")]
     NoRealm,
     /// The realm contains `@` or `/`.
+    #[error("the realm contains @ or /")]
     BadRealm,
     /// There are more than two components.
+    #[error("the name has more than two components")]
     TooManyComponents,
     /// A component or the realm is empty.
+    #[error("a part of the name is empty")]
     Empty,
     /// The name contains a backslash, which escapes a `/`, an `@`, a backslash or a control character in a
     /// component.
+    #[error("a component of the name contains an escaped character")]
     Escape,
     /// The name contains a control character or a line separator.
+    #[error("the name contains a control character")]
     Control,
     /// The name contains U+FFFD, which is substituted for invalid UTF-8. Different principals could therefore
     /// have produced the same string.
+    #[error("the name is not valid UTF-8")]
     NotText,
-}
-
-impl fmt::Display for InvalidPrincipal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            InvalidPrincipal::TooLong => "the name is too long",
-            InvalidPrincipal::NoRealm => "the name has no realm",
-            InvalidPrincipal::BadRealm => "the realm contains @ or /",
-            InvalidPrincipal::TooManyComponents => "the name has more than two components",
-            InvalidPrincipal::Empty => "a part of the name is empty",
-            InvalidPrincipal::Escape => "a component of the name contains an escaped character",
-            InvalidPrincipal::Control => "the name contains a control character",
-            InvalidPrincipal::NotText => "the name is not valid UTF-8",
-        })
-    }
 }
 
 /// Returns whether `c` is a control character or a Unicode line or paragraph separator.

@@ -24,7 +24,6 @@ use libgssapi::credential::Cred;
 use libgssapi::error::Error as GssError;
 use raw::*;
 use std::ffi::{CStr, CString, c_char, c_void};
-use std::fmt;
 use std::path::Path;
 use std::ptr::{null, null_mut};
 use std::sync::Arc;
@@ -33,7 +32,8 @@ use super::ffi::{CredentialUsage, acquire_credential};
 use super::keytab::Keytab;
 
 /// An error from libkrb5.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{text} ({code})")]
 pub(crate) struct KrbError {
     /// The error code: a `KRB5_*` constant from `krb5.h`, or an `errno` value.
     pub code: i32,
@@ -77,12 +77,6 @@ impl KrbError {
     pub(super) fn is_kdc_unreachable(&self) -> bool {
         const KDC_UNREACH: i32 = -1_765_328_228;
         self.code == KDC_UNREACH
-    }
-}
-
-impl fmt::Display for KrbError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.text, self.code)
     }
 }
 

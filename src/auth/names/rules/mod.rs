@@ -34,7 +34,8 @@ use std::fmt;
 const AUTH_TO_LOCAL_BYTES: usize = 64 << 10;
 
 /// An error in `security.auth_to_local`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("security.auth_to_local: rule {number} ({rule:?}): {problem}")]
 pub struct BadRules {
     /// The position of the invalid rule, counting from 1.
     pub number: usize,
@@ -44,14 +45,6 @@ pub struct BadRules {
     /// A description of the problem.
     pub problem: String,
 }
-
-impl fmt::Display for BadRules {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "security.auth_to_local: rule {} ({:?}): {}", self.number, self.rule, self.problem)
-    }
-}
-
-impl std::error::Error for BadRules {}
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug)]

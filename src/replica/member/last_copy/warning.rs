@@ -3,7 +3,6 @@
 use crate::types::{ServerId, Zxid};
 use crate::zab::Vote;
 use std::collections::BTreeSet;
-use std::fmt;
 
 /// Describes a leader that this member refuses to follow because it lacks committed transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -17,21 +16,55 @@ pub struct LeaderRefusal {
 }
 
 /// A decision that may lose data, or that prevents a member from serving clients.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LastCopyWarning {
     /// An empty member votes for a new ensemble although these voters have not answered.
+    #[error(
+        "this member has no data and votes for a new, empty ensemble: no answer from {} within emptyMemberWait",
+        list(.0)
+    )]
     NewEnsemble(BTreeSet<ServerId>),
     /// An empty member knows that the ensemble has data, and is waiting for these voters to answer.
+    #[error(
+        "this member has no data, but the ensemble is not new. It will not vote until the others have \
+         elected a leader or every voter has answered. Start {}, with an empty data directory \
+         if the disk was lost. If you cannot, run oxkeeper resolve on this host",
+        list(.0)
+    )]
     WaitsForVoters(BTreeSet<ServerId>),
     /// An empty member votes for this candidate, because the voters that have data do not form a quorum.
+    #[error(
+        "too few voters have data to form a quorum, so this empty member votes for the most \
+         recent copy: {} with last zxid {}. If disks were lost, any later writes were lost with \
+         them",
+        .0.leader,
+        .0.zxid
+    )]
     BestCopy(Vote),
     /// The member does not follow a leader that lacks committed transactions.
+    #[error(
+        "{0}. This member keeps its files, serves no clients and does not vote. Run oxkeeper \
+         resolve on this host to see both histories and choose one"
+    )]
     Refused(LeaderRefusal),
     /// The history of this voter conflicts with the local one.
+    #[error(
+        "the history of {0} conflicts with this member's, so neither votes for the other. One of \
+         them has been emptied or reverted, has run outside the ensemble, or has the wrong data directory. \
+         Run oxkeeper resolve on the member that is not serving to see both histories and choose one"
+    )]
     Rival(ServerId),
     /// The member gives up a branch without changes to znodes, and follows this leader.
+    #[error(
+        "this member's history has branched from that of {0}, but has not changed any znode since. \
+         It is replaced by a snapshot"
+    )]
     GivesWay(ServerId),
     /// The member once had transactions up to this zxid, and the leader does not have them either.
+    #[error(
+        "this server once had transactions up to {0}, but the history that it now serves does \
+         not reach that zxid. Unless older files were restored on purpose, acknowledged writes may be missing"
+    )]
     Incomplete(Zxid),
 }
 
@@ -67,51 +100,4 @@ pub(crate) enum Abstention {
 
 fn list(ids: &BTreeSet<ServerId>) -> String {
     ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(", ")
-}
-
-impl fmt::Display for LastCopyWarning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LastCopyWarning::NewEnsemble(silent) => write!(
-                f,
-                "this member has no data and votes for a new, empty ensemble: no answer from {} within emptyMemberWait",
-                list(silent)
-            ),
-            LastCopyWarning::WaitsForVoters(silent) => write!(
-                f,
-                "this member has no data, but the ensemble is not new. It will not vote until the others have \
-                 elected a leader or every voter has answered. Start {}, with an empty data directory \
-                 if the disk was lost. If you cannot, run oxkeeper resolve on this host",
-                list(silent)
-            ),
-            LastCopyWarning::BestCopy(vote) => write!(
-                f,
-                "too few voters have data to form a quorum, so this empty member votes for the most \
-                 recent copy: {} with last zxid {}. If disks were lost, any later writes were lost with \
-                 them",
-                vote.leader, vote.zxid
-            ),
-            LastCopyWarning::Refused(refusal) => write!(
-                f,
-                "{refusal}. This member keeps its files, serves no clients and does not vote. Run oxkeeper \
-                 resolve on this host to see both histories and choose one"
-            ),
-            LastCopyWarning::GivesWay(leader) => write!(
-                f,
-                "this member's history has branched from that of {leader}, but has not changed any znode since. \
-                 It is replaced by a snapshot"
-            ),
-            LastCopyWarning::Incomplete(previous_last) => write!(
-                f,
-                "this server once had transactions up to {previous_last}, but the history that it now serves does \
-                 not reach that zxid. Unless older files were restored on purpose, acknowledged writes may be missing"
-            ),
-            LastCopyWarning::Rival(voter) => write!(
-                f,
-                "the history of {voter} conflicts with this member's, so neither votes for the other. One of \
-                 them has been emptied or reverted, has run outside the ensemble, or has the wrong data directory. \
-                 Run oxkeeper resolve on the member that is not serving to see both histories and choose one"
-            ),
-        }
-    }
 }
