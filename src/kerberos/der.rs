@@ -1,7 +1,7 @@
-//! A reader for the subset of DER that Kerberos messages use.
+//! Reads and writes the subset of DER that Kerberos messages use.
 //!
-//! It parses untrusted input, so it never panics and never allocates. Malformed input yields `None`. Only
-//! definite lengths are accepted, as RFC 4120 requires, and a length may take at most four bytes.
+//! The reader parses untrusted input, so it never panics and never allocates. Malformed input yields `None`.
+//! Only definite lengths are accepted, as RFC 4120 requires, and a length may take at most four bytes.
 
 use crate::types::{calendar, der};
 
@@ -26,6 +26,24 @@ pub(super) mod tag {
     pub(crate) const fn context(n: u8) -> u8 {
         0xa0 | n
     }
+}
+
+/// Encodes an element. As DER requires, its length is definite and uses the shortest form.
+pub(super) fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
+    let mut out = vec![tag];
+    let length = inside.len();
+    match u8::try_from(length) {
+        Ok(short @ 0..0x80) => out.push(short),
+        _ => {
+            let digits = length.to_be_bytes();
+            let zeroes = digits.iter().take_while(|&&b| b == 0).count();
+            let digits = digits.get(zeroes..).unwrap_or_default();
+            out.push(0x80 | u8::try_from(digits.len()).unwrap_or(0x7f));
+            out.extend_from_slice(digits);
+        }
+    }
+    out.extend_from_slice(inside);
+    out
 }
 
 impl<'a> DerReader<'a> {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::acceptor::{Acceptor, GssapiExchange};
 use super::acceptor_config::{GssapiConfig, KerberosMetrics, NameMapper};
 use super::auth_error::AuthError;
-use super::der::{DerReader, tag};
+use super::der::{DerReader, element, tag};
 use super::errors::KerberosError;
 use super::token;
 use crate::auth::reason::Reason;
@@ -121,22 +121,6 @@ fn encode_neg_token_resp(mechanism: &[u8], token: Option<&[u8]>) -> Vec<u8> {
         fields.extend(element(tag::context(2), &element(tag::OCTETS, token)));
     }
     element(tag::context(1), &element(tag::SEQUENCE, &fields))
-}
-
-/// Encodes a DER element.
-fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
-    let mut bytes = vec![tag];
-    match u8::try_from(inside.len()) {
-        Ok(short) if short < 0x80 => bytes.push(short),
-        _ => {
-            let length = inside.len().to_be_bytes();
-            let digits: Vec<u8> = length.into_iter().skip_while(|digit| *digit == 0).collect();
-            bytes.push(0x80 | u8::try_from(digits.len()).unwrap_or(0));
-            bytes.extend(digits);
-        }
-    }
-    bytes.extend_from_slice(inside);
-    bytes
 }
 
 #[cfg(test)]

@@ -1,25 +1,8 @@
 //! Encodes the DER elements that make up an AS-REQ. As DER requires, lengths are definite and use the
 //! shortest form.
 
-use super::super::der::tag;
+use super::super::der::{element, tag};
 use crate::types::calendar::UtcTime;
-
-pub(super) fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
-    let mut out = vec![tag];
-    let length = inside.len();
-    match u8::try_from(length) {
-        Ok(short @ 0..0x80) => out.push(short),
-        _ => {
-            let digits = length.to_be_bytes();
-            let zeroes = digits.iter().take_while(|&&b| b == 0).count();
-            let digits = digits.get(zeroes..).unwrap_or_default();
-            out.push(0x80 | u8::try_from(digits.len()).unwrap_or(0x7f));
-            out.extend_from_slice(digits);
-        }
-    }
-    out.extend_from_slice(inside);
-    out
-}
 
 /// Wraps an element in the context-specific tag `[n]`.
 pub(super) fn field(n: u8, inside: Vec<u8>) -> Vec<u8> {

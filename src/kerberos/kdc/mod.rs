@@ -21,10 +21,11 @@ pub(super) use listed::skips_preauthentication;
 pub(crate) use listed::{KdcEntry, listed};
 pub use reply::{KdcResponse, read};
 
+use super::der::{element, tag};
 use super::ffi::{self, KeyUsage};
 use super::keytab::KeytabEntry;
 use crate::os::entropy;
-use encode::{element, field, flags, integer, name, octets, sequence, time};
+use encode::{field, flags, integer, name, octets, sequence, time};
 
 /// The name type `NT-PRINCIPAL`.
 const NT_PRINCIPAL: i64 = 1;
@@ -94,7 +95,7 @@ impl AsRequest<'_> {
             parts.push(field(3, sequence(&padata)));
         }
         parts.push(field(4, body));
-        element(super::der::tag::application(10), &sequence(&parts))
+        element(tag::application(10), &sequence(&parts))
     }
 }
 

@@ -165,8 +165,9 @@ fn parse_key_expiry(mut der: DerReader<'_>) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::encode::{element, field, integer, octets, sequence, string, time};
+    use super::super::encode::{field, integer, octets, sequence, string, time};
     use super::*;
+    use crate::kerberos::der::element;
 
     fn an_error() -> Vec<u8> {
         let info = sequence(&[sequence(&[field(0, integer(18))]), sequence(&[field(0, integer(17))])]);
