@@ -31,12 +31,13 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
+pub use crate::types::random::SplitMix64;
 pub use history_lock::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};
 pub(crate) use member::BackgroundWork;
 pub use member::{MemberWorker, MemberWorkerConfig};
-pub use policy::{SnapshotPolicy, SplitMix64};
+pub use policy::SnapshotPolicy;
 pub(crate) use receive::StagedSnapshot;
 pub use receive::{SnapshotReceiveError, SnapshotReceiver};
 pub use send::SnapshotSender;

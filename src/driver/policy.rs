@@ -5,26 +5,7 @@
 //! the members of an ensemble do not all take their snapshots at the same time.
 
 use crate::config::settings;
-
-/// A small pseudo-random number generator (SplitMix64). The caller supplies the seed, so a simulation can be
-/// replayed exactly.
-#[derive(Clone, Debug)]
-pub struct SplitMix64(u64);
-
-impl SplitMix64 {
-    pub fn new(seed: u64) -> SplitMix64 {
-        SplitMix64(seed)
-    }
-
-    /// Returns a number below `bound`, or 0 if `bound` is 0.
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)).checked_rem(bound).unwrap_or(0)
-    }
-}
+use crate::types::random::SplitMix64;
 
 /// Counts the transactions and bytes that were logged since the last snapshot.
 #[derive(Clone, Debug)]

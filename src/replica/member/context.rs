@@ -7,7 +7,6 @@ use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
 use super::last_copy::{HistoryGuard, Situation};
 use super::links::MemberOutbox;
-use super::random::Random;
 use super::reasons::RoleChangeReason;
 use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
@@ -18,6 +17,7 @@ use crate::config::quorum::Ensemble;
 use crate::lineage::{Authorship, Conflict, HistorySummary};
 use crate::peer::{Notification, Stance};
 use crate::replica::{Contact, DiskOp, Node, TreeCheck};
+use crate::types::random::SplitMix64;
 use crate::types::{Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
@@ -45,7 +45,7 @@ pub(super) struct MemberContext {
     pub history: HistoryGuard,
     pub stranded: StrandedLearners,
     pub transfer: TransferRequest,
-    pub random: Random,
+    pub random: SplitMix64,
     pub outbox: MemberOutbox,
 }
 

@@ -52,7 +52,6 @@ mod leading;
 mod learning;
 mod links;
 mod machine;
-mod random;
 mod reasons;
 mod role_end;
 mod second_site;

@@ -12,8 +12,8 @@
 
 use super::config::MemberConfig;
 use super::last_copy::HistoryState;
-use super::random::Random;
 use crate::peer::HistoryPosition;
+use crate::types::random::SplitMix64;
 use crate::types::{Generation, Instant};
 use crate::zab::DurableState;
 use crate::zab::sites::Sites;
@@ -41,7 +41,7 @@ impl SecondSite {
     pub(crate) fn new(config: &MemberConfig, promises: &DurableState, now: Instant) -> SecondSite {
         // The generation is not stored separately. It is the one that contains `acceptedEpoch`.
         let generation = Generation::of(*promises.accepted_epoch.get());
-        let run = Random::new(config.seed).below(u64::MAX);
+        let run = SplitMix64::new(config.seed).below(u64::MAX);
         let sites = (!config.second_site.is_empty()).then(|| {
             Box::new(Sites::new(config.me, &config.ensemble, &config.second_site, generation, run, now))
         });

@@ -26,7 +26,6 @@ use super::last_copy::{Abstention, HistoryGuard, HistoryState};
 use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
-use super::random::Random;
 use super::reasons::LinkEnd;
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
@@ -39,6 +38,7 @@ use crate::peer::Packet;
 use crate::replica::{
     Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState, TreeCheck,
 };
+use crate::types::random::SplitMix64;
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
 #[cfg(test)]
 use crate::zab::DurableState;
@@ -124,7 +124,7 @@ impl Member {
             history: HistoryGuard::new(&config, state, lineage, committed),
             stranded: StrandedLearners::new(stranded_timeout(&config, false)),
             transfer: TransferRequest::default(),
-            random: Random::new(config.seed),
+            random: SplitMix64::new(config.seed),
             outbox: MemberOutbox::default(),
             promises,
             membership,

@@ -1,23 +1,21 @@
-//! Pseudo-random numbers for delays and shuffles. The I/O layer supplies the seed, so a simulation can be
+//! Pseudo-random numbers for delays and shuffles. The caller supplies the seed, so a simulation can be
 //! replayed exactly.
 
 use std::time::Duration;
 
-/// The SplitMix64 generator.
-#[derive(Debug)]
-pub(super) struct Random {
-    state: u64,
-}
+/// A small pseudo-random number generator.
+#[derive(Clone, Debug)]
+pub struct SplitMix64(u64);
 
-impl Random {
-    pub(crate) fn new(seed: u64) -> Random {
-        Random { state: seed }
+impl SplitMix64 {
+    pub fn new(seed: u64) -> SplitMix64 {
+        SplitMix64(seed)
     }
 
     /// Returns a number below `bound`, or 0 if `bound` is 0.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (z ^ (z >> 31)).checked_rem(bound).unwrap_or(0)
