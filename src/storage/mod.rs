@@ -40,7 +40,6 @@ pub mod snapshot;
 pub mod space;
 mod store;
 mod truncate;
-pub(crate) mod verify;
 
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,7 @@
 
 mod loader;
 mod repair;
+pub(crate) mod verify;
 
 use super::error::CommandError;
 use super::exit::ExitStatus;
@@ -25,13 +26,13 @@ use crate::storage::error::WithoutRemedy;
 use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::recover::{StorageRules, check_restore_finished, examine, lock_dirs};
 use crate::storage::side_files::SideFiles;
-use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::tool::owner::act_as_owner;
 use crate::types::Zxid;
 use clap::Args;
 use loader::FsckLoader;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 
 /// Verify the logs and snapshots of a data directory
 #[derive(Debug, Clone, Args)]

@@ -3,14 +3,14 @@
 //! A file is checked in a single pass. Each record is verified against its checksum and decoded, and the
 //! first problem is reported.
 
-use super::error::{Result, StorageError};
-use super::log::follows;
-use super::log::format::HEADER;
-use super::log::read::{HeaderState, SegmentEnd, SegmentReader};
-use super::log::tail::scan_tail;
-use super::names::SnapshotFile;
-use super::snapshot::{SnapshotInfo, SnapshotVisitor, looks_valid, read_snapshot};
 use crate::disk::Disk;
+use crate::storage::error::{Result, StorageError};
+use crate::storage::log::follows;
+use crate::storage::log::format::{FRAME, HEADER};
+use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader};
+use crate::storage::log::tail::scan_tail;
+use crate::storage::names::SnapshotFile;
+use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, looks_valid, read_snapshot};
 use crate::txn;
 use crate::types::Zxid;
 use std::path::Path;
@@ -48,7 +48,7 @@ pub(crate) struct LogReport {
 
 /// The result of verifying a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct SnapshotReport {
+pub(super) struct SnapshotReport {
     /// A summary of the snapshot, if it is intact.
     pub info: Option<SnapshotInfo>,
     pub finding: FileCondition,
@@ -100,7 +100,7 @@ pub(crate) fn verify_log<D: Disk>(
         report.first.get_or_insert(entry.zxid);
         report.last = report.last.max(Some(entry.zxid));
         report.transactions += 1;
-        report.used = entry.offset + (entry.bytes.len() + super::log::format::FRAME) as u64;
+        report.used = entry.offset + (entry.bytes.len() + FRAME) as u64;
         if report.transactions.is_multiple_of(1024) {
             progress(report.used);
         }
@@ -140,7 +140,7 @@ fn classify_end<F: crate::disk::DiskFile>(
 }
 
 /// Verifies a snapshot. `visitor` may build a tree from the nodes to check that they are consistent.
-pub(crate) fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
+pub(super) fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
     disk: &D,
     snapshot: &SnapshotFile,
     visitor: &mut V,
