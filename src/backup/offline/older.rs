@@ -15,8 +15,9 @@
 use crate::backup::offline::directory::{
     begin_chosen_epoch, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix,
 };
+use crate::backup::offline::extent::{OlderState, find_older_state};
 use crate::os::disk::RealDisk;
-use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
+use crate::storage::recover::lock_dirs;
 use crate::storage::{Dirs, log_witness};
 use crate::tool::error::CommandError;
 use crate::tool::owner::act_as_owner;

@@ -1,6 +1,7 @@
 //! Handles a member that waits because of the condition of its own files.
 
 use crate::backup::offline::directory::unused_suffix;
+use crate::backup::offline::extent::{Extent, measure_history};
 use crate::backup::offline::staging::create_directory;
 use crate::cli::error::CommandError;
 use crate::cli::fsck;
@@ -10,7 +11,7 @@ use crate::os::disk::RealDisk;
 use crate::replica::Rebuild;
 use crate::storage::error::WithoutRemedy;
 use crate::storage::names::SegmentFile;
-use crate::storage::recover::{Extent, measure_history, record_longer_history, recorded_last};
+use crate::storage::recover::{record_longer_history, recorded_last};
 use crate::storage::side_files::{read_lineage, replace_lineage};
 use crate::storage::{Dirs, Epochs, SnapshotWriter, StorageError, discarded, log_witness, names};
 use crate::tree::TreeConfig;

@@ -20,12 +20,10 @@ mod repair;
 mod replay;
 
 pub(crate) use check::{check_restore_finished, lock_dirs, precheck_dirs};
-pub(crate) use older::{
-    Extent, OlderState, find_older_state, forget_longer_history, history_metadata_files, measure_history,
-    record_longer_history, recorded_last,
-};
+pub(crate) use older::{forget_longer_history, history_metadata_files, record_longer_history, recorded_last};
 pub(crate) use open::recover_with_warning;
 pub use open::{RecoveredStorage, recover};
+pub(crate) use replay::LogWriter;
 
 use super::epoch::Epochs;
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
@@ -158,7 +156,7 @@ pub(crate) fn examine_live<D: Disk, L: DatabaseLoader>(
     loader: &mut L,
 ) -> Result<Examined> {
     let marks = MarkFiles::load(disk, dirs);
-    examine_against(disk, dirs, rules, loader, &LogIndex::default(), marks, replay::LogWriter::Running)
+    examine_against(disk, dirs, rules, loader, &LogIndex::default(), marks, LogWriter::Running)
 }
 
 /// Like [`examine`], but also adds the positions of the records to `index`.
@@ -169,18 +167,18 @@ pub(super) fn examine_and_index<D: Disk, L: DatabaseLoader>(
     loader: &mut L,
     index: &LogIndex,
 ) -> Result<Examined> {
-    examine_against(disk, dirs, rules, loader, index, MarkFiles::load(disk, dirs), replay::LogWriter::Stopped)
+    examine_against(disk, dirs, rules, loader, index, MarkFiles::load(disk, dirs), LogWriter::Stopped)
 }
 
 /// Like [`examine_and_index`], but checks the files against `marks` instead of the marks on disk.
-fn examine_against<D: Disk, L: DatabaseLoader>(
+pub(crate) fn examine_against<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,
     loader: &mut L,
     index: &LogIndex,
     mut marks: Option<MarkSet>,
-    writer: replay::LogWriter,
+    writer: LogWriter,
 ) -> Result<Examined> {
     let mut notices = Vec::new();
     // Like the marks, this is read before the logs, to which a running server may be appending.

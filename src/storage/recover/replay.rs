@@ -76,7 +76,7 @@ pub(super) struct SegmentExpectations<'a> {
 
 /// Whether the newest segment can grow while it is being read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LogWriter {
+pub(crate) enum LogWriter {
     Stopped,
     Running,
 }
