@@ -18,7 +18,6 @@ mod member;
 mod memory;
 mod metrics;
 mod peer;
-mod repair;
 mod requests;
 mod sites;
 mod steps;
@@ -38,7 +37,6 @@ pub(crate) use member::*;
 pub(crate) use memory::*;
 pub(crate) use metrics::*;
 pub use peer::*;
-pub(crate) use repair::*;
 pub(crate) use requests::*;
 pub(crate) use sites::*;
 pub(crate) use steps::*;
@@ -131,11 +129,6 @@ pub(crate) const FOUR_LETTER_ANSWER: usize = 8 << 20;
 /// Number of expensive four-letter words that are accepted in a burst after an idle period.
 pub(crate) const FOUR_LETTER_BURST: u64 = 40;
 // The built-in client.
-
-/// Maximum size of a reply in an established session, in bytes, unless `jute.maxbuffer` is larger. The
-/// protocol cannot list children in pages, and the tools must be able to list a parent that has outgrown its
-/// own clients. The value has room for 25 million names of 36 bytes.
-pub(crate) const CLIENT_REPLY_BYTES: usize = 1 << 30;
 
 /// Maximum size of a configuration file (`zoo.cfg`, a dynamic configuration, `java.env` or a JAAS file), in
 /// bytes. A larger file is rejected with an error that names it. Real files have a few KiB.

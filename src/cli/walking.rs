@@ -11,7 +11,7 @@
 use super::error::CommandError;
 use crate::client::{Blocking, Client, ClientError, pipeline};
 use crate::error::Code;
-use crate::limits::WALK_AHEAD;
+use crate::tool::limits::WALK_AHEAD;
 use crate::types::{Acl, Stat};
 use bytes::Bytes;
 use std::collections::VecDeque;

@@ -19,7 +19,6 @@ use super::watches::{WatchEffect, removal_event};
 use super::wire::{self, Reply};
 use crate::error::Code;
 use crate::jute::Reader;
-use crate::limits::CLIENT_REPLY_BYTES;
 use crate::proto::{AuthSecret, OpCode, Request, WatcherEvent, xid};
 use bytes::BytesMut;
 use std::collections::VecDeque;
@@ -28,6 +27,11 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
+
+/// Maximum size of a reply in an established session, in bytes, unless `jute.maxbuffer` is larger. The
+/// protocol cannot list children in pages, and the tools must be able to list a parent that has outgrown its
+/// own clients. The value has room for 25 million names of 36 bytes.
+const CLIENT_REPLY_BYTES: usize = 1 << 30;
 
 /// Maximum number of requests that the client takes from its queue at a time.
 const CLIENT_BATCH: usize = 256;

@@ -8,9 +8,9 @@
 
 use super::manifest::{FileSums, hex};
 use crate::disk::{Disk, DiskFile};
-use crate::limits::ARCHIVE_BLOCK;
 use crate::os::clock;
 use crate::tool::error::CommandError;
+use crate::tool::limits::ARCHIVE_BLOCK;
 use crate::types::{Instant, Rate, TokenBucket};
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};

@@ -10,8 +10,8 @@ use super::checksum::{CopyThrottle, NewFile};
 use super::manifest::{FOLDER, FileSums, LogMember, MANIFEST, Manifest, SnapshotMember, Source};
 use super::plan::{BackupPlan, PlannedMember};
 use crate::disk::Disk;
-use crate::limits::ARCHIVE_MANIFEST_BYTES;
 use crate::tool::error::CommandError;
+use crate::tool::limits::ARCHIVE_MANIFEST_BYTES;
 use crate::tool::progress::Progress;
 use std::path::Path;
 

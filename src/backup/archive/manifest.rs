@@ -7,10 +7,10 @@
 //!   only valid snapshot and log file names, each once and in order, with a checksum for every block.
 //! * The manifest's own checksum covers all of its contents.
 
-use crate::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::storage::log::follows;
 use crate::storage::names::{log_zxid, snapshot_zxid};
 use crate::tool::error::CommandError;
+use crate::tool::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::types::Zxid;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};

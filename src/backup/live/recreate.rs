@@ -13,8 +13,8 @@
 use super::event::{Event, EventSink, RecreateCounts};
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
 use crate::error::Code;
-use crate::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
 use crate::tool::error::CommandError;
+use crate::tool::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
 use crate::tool::pacer::Pacer;
 use crate::types::path::is_at_or_below;
 use crate::types::{Acl, CreateMode, Owner, Stat};

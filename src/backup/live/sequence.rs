@@ -12,8 +12,8 @@
 use super::event::{AdvanceError, Event, EventSink};
 use super::recreate::{RecreateOptions, acl_bytes};
 use crate::client::{Blocking, ClientError, MultiOperation};
-use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE};
 use crate::tool::error::CommandError;
+use crate::tool::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE};
 use crate::tool::pacer::Pacer;
 use crate::tool::progress::Progress;
 use crate::tree::{AclList, NodeView};

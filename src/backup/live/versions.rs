@@ -19,8 +19,8 @@ use super::event::{Event, EventSink, RaiseError};
 use super::recreate::{LowVersion, RecreateOptions};
 use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
 use crate::error::Code;
-use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
 use crate::tool::error::CommandError;
+use crate::tool::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
 use crate::tool::pacer::Pacer;
 use crate::tool::progress::Progress;
 

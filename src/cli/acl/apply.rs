@@ -13,7 +13,7 @@ use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::error::{CommandError, sanitize};
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
-use crate::limits::WALK_AHEAD;
+use crate::tool::limits::WALK_AHEAD;
 use crate::types::Acl;
 use clap::Args;
 use std::fs::{File, OpenOptions};

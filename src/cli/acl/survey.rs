@@ -10,7 +10,7 @@ use super::plan::grants_admin;
 use super::text::display_acl;
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::cli::error::sanitize;
-use crate::limits::AUDIT_IDENTITIES;
+use crate::tool::limits::AUDIT_IDENTITIES;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};
 

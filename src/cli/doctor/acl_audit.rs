@@ -18,7 +18,7 @@ use crate::cli::acl::text::set_acl_argument;
 use crate::cli::connection::ConnectionArgs;
 use crate::cli::output::counted;
 use crate::cli::tree_args::visit_live_tree;
-use crate::limits::AUDIT_IDENTITIES;
+use crate::tool::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
 use crate::types::text::shell_word;
 use crate::types::{Acl, Id, perms};

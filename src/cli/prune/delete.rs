@@ -19,7 +19,7 @@ use crate::cli::error::{CommandError, sanitize};
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
 use crate::error::Code;
-use crate::limits::{PRUNE_BATCH, WALK_AHEAD};
+use crate::tool::limits::{PRUNE_BATCH, WALK_AHEAD};
 use crate::tool::pacer::Pacer;
 use crate::types::path;
 

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::error::{CommandError, sanitize};
 use crate::client::{Blocking, ClientError, pipeline};
 use crate::error::Code;
-use crate::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::tool::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
 use crate::types::path;
 
 /// Maximum size of a list, in bytes. It has room for a plan with ten million paths.

@@ -15,7 +15,7 @@ use crate::cli::error::CommandError;
 use crate::cli::progress::Progress;
 use crate::cli::walking::{FetchedZnode, Walk, WalkOptions};
 use crate::client::Blocking;
-use crate::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::tool::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
 use crate::tool::pacer::Pacer;
 use crate::types::Stat;
 use crate::types::path::is_at_or_below;

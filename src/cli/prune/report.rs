@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::delete::Deletion;
 use super::plan::{KeptByReason, Plan};
 use crate::cli::output::{self, counted};
-use crate::limits::PRUNE_EXAMPLES;
+use crate::tool::limits::PRUNE_EXAMPLES;
 use crate::types::java::rfc3339;
 use crate::types::text::shell_quote;
 

@@ -4,7 +4,7 @@ use super::Shell;
 use super::answer::ShellError;
 use crate::client::pipeline;
 use crate::error::Code;
-use crate::limits::WALK_AHEAD;
+use crate::tool::limits::WALK_AHEAD;
 
 /// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a
 /// znode, then the descendants of each child in turn.

@@ -6,7 +6,7 @@ use crate::backup::live::sequence::CounterCounts;
 use crate::backup::live::versions::VersionCounts;
 use crate::cli::output::counted;
 use crate::cli::restore::subtree::shortfalls;
-use crate::limits::UNDELETE_LISTED;
+use crate::tool::limits::UNDELETE_LISTED;
 use crate::types::java::rfc3339;
 use serde_json::{Value, json};
 use std::io::{self, Write};
