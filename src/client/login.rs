@@ -16,8 +16,8 @@
 //! * If the user did not ask for authentication, the client does not attempt it.
 
 use super::error::ClientError;
+use crate::client::properties;
 use crate::config::Secret;
-use crate::config::client_properties;
 use crate::config::jaas::{parse_jaas, path};
 use crate::kerberos::digest_md5::CLIENTS;
 use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
@@ -97,13 +97,13 @@ impl LoginOptions {
         let credentials = match self.credentials_from_flags(read)? {
             Some(credentials) => credentials,
             // `zookeeper.sasl.client=false` disables only the JAAS file. It does not override the flags.
-            None if !self.bool_property(client_properties::SASL_ENABLED, true) => return Ok(None),
+            None if !self.bool_property(properties::SASL_ENABLED, true) => return Ok(None),
             None => match self.credentials_from_jaas(read)? {
                 Some(credentials) => credentials,
                 None => return Ok(None),
             },
         };
-        let fips = self.property(client_properties::FIPS_MODE).map(|v| v.eq_ignore_ascii_case("true"));
+        let fips = self.property(properties::FIPS_MODE).map(|v| v.eq_ignore_ascii_case("true"));
         Ok(Some(InitiatorConfig { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
     }
 
@@ -113,10 +113,10 @@ impl LoginOptions {
         let text = |name: &str| self.property(name).map(str::to_owned);
         let default = ServiceRule::default();
         ServiceRule {
-            principal: self.server_principal.clone().or_else(|| text(client_properties::SERVER_PRINCIPAL)),
-            username: text(client_properties::SERVICE_NAME).unwrap_or(default.username),
-            canonicalize: self.bool_property(client_properties::CANONICALIZE_HOSTNAME, default.canonicalize),
-            realm: text(client_properties::SERVER_REALM),
+            principal: self.server_principal.clone().or_else(|| text(properties::SERVER_PRINCIPAL)),
+            username: text(properties::SERVICE_NAME).unwrap_or(default.username),
+            canonicalize: self.bool_property(properties::CANONICALIZE_HOSTNAME, default.canonicalize),
+            realm: text(properties::SERVER_REALM),
         }
     }
 
@@ -166,8 +166,8 @@ impl LoginOptions {
 
     /// Returns the credentials from the JAAS file, or `None` if no JAAS file is configured.
     fn credentials_from_jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
-        const FILE: &str = client_properties::JAAS_CONFIG;
-        let section = self.property(client_properties::JAAS_SECTION);
+        const FILE: &str = properties::JAAS_CONFIG;
+        let section = self.property(properties::JAAS_SECTION);
         let Some(file) = self.property(FILE) else {
             return match section {
                 None => Ok(None),

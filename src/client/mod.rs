@@ -38,6 +38,7 @@ pub(crate) mod login;
 mod multi;
 mod online;
 mod pipeline;
+pub(crate) mod properties;
 pub mod reply;
 mod sasl;
 mod session;

@@ -11,7 +11,6 @@
 //! * No type in this module prints a secret.
 
 pub mod access;
-pub(crate) mod client_properties;
 mod credentials;
 pub(crate) mod describe;
 mod digest_algorithm;

@@ -6,16 +6,16 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::client::properties;
 use crate::client::{ClientError, LoginOptions};
-use crate::config::client_properties;
 use crate::config::jaas::JaasSection;
 use crate::config::{Secret, Settings};
 use crate::kerberos::initiator::InitiatorConfig;
 use crate::kerberos::{keytab, keytab_of};
 
-const JAAS_FILE: &str = client_properties::JAAS_CONFIG;
-const SERVICE: &str = client_properties::SERVICE_NAME;
-const SERVER_PRINCIPAL: &str = client_properties::SERVER_PRINCIPAL;
+const JAAS_FILE: &str = properties::JAAS_CONFIG;
+const SERVICE: &str = properties::SERVICE_NAME;
+const SERVER_PRINCIPAL: &str = properties::SERVER_PRINCIPAL;
 
 /// Returns the SASL credentials for a session, or `None` if the session should not use SASL.
 pub(super) fn sasl_credentials(
@@ -32,7 +32,7 @@ pub(super) fn sasl_credentials(
         set_default(&mut login, SERVICE, identity.service());
     }
     let is_disabled =
-        given.property(client_properties::SASL_ENABLED).is_some_and(|on| !on.eq_ignore_ascii_case("true"));
+        given.property(properties::SASL_ENABLED).is_some_and(|on| !on.eq_ignore_ascii_case("true"));
     let outward = login.sasl_settings(&read)?;
     if outward.is_some() || is_disabled || !requires_sasl(settings) {
         return Ok(outward);

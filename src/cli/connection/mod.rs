@@ -29,11 +29,11 @@ use std::time::Duration;
 use clap::Args;
 
 use super::configuration::{ConfigArgs, OnDisk, default_config, installed_config};
+use crate::client::properties;
 use crate::client::{
     Blocking, ClientAuthenticator, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT,
     HostPort, LoginOptions, SECURE, Tcp, TlsConnector,
 };
-use crate::config::client_properties;
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
@@ -207,10 +207,9 @@ impl ConnectionConfig {
             self.complete_with(profile::read(&path)?);
         }
         let mut auth = self.settings.as_ref().map(|settings| settings.auth.clone()).unwrap_or_default();
-        auth.krb5_conf = self.login.property(client_properties::KRB5_CONF).map(Into::into).or(auth.krb5_conf);
-        auth.krb5_realm =
-            self.login.property(client_properties::KRB5_REALM).map(Into::into).or(auth.krb5_realm);
-        auth.krb5_kdc = self.login.property(client_properties::KRB5_KDC).map(Into::into).or(auth.krb5_kdc);
+        auth.krb5_conf = self.login.property(properties::KRB5_CONF).map(Into::into).or(auth.krb5_conf);
+        auth.krb5_realm = self.login.property(properties::KRB5_REALM).map(Into::into).or(auth.krb5_realm);
+        auth.krb5_kdc = self.login.property(properties::KRB5_KDC).map(Into::into).or(auth.krb5_kdc);
         configure_library(&auth).map_err(|error| ClientError::Config(error.to_string()))?;
         Ok(self)
     }
@@ -301,7 +300,7 @@ impl ConnectionConfig {
     ///
     /// Fails if the property is not a valid size.
     pub(crate) fn max_buffer(&self) -> Result<usize, ClientError> {
-        let Some(text) = self.login.property(client_properties::JUTE_MAXBUFFER) else {
+        let Some(text) = self.login.property(properties::JUTE_MAXBUFFER) else {
             return Ok(self
                 .settings()
                 .map_or(DEFAULT_JUTE_MAX_BUFFER, |settings| settings.limits.jute_maxbuffer));

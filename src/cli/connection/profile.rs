@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::{ConnectionConfig, TlsArgs};
 use crate::cli::configuration::OnDisk;
+use crate::client::properties;
 use crate::client::{ClientError, LoginOptions};
+use crate::config::ConfigFileReader as _;
 use crate::config::finding::clip;
 use crate::config::properties::parse_properties;
-use crate::config::{ConfigFileReader as _, client_properties};
 use crate::limits::CONFIG_MAX_BYTES;
 
 const VARIABLE: &str = "OXKEEPER_PROFILE";
@@ -97,7 +98,7 @@ impl ConnectionConfig {
         login.kerberos
             || [&login.keytab, &login.password_file, &self.auth_file].iter().any(|file| file.is_some())
             || [&login.ccache, &login.principal, &login.user].iter().any(|name| name.is_some())
-            || login.property(client_properties::JAAS_CONFIG).is_some()
+            || login.property(properties::JAAS_CONFIG).is_some()
     }
 }
 

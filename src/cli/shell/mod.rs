@@ -26,8 +26,8 @@ mod writes;
 
 use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, report_write_error};
+use crate::client::properties::JAAS_CONFIG;
 use crate::client::{Client, ClientError};
-use crate::config::client_properties::JAAS_CONFIG;
 use answer::{ShellError, ShellOutput, ShellPrinter};
 use link::{EventPrinter, ShellSession};
 pub(super) use startup::EXAMPLES;

@@ -5,9 +5,9 @@
 
 use crate::cli::connection::{ConnectionConfig, TlsArgs};
 use crate::cli::error::sanitize;
+use crate::client::properties::SASL_ENABLED;
 use crate::client::{ClientConfig, ClientError, LoginOptions};
 use crate::config::Secret;
-use crate::config::client_properties::SASL_ENABLED;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
 use crate::kerberos::initiator::Initiator;

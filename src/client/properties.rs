@@ -1,9 +1,9 @@
 //! The names of the system properties that ZooKeeper's Java client reads to authenticate.
 //!
 //! A client uses these properties without validating them, whereas a server's settings are checked against
-//! the key table in `keys`. If a server reads the same property, its name is taken from that table.
+//! the key table in [`keys`]. If a server reads the same property, its name is taken from that table.
 
-use super::keys;
+use crate::config::keys;
 
 /// `false` disables SASL.
 pub(crate) const SASL_ENABLED: &str = "zookeeper.sasl.client";
