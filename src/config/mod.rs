@@ -12,7 +12,6 @@
 
 pub mod access;
 mod credentials;
-pub(crate) mod describe;
 mod digest_algorithm;
 pub(crate) mod dynamic;
 pub(crate) mod fair_share;

@@ -4,7 +4,8 @@
 
 use std::fmt::Write as _;
 
-use super::keys::{Area, ConfigValueKind, Key, KeySupport, all};
+use crate::config::keys::{Area, ConfigValueKind, Key, KeySupport, all};
+use crate::config::settings::DigestAlgorithm;
 
 /// Returns a short description of the values that a key of this kind accepts.
 fn describe_kind(kind: ConfigValueKind) -> String {
@@ -26,7 +27,7 @@ fn describe_kind(kind: ConfigValueKind) -> String {
             words.join(", ")
         }
         ConfigValueKind::Class { .. } => "Java class".to_owned(),
-        ConfigValueKind::Digest => super::digest_algorithm::DigestAlgorithm::standard_names(),
+        ConfigValueKind::Digest => DigestAlgorithm::standard_names(),
         ConfigValueKind::Interval => "number with optional unit".to_owned(),
         ConfigValueKind::Text => "text".to_owned(),
         ConfigValueKind::Path => "path".to_owned(),
@@ -96,7 +97,7 @@ fn areas() -> Vec<(Area, Vec<&'static Key>)> {
 
 /// Formats the keys whose name or property contains `part`, ignoring case, as plain text wrapped at about 100
 /// columns.
-pub(crate) fn text(part: &str) -> String {
+pub(super) fn text(part: &str) -> String {
     let part = part.to_lowercase();
     let mut out = String::new();
     for (area, mut keys) in areas() {
@@ -166,7 +167,7 @@ have an invalid value or are marked *refused* below.
 /// `tests/interop/config_values`. Each line has four tab-separated fields: the key, the values concerned, the
 /// value that Oxkeeper uses, and the reason.
 #[cfg(test)]
-const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");
+const DIFFERENCES: &str = include_str!("../../../tests/data/config-differences.txt");
 
 /// Renders the differences as a Markdown table. Keys whose other three fields are identical share a row.
 #[cfg(test)]
@@ -202,7 +203,7 @@ fn differences_table() -> String {
 
 /// Renders the key table as Markdown, which is the content of `docs/reference/configuration.md`.
 #[cfg(test)]
-pub(crate) fn markdown() -> String {
+fn markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for (area, keys) in areas() {
         let _ = write!(

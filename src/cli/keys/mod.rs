@@ -1,12 +1,13 @@
 //! `oxkeeper keys`: prints the reference for the configuration keys.
 
+mod describe;
+
 use std::io::Write as _;
 
 use clap::Args;
 
 use super::exit::ExitStatus;
 use super::output;
-use crate::config::describe;
 
 /// Describe the keys of zoo.cfg
 ///
