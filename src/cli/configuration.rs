@@ -183,6 +183,15 @@ impl ConfigFileReader for OnDisk {
     }
 }
 
+/// Trims whitespace and removes one pair of surrounding quotes from a value that was quoted as if for a
+/// shell.
+pub(crate) fn unquote(value: &str) -> &str {
+    let value = value.trim();
+    let inside =
+        |quote: char| value.strip_prefix(quote)?.strip_suffix(quote).filter(|rest| !rest.contains(quote));
+    inside('"').or_else(|| inside('\'')).map_or(value, str::trim)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,11 +12,10 @@ use clap::ValueEnum as _;
 
 use crate::config::ConfigFileReader as _;
 use crate::config::properties::{PropertyEntry, parse_properties};
-use crate::config::shell::unquote;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::os::log::LogFormat;
 
-use super::configuration::OnDisk;
+use super::configuration::{OnDisk, unquote};
 
 /// The settings in the logging file. A key that is absent or empty is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

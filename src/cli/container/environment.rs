@@ -7,7 +7,7 @@ use super::layout::ImageFlavor;
 use super::members::server_lines;
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::{ContainerEnv, one_line};
-use crate::config::shell::unquote;
+use crate::cli::configuration::unquote;
 
 /// How the value of a variable is parsed.
 #[derive(Clone, Copy)]

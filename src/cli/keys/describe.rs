@@ -82,6 +82,29 @@ fn describe_status(status: KeySupport) -> String {
     }
 }
 
+/// Returns the heading of an area's section.
+fn title(area: Area) -> &'static str {
+    match area {
+        Area::Basic => "Basic",
+        Area::Storage => "Storage",
+        Area::ClientNet => "Client connections",
+        Area::Throttling => "Throttling",
+        Area::Acl => "ACLs and authentication",
+        Area::SaslClient => "SASL and Kerberos for clients",
+        Area::TlsClient => "TLS for clients",
+        Area::Quorum => "Ensemble",
+        Area::Observers => "Observers",
+        Area::Reconfig => "Reconfiguration",
+        Area::SaslQuorum => "SASL between servers",
+        Area::TlsQuorum => "TLS between servers",
+        Area::Admin => "Admin server",
+        Area::Metrics => "Metrics",
+        Area::Audit => "Audit, secrets, rescue",
+        Area::Debug => "Diagnostics",
+        Area::Jvm => "Java and start scripts",
+    }
+}
+
 /// Groups the keys by area, in the order in which the areas are declared.
 fn areas() -> Vec<(Area, Vec<&'static Key>)> {
     let mut areas: Vec<(Area, Vec<&Key>)> = Vec::new();
@@ -105,7 +128,7 @@ pub(super) fn text(part: &str) -> String {
         if keys.is_empty() {
             continue;
         }
-        let _ = writeln!(out, "{}\n", area.title().to_uppercase());
+        let _ = writeln!(out, "{}\n", title(area).to_uppercase());
         for key in keys {
             let (name, property) = names(key);
             let property = property.map(|p| format!(" ({p})")).unwrap_or_default();
@@ -209,7 +232,7 @@ fn markdown() -> String {
         let _ = write!(
             out,
             "\n## {}\n\n| key | value | default | description |\n|---|---|---|---|\n",
-            area.title()
+            title(area)
         );
         let (shared, own): (Vec<&Key>, Vec<&Key>) = keys
             .into_iter()

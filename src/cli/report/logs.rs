@@ -9,8 +9,9 @@ use std::process::{Command, Stdio};
 use super::bundle::Bundle;
 use super::host::ServerProcess;
 use super::redact::read_text;
+use crate::cli::configuration::unquote;
 use crate::config::properties::parse_properties;
-use crate::config::shell::{parse_assignments, unquote};
+use crate::config::shell::parse_assignments;
 
 /// Returns the log files of the server that reads `config`. `command` is its command line, if that is known.
 pub(super) fn locate(config: &Path, command: &[String], process: Option<&ServerProcess>) -> Vec<PathBuf> {

@@ -100,28 +100,3 @@ pub enum Area {
     /// The JVM and the start scripts.
     Jvm,
 }
-
-impl Area {
-    /// Returns the heading of the section.
-    pub(crate) fn title(self) -> &'static str {
-        match self {
-            Area::Basic => "Basic",
-            Area::Storage => "Storage",
-            Area::ClientNet => "Client connections",
-            Area::Throttling => "Throttling",
-            Area::Acl => "ACLs and authentication",
-            Area::SaslClient => "SASL and Kerberos for clients",
-            Area::TlsClient => "TLS for clients",
-            Area::Quorum => "Ensemble",
-            Area::Observers => "Observers",
-            Area::Reconfig => "Reconfiguration",
-            Area::SaslQuorum => "SASL between servers",
-            Area::TlsQuorum => "TLS between servers",
-            Area::Admin => "Admin server",
-            Area::Metrics => "Metrics",
-            Area::Audit => "Audit, secrets, rescue",
-            Area::Debug => "Diagnostics",
-            Area::Jvm => "Java and start scripts",
-        }
-    }
-}
