@@ -4,7 +4,6 @@
 //! the Unix epoch.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -57,30 +56,25 @@ pub(crate) struct SessionRecord {
     pub end: Option<EndRecord>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum EndReason {
+    #[error("closed by its client")]
     Closed,
+    #[error(
+        "expired: silent on an open connection (a paused client, or a host or network that drops packets)"
+    )]
     Silent,
+    #[error("expired: connection lost and not resumed (the client exited, or could not reach a member)")]
     ConnectionLost,
+    #[error("expired: there is no record of how its last connection ended")]
     Expired,
+    #[error("ended by an operator")]
     Operator,
+    #[error("ended because its client failed to authenticate or was denied")]
     Refused,
+    #[error("ended by a server, usually by expiry; no record of the cause was found")]
     Server,
-}
-
-impl fmt::Display for EndReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            EndReason::Closed => "closed by its client",
-            EndReason::Silent => "expired: silent on an open connection (a paused client, or a host or network that drops packets)",
-            EndReason::ConnectionLost => "expired: connection lost and not resumed (the client exited, or could not reach a member)",
-            EndReason::Expired => "expired: there is no record of how its last connection ended",
-            EndReason::Operator => "ended by an operator",
-            EndReason::Refused => "ended because its client failed to authenticate or was denied",
-            EndReason::Server => "ended by a server, usually by expiry; no record of the cause was found",
-        })
-    }
 }
 
 impl ConnectionRecord {
