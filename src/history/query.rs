@@ -4,7 +4,6 @@
 //! repeats the request until the reply is no longer [`HistoryReply::Searching`].
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +11,7 @@ use super::session::SessionRecord;
 use crate::limits::TIMELINE_REQUEST_BYTES;
 use crate::types::java::rfc3339;
 use crate::types::path::{HISTORY_PREFIX, is_at_or_below};
+use crate::types::text::hex;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Subject {
@@ -130,11 +130,7 @@ pub(crate) enum HistoryRequest {
 
 impl HistoryRequest {
     pub(crate) fn to_path(&self) -> String {
-        let mut path = HISTORY_PREFIX.to_owned();
-        for byte in serde_json::to_vec(self).unwrap_or_default() {
-            let _ = write!(path, "{byte:02x}");
-        }
-        path
+        format!("{HISTORY_PREFIX}{}", hex(&serde_json::to_vec(self).unwrap_or_default()))
     }
 
     pub(crate) fn from_path(path: &str) -> Option<HistoryRequest> {

@@ -26,8 +26,9 @@ use super::shared::Shared;
 use super::store::Store;
 use crate::lineage::Authorship;
 use crate::txn::{DIGEST_VERSION, Record};
+use crate::types::text::hex;
 use crate::types::{Zxid, mutant};
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 /// The evidence that this member's tree has diverged from the ensemble's.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,12 +54,7 @@ impl Divergence {
     /// Returns the contents of the report file: a description, followed by the transaction's bytes in
     /// hexadecimal.
     pub(crate) fn report(&self) -> String {
-        let mut text = format!("{self}\ntransaction ");
-        for byte in &self.transaction {
-            let _ = write!(text, "{byte:02x}");
-        }
-        text.push('\n');
-        text
+        format!("{self}\ntransaction {}\n", hex(&self.transaction))
     }
 }
 

@@ -17,6 +17,24 @@ pub(crate) fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Returns whether `text` has only printable ASCII characters, which is much faster than to look for
+/// [control characters](is_control).
+pub(crate) fn is_printable_ascii(text: &str) -> bool {
+    // Without an early exit, the compiler can vectorize the loop.
+    text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+}
+
+/// Returns the lower-case hexadecimal digits of `bytes`.
+pub(crate) fn hex_digits(bytes: &[u8]) -> impl Iterator<Item = u8> {
+    let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble)];
+    bytes.iter().flat_map(move |byte| [digit(byte >> 4), digit(byte & 0xf)])
+}
+
+/// Formats bytes as lower-case hexadecimal digits.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    hex_digits(bytes).map(char::from).collect()
+}
+
 /// Escapes one value, so that it stays within its line and its tab-separated column.
 pub(crate) fn escape(value: &str) -> Cow<'_, str> {
     escape_where(value, is_control)

@@ -6,11 +6,12 @@
 //! * A copy holds one block in memory, regardless of the file's length.
 //! * A new file is durable before it gets its final name.
 
-use super::manifest::{FileSums, hex};
+use super::manifest::FileSums;
 use crate::disk::{Disk, DiskFile};
 use crate::os::clock;
 use crate::tool::error::CommandError;
 use crate::tool::limits::ARCHIVE_BLOCK;
+use crate::types::text::hex;
 use crate::types::{Instant, Rate, TokenBucket};
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};

@@ -12,9 +12,9 @@ use crate::storage::names::{log_zxid, snapshot_zxid};
 use crate::tool::error::CommandError;
 use crate::tool::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::types::Zxid;
+use crate::types::text::hex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
-use std::fmt::Write;
 
 /// The file name of the manifest in an archive.
 pub(crate) const MANIFEST: &str = "manifest.json";
@@ -303,14 +303,6 @@ fn error_offset(bytes: &[u8], e: &serde_json::Error) -> u64 {
     let before: usize =
         bytes.split_inclusive(|b| *b == b'\n').take(e.line().saturating_sub(1)).map(<[u8]>::len).sum();
     (before + e.column()) as u64
-}
-
-/// Formats bytes as lower-case hexadecimal digits.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, b| {
-        let _ = write!(text, "{b:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

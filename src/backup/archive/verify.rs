@@ -9,7 +9,7 @@
 //!   its manifest describes.
 
 use super::checksum::CopyThrottle;
-use super::manifest::{FileSums, LogMember, SnapshotMember, hex};
+use super::manifest::{FileSums, LogMember, SnapshotMember};
 use super::open::Archive;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::log::walk::walk;
@@ -22,6 +22,7 @@ use crate::tool::progress::Progress;
 use crate::txn;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
+use crate::types::text::hex;
 use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
