@@ -14,13 +14,14 @@
 //!   to verify the chain.
 
 use std::fmt;
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 
-use sha2::{Digest as _, Sha256};
+use openssl::sha::Sha256;
 
 use super::fields::RecordFields;
 use super::layout::Layout;
 use crate::limits::AUDIT_LINE;
+use crate::types::text::{hex, hex_digits};
 
 /// A position in the hash chain: the number and the hash of one record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,15 +57,17 @@ impl ChainLink {
     /// Computes the link of the next record. `front` is the part of that record's line that precedes the
     /// hash.
     fn successor(&self, front: &[u8]) -> ChainLink {
-        let hash = Sha256::new().chain_update(self.hash).chain_update(front).finalize();
-        ChainLink { number: self.number.saturating_add(1), hash: hash.into() }
+        // OpenSSL has assembly code for arm64, and for x86-64 without the SHA extensions. The `sha2` crate has neither.
+        let mut hasher = Sha256::new();
+        hasher.update(&self.hash);
+        hasher.update(front);
+        ChainLink { number: self.number.saturating_add(1), hash: hasher.finish() }
     }
 }
 
 impl fmt::Display for ChainLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:", self.number)?;
-        self.hash.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{}:{}", self.number, hex(&self.hash))
     }
 }
 
@@ -89,11 +92,9 @@ pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut ChainL
     let start = out.len();
     out.extend_from_slice(record.as_bytes());
     out.extend_from_slice(before.as_bytes());
-    out.extend_from_slice(format!("{}:", last.number.saturating_add(1)).as_bytes());
+    let _ = write!(out, "{}:", last.number.saturating_add(1));
     let link = last.successor(out.get(start..).unwrap_or_default());
-    let text = link.to_string();
-    let hash = text.split_once(':').map_or("", |(_, hash)| hash);
-    out.extend_from_slice(hash.as_bytes());
+    out.extend(hex_digits(&link.hash));
     out.extend_from_slice(behind.as_bytes());
     out.push(b'\n');
     *last = link;
@@ -195,6 +196,16 @@ mod tests {
                 assert!(serde_json::from_slice::<serde_json::Value>(first).is_ok());
             }
         }
+    }
+
+    #[test]
+    fn a_line_has_the_documented_hash() {
+        use sha2::Digest as _;
+        let mut out = Vec::new();
+        let mut last = ChainLink { number: 9, hash: [7; 32] };
+        append(&mut out, Layout::Java, "a=b", &mut last);
+        let hash = sha2::Sha256::new().chain_update([7; 32]).chain_update("a=b\tchain=10:").finalize();
+        assert_eq!(String::from_utf8(out).unwrap(), format!("a=b\tchain=10:{hash:x}\n"));
     }
 
     #[test]

@@ -5,116 +5,129 @@
 //! * The object is written on one line. Its keys have a fixed order, and keys without a value are omitted.
 //! * The password hash of a digest identity is replaced by `x`.
 
-use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::{Display, Write as _};
 
 use super::values::{push_entry, redacted_id, result, znode_type};
 use crate::types::Acl;
 use crate::types::decision::Decision;
 use crate::types::java::{java_ip, rfc3339};
-use crate::types::text::is_control;
-
-/// The JSON object of one record. The keys are written in the order of these fields.
-#[derive(Serialize)]
-struct JsonRecord<'a> {
-    time: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    session: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    principal: Option<&'a str>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    identities: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ip: Option<String>,
-    operation: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    znode: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    znode_type: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    acl: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    acl_before: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    acl_after: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    zxid: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    parts: Vec<JsonPart<'a>>,
-    #[serde(flatten)]
-    extra: serde_json::Map<String, serde_json::Value>,
-    result: &'static str,
-    outcome: &'static str,
-    code: i32,
-}
-
-/// One operation of a multi.
-#[derive(Serialize)]
-struct JsonPart<'a> {
-    operation: &'static str,
-    znode: &'a str,
-    code: i32,
-}
+use crate::types::text::{is_control, is_printable_ascii};
 
 /// Formats `decision` as a JSON object on one line.
+///
+/// The core loop does this for every write. A derived serializer takes several times as long, because it needs a
+/// string for each formatted value, and checks each key for characters to escape.
 pub(super) fn event(decision: &Decision<'_>) -> String {
     let who = &decision.who;
-    let shown = |scheme: &str, id: &str| format!("{scheme}:{}", redacted_id(scheme, id));
-    let extra = decision.extra.iter().map(|(k, v)| ((*k).to_owned(), (*v).into()));
-    let event = JsonRecord {
-        time: rfc3339(decision.wall_ms),
-        session: who.session.map(|id| id.to_string()),
-        user: who.user,
-        principal: who.principal,
-        identities: who.identities.iter().map(|id| shown(&id.scheme, &id.id)).collect(),
-        ip: who.address.map(java_ip),
-        operation: decision.operation.record_name(),
-        znode: decision.path,
-        znode_type: decision.mode.map(znode_type),
-        acl: decision.acl.map(entries),
-        acl_before: decision.acl_before.map(entries),
-        acl_after: decision.acl_after.map(entries),
-        zxid: decision.zxid.map(|zxid| zxid.to_string()),
-        parts: decision.parts.iter().map(part).collect(),
-        extra: extra.collect(),
-        result: result(decision.outcome),
-        outcome: decision.outcome.name(),
-        code: decision.code.number(),
-    };
-    // Serialization cannot fail, because all keys are strings and all numbers are integers.
-    escape_controls(serde_json::to_string(&event).unwrap_or_default())
-}
-
-fn part<'a>(part: &crate::types::decision::AuditedPart<'a>) -> JsonPart<'a> {
-    JsonPart { operation: part.operation.record_name(), znode: part.path, code: part.code.number() }
-}
-
-/// Formats each entry of an ACL as `scheme:id:perms`.
-fn entries(acl: &[Acl]) -> Vec<String> {
-    let text = |entry: &Acl| {
-        let mut text = String::new();
-        push_entry(&mut text, entry);
-        text
-    };
-    acl.iter().map(text).collect()
-}
-
-/// Escapes the control characters that `serde_json` leaves as they are, so that no tool sees a line break
-/// inside the record. JSON itself only requires escapes for U+0000 to U+001F. The other control characters
-/// can only occur inside strings, so the result is still valid JSON.
-fn escape_controls(json: String) -> String {
-    use std::fmt::Write as _;
-    if !json.contains(is_control) {
-        return json;
+    let mut json = JsonWriter(String::with_capacity(448));
+    json.0.push('{');
+    json.text("time", Some(&rfc3339(decision.wall_ms)));
+    json.id("session", who.session);
+    json.text("user", who.user);
+    json.text("principal", who.principal);
+    if !who.identities.is_empty() {
+        json.array("identities", who.identities, |json, id| {
+            json.string(&[&id.scheme, ":", &redacted_id(&id.scheme, &id.id)]);
+        });
     }
-    let mut out = String::with_capacity(json.len() + 16);
-    for c in json.chars() {
-        if is_control(c) {
-            let _ = write!(out, "\\u{:04x}", c as u32);
-        } else {
-            out.push(c);
+    json.text("ip", who.address.map(java_ip).as_deref());
+    json.text("operation", Some(decision.operation.record_name()));
+    json.text("znode", decision.path);
+    json.text("znode_type", decision.mode.map(znode_type));
+    json.acl("acl", decision.acl);
+    json.acl("acl_before", decision.acl_before);
+    json.acl("acl_after", decision.acl_after);
+    json.id("zxid", decision.zxid);
+    if !decision.parts.is_empty() {
+        json.array("parts", decision.parts, |json, part| {
+            json.0.push('{');
+            json.text("operation", Some(part.operation.record_name()));
+            json.text("znode", Some(part.path));
+            json.end_with_code(part.code.number());
+        });
+    }
+    for (key, value) in decision.extra.iter().copied().collect::<BTreeMap<_, _>>() {
+        json.text(key, Some(value));
+    }
+    json.text("result", Some(result(decision.outcome)));
+    json.text("outcome", Some(decision.outcome.name()));
+    json.end_with_code(decision.code.number());
+    json.0
+}
+
+/// The text of a record. The methods that take an `Option` omit the key if there is no value.
+struct JsonWriter(String);
+
+impl JsonWriter {
+    fn begin_item(&mut self) {
+        if !self.0.ends_with(['{', '[']) {
+            self.0.push(',');
         }
     }
-    out
+
+    /// Keys are literals, so they need no escapes.
+    fn key(&mut self, key: &'static str) {
+        self.begin_item();
+        self.0.extend(["\"", key, "\":"]);
+    }
+
+    fn text(&mut self, key: &'static str, value: Option<&str>) {
+        if let Some(value) = value {
+            self.key(key);
+            self.string(&[value]);
+        }
+    }
+
+    /// Appends a session id or a zxid, which is a hexadecimal number in a string.
+    fn id(&mut self, key: &'static str, value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.key(key);
+            let _ = write!(self.0, "\"{value}\"");
+        }
+    }
+
+    fn acl(&mut self, key: &'static str, entries: Option<&[Acl]>) {
+        let Some(entries) = entries else { return };
+        self.array(key, entries, |json, entry| {
+            let mut text = String::new();
+            push_entry(&mut text, entry);
+            json.string(&[&text]);
+        });
+    }
+
+    fn array<T>(&mut self, key: &'static str, items: &[T], write: impl Fn(&mut JsonWriter, &T)) {
+        self.key(key);
+        self.0.push('[');
+        for item in items {
+            self.begin_item();
+            write(self, item);
+        }
+        self.0.push(']');
+    }
+
+    fn end_with_code(&mut self, code: i32) {
+        self.key("code");
+        let _ = write!(self.0, "{code}}}");
+    }
+
+    /// Appends the concatenation of `pieces` as one string.
+    fn string(&mut self, pieces: &[&str]) {
+        let is_plain =
+            |piece: &&str| is_printable_ascii(piece) && !piece.contains('"') && !piece.contains('\\');
+        if pieces.iter().all(is_plain) {
+            self.0.push('"');
+            self.0.extend(pieces.iter().copied());
+            return self.0.push('"');
+        }
+        // JSON itself requires escapes only for U+0000 to U+001F. The other control characters get one too, so that
+        // no tool sees a line break inside the record.
+        for c in serde_json::Value::from(pieces.concat()).to_string().chars() {
+            if is_control(c) {
+                let _ = write!(self.0, "\\u{:04x}", c as u32);
+            } else {
+                self.0.push(c);
+            }
+        }
+    }
 }

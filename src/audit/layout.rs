@@ -9,14 +9,14 @@
 //!   replaced by `x`.
 //! * A line never contains znode data, a password or a token.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use super::json;
 use super::values::{push_entry, result, znode_type};
 use crate::os::zone::LocalTime;
 use crate::types::decision::{Decision, Operation};
 use crate::types::java::java_ip;
-use crate::types::text::is_control;
+use crate::types::text::{is_control, is_printable_ascii};
 
 /// The format of audit records (`audit.layout`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -44,8 +44,8 @@ impl Layout {
     /// Formats a record for the server's main log, without the timestamp and level that the logger adds.
     pub(crate) fn event(self, decision: &Decision<'_>) -> String {
         match self {
-            Layout::Java => FieldWriter::new('\t').event(decision),
-            Layout::Mrs => FieldWriter::new('?').event(decision),
+            Layout::Java => FieldWriter::new('\t', &[]).event(decision).line,
+            Layout::Mrs => FieldWriter::new('?', &[]).event(decision).line,
             Layout::Json => json::event(decision),
         }
     }
@@ -55,24 +55,27 @@ impl Layout {
     /// The line starts with the timestamp and the level, in the format of ZooKeeper's sample logging
     /// configuration or of MRS. A JSON record has no such prefix.
     pub(crate) fn line(self, decision: &Decision<'_>) -> String {
+        if self == Layout::Json {
+            return json::event(decision);
+        }
         let local = LocalTime::of(decision.wall_ms);
         self.line_at(decision, &local.iso8601(), local.offset_seconds())
     }
 
-    /// The prefix has the local `time`, as in ZooKeeper. It names no zone, so a last field gives its `offset` from
-    /// UTC in seconds, unless that is zero.
+    /// Formats a line in the `java` or `mrs` layout. The prefix has the local `time`, as in ZooKeeper. It names no
+    /// zone, so a last field gives its `offset` from UTC in seconds, unless that is zero.
     pub(super) fn line_at(self, decision: &Decision<'_>, time: &str, offset: i32) -> String {
-        let zone = |separator: char| match offset {
-            0 => String::new(),
-            _ => format!("{separator}{UTC_OFFSET}={offset}"),
+        let (separator, prefix) = match (self == Layout::Mrs, is_error(decision)) {
+            (false, false) => ('\t', " INFO audit.Slf4jAuditLogger: "),
+            (false, true) => ('\t', " ERROR audit.Slf4jAuditLogger: "),
+            (true, false) => ('?', " | INFO  | audit | "),
+            (true, true) => ('?', " | ERROR | audit | "),
         };
-        let level = if is_error(decision) { "ERROR" } else { "INFO" };
-        let event = self.event(decision);
-        match self {
-            Layout::Java => format!("{time} {level} audit.Slf4jAuditLogger: {event}{}", zone('\t')),
-            Layout::Mrs => format!("{time} | {level:<5} | audit | {event}{}", zone('?')),
-            Layout::Json => event,
+        let mut fields = FieldWriter::new(separator, &[time, prefix]).event(decision);
+        if offset != 0 {
+            fields.put_unescaped(UTC_OFFSET, offset);
         }
+        fields.line
     }
 }
 
@@ -87,6 +90,9 @@ pub(crate) fn is_error(decision: &Decision<'_>) -> bool {
 
 /// Appends `value` to `line`, writing control characters and `separator` as `\uXXXX`.
 fn push_escaped(line: &mut String, value: &str, separator: char) {
+    if is_printable_ascii(value) && !value.contains(separator) {
+        return line.push_str(value);
+    }
     for c in value.chars() {
         if c == separator || is_control(c) {
             let _ = write!(line, "\\u{:04x}", c as u32);
@@ -107,30 +113,44 @@ pub(crate) fn escaped(value: &str, separator: char) -> String {
 struct FieldWriter {
     separator: char,
     line: String,
+    /// The length of the text that precedes the first field.
+    prefix_len: usize,
 }
 
 impl FieldWriter {
-    fn new(separator: char) -> FieldWriter {
-        FieldWriter { separator, line: String::with_capacity(192) }
+    fn new(separator: char, prefix: &[&str]) -> FieldWriter {
+        let mut line = String::with_capacity(256);
+        line.extend(prefix.iter().copied());
+        FieldWriter { separator, prefix_len: line.len(), line }
     }
 
     fn put(&mut self, key: &str, value: &str) {
-        if !self.line.is_empty() {
+        self.begin_field(key);
+        push_escaped(&mut self.line, value, self.separator);
+    }
+
+    /// Appends a field whose value cannot contain text from a client.
+    fn put_unescaped(&mut self, key: &str, value: impl Display) {
+        self.begin_field(key);
+        let _ = write!(self.line, "{value}");
+    }
+
+    fn begin_field(&mut self, key: &str) {
+        if self.line.len() > self.prefix_len {
             self.line.push(self.separator);
         }
         self.line.push_str(key);
         self.line.push('=');
-        push_escaped(&mut self.line, value, self.separator);
     }
 
     /// Formats `decision` with the fields in ZooKeeper's order: `session`, `user`, `ip`, `operation`,
     /// `znode`, `znode_type`, `acl` and `result`. Fields without a value are omitted.
-    fn event(mut self, decision: &Decision<'_>) -> String {
+    fn event(mut self, decision: &Decision<'_>) -> FieldWriter {
         let java = decision.operation.audit_name().is_some();
         let mrs = self.separator == '?';
         let who = &decision.who;
         if let Some(session) = who.session {
-            self.put("session", &session.to_string());
+            self.put_unescaped("session", session);
         }
         if let Some(user) = who.user {
             self.put("user", user);
@@ -169,7 +189,7 @@ impl FieldWriter {
             }
         }
         self.put("result", result(decision.outcome));
-        self.line
+        self
     }
 }
 

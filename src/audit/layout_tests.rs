@@ -165,3 +165,43 @@ fn a_local_time_is_read_back_in_utc() {
         }
     }
 }
+
+#[test]
+fn a_json_record_has_the_released_spelling() {
+    let identities = [Id::new("ip", "10.0.0.1"), Id::new("digest", "bob:hash")];
+    let who = AuditSubject {
+        session: Some(SessionId(0x1f)),
+        user: Some("a\"b\\"),
+        principal: Some("p\n\u{7f}\u{2028}é"),
+        identities: &identities,
+        address: Some([10, 0, 0, 1].into()),
+    };
+    let part = AuditedPart { operation: Operation::Delete, path: "/{", code: Code::NoNode };
+    let decision = Decision {
+        acl: Some(&[]),
+        acl_after: Some(&[Acl::open(), Acl::open()]),
+        zxid: Some(Zxid(0x100000002)),
+        parts: &[part, part],
+        extra: &[("why", "["), ("count", "1")],
+        ..Decision::new(who, Operation::Admin, Code::Ok, 1).at("/a")
+    };
+    let expected = [
+        r#"{"time":"1970-01-01T00:00:00.001Z","session":"0x1f","user":"a\"b\\","principal":"p\n\u007f\u2028é","#,
+        r#""identities":["ip:10.0.0.1","digest:bob:x"],"ip":"10.0.0.1","operation":"admin","znode":"/a","acl":[],"#,
+        r#""acl_after":["world:anyone:cdrwa","world:anyone:cdrwa"],"zxid":"0x100000002","#,
+        r#""parts":[{"operation":"delete","znode":"/{","code":-101},{"operation":"delete","znode":"/{","code":-101}],"#,
+        r#""count":"1","why":"[","result":"success","outcome":"ok","code":0}"#,
+    ];
+    assert_eq!(Layout::Json.line(&decision), expected.concat());
+}
+
+proptest::proptest! {
+    #[test]
+    fn any_text_is_read_back_from_a_json_record(text in "[ -~]*|(?s).*") {
+        let who = AuditSubject { user: Some(&text), ..AuditSubject::default() };
+        let line = Layout::Json.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at(&text));
+        let read: serde_json::Value = serde_json::from_str(&line).unwrap();
+        assert_eq!([&read["user"], &read["znode"]], [&text, &text]);
+        assert!(!line.contains(is_control), "{line}");
+    }
+}

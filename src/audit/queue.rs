@@ -15,9 +15,9 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Maximum bytes of audit records queued for the audit writer, which is about 20,000 records. When the queue
 /// is full, `audit.whenFull` determines whether requests wait or records are dropped and counted.
@@ -173,12 +173,16 @@ impl AuditQueue {
     }
 
     /// Removes and returns all queued records. Blocks until there is a record, a loss to report, or the queue
-    /// is closed.
-    pub(crate) fn take(&self) -> RecordBatch {
+    /// is closed. If that happens before `earliest`, it collects further records until then.
+    pub(crate) fn take(&self, earliest: Instant) -> RecordBatch {
         let mut state = self.state.lock();
         while state.records.is_empty() && state.lost == 0 && !state.closed {
             self.filled.wait(&mut state);
         }
+        // Producers do not have to wake a thread that sleeps here, because it is not waiting for `filled`.
+        MutexGuard::unlocked(&mut state, || {
+            std::thread::sleep(earliest.saturating_duration_since(Instant::now()))
+        });
         state.bytes = 0;
         self.publish_backlog(&state);
         self.emptied.notify_all();
@@ -234,12 +238,12 @@ mod tests {
         let queue = AuditQueue::new(WhenFull::Block);
         assert_eq!(queue.push("a".into()), Some(1));
         assert_eq!(queue.push("b".into()), Some(2));
-        let batch = queue.take();
+        let batch = queue.take(Instant::now());
         assert_eq!((batch.records.len(), batch.last_sequence, batch.lost), (2, 2, 0));
         queue.push("c".into());
         queue.close();
         assert_eq!(queue.push("d".into()), None);
-        let batch = queue.take();
+        let batch = queue.take(Instant::now());
         assert_eq!(
             (batch.records.into_iter().collect::<Vec<_>>(), batch.last_sequence),
             (vec!["c".to_owned()], 3)
@@ -248,14 +252,23 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_is_not_taken_before_the_earliest_time() {
+        let queue = AuditQueue::new(WhenFull::Block);
+        let earliest = Instant::now() + Duration::from_millis(5);
+        queue.push("a".into());
+        assert_eq!(queue.take(earliest).records, ["a"]);
+        assert!(Instant::now() >= earliest);
+    }
+
+    #[test]
     fn a_full_queue_in_drop_mode_drops_and_counts_records() {
         let queue = AuditQueue::new(WhenFull::Drop);
         fill(&queue);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push("y".into()), None);
-        assert_eq!(queue.take().lost, 2);
+        assert_eq!(queue.take(Instant::now()).lost, 2);
         assert_eq!(queue.push("y".into()), Some(2));
-        assert_eq!(queue.take().lost, 0);
+        assert_eq!(queue.take(Instant::now()).lost, 0);
     }
 
     #[test]
@@ -266,7 +279,7 @@ mod tests {
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_OVERFULL)), Some(2));
         assert_eq!(queue.backlog(), AuditBacklog::Overfull);
         assert!(!queue.wait_until_drained(Duration::ZERO));
-        assert_eq!(queue.take().lost, 0);
+        assert_eq!(queue.take(Instant::now()).lost, 0);
         assert!(queue.wait_until_drained(Duration::ZERO));
     }
 
@@ -276,10 +289,10 @@ mod tests {
         queue.push("x".repeat(AUDIT_QUEUE_HARD));
         let other = Arc::clone(&queue);
         let waiting = std::thread::spawn(move || other.push("y".into()));
-        let first = queue.take();
+        let first = queue.take(Instant::now());
         assert!(first.last_sequence >= 1);
         assert_eq!(waiting.join().expect("no panic"), Some(2));
-        queue.take();
+        queue.take(Instant::now());
         queue.set_unwritable(true);
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_HARD)), Some(3));
         assert_eq!(queue.push("y".into()), None);

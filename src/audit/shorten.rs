@@ -6,11 +6,11 @@
 
 use std::borrow::Cow;
 
-use sha2::{Digest as _, Sha256};
+use openssl::sha::sha256;
 
 use crate::limits::{AUDIT_DIGEST_IDENTITIES, AUDIT_PATH, AUDIT_TEXT};
 use crate::types::decision::{AuditedPart, Decision};
-use crate::types::text::is_control;
+use crate::types::text::{hex, is_control};
 use crate::types::{Acl, Id};
 
 /// Maximum size of one ACL in an audit record, in bytes, which is enough for a few hundred entries. Further
@@ -29,9 +29,12 @@ const AUDIT_DIGEST_NAMES: usize = 256;
 /// SASL and TLS identities. Beyond it, the oldest are omitted.
 const AUDIT_PROVEN_NAMES: usize = 2 << 10;
 
+/// The length of an escaped character. No byte of text takes more than this in a record.
+const ESCAPE_BYTES: usize = "\\u0000".len();
+
 /// Returns the largest number of bytes that `c` takes in any layout, after escaping.
 fn escaped_width(c: char) -> usize {
-    if is_control(c) || matches!(c, '?' | '"' | '\\') { "\\u0000".len() } else { c.len_utf8() }
+    if is_control(c) || matches!(c, '?' | '"' | '\\') { ESCAPE_BYTES } else { c.len_utf8() }
 }
 
 fn escaped_len(text: &str) -> usize {
@@ -41,6 +44,9 @@ fn escaped_len(text: &str) -> usize {
 /// Returns the longest prefix of `text` whose escaped length is within `limit`, or `None` if the whole text
 /// fits.
 fn prefix_if_too_long(text: &str, limit: usize) -> Option<&str> {
+    if text.len() <= limit / ESCAPE_BYTES {
+        return None;
+    }
     let mut used = 0;
     let (end, _) = text.char_indices().find(|(_, c)| {
         used += escaped_width(*c);
@@ -61,8 +67,7 @@ fn truncate_text(text: &str, limit: usize) -> Cow<'_, str> {
 /// the full path, so that different znodes remain distinguishable.
 pub(crate) fn path(path: &str) -> Cow<'_, str> {
     let Some(start) = prefix_if_too_long(path, AUDIT_PATH) else { return path.into() };
-    let hash: String = Sha256::digest(path).iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("{start}...(sha256 {hash})").into()
+    format!("{start}...(sha256 {})", hex(&sha256(path.as_bytes()))).into()
 }
 
 /// Returns a copy of `id` in which the name is shortened and the password hash of a digest identity is
@@ -82,7 +87,13 @@ fn identity(id: &Id, digest_name_limit: usize) -> Id {
 /// identities share that allowance equally, so they cannot displace each other either. If there are more,
 /// only the newest are listed, which ensures that every identity appears at least in the record of its own
 /// authentication.
-pub(crate) fn identities(all: &[Id]) -> Vec<Id> {
+pub(crate) fn identities(all: &[Id]) -> Cow<'_, [Id]> {
+    // Nearly every client has only an address and a few short, verified names, which need no copy.
+    let is_plain = |id: &Id| id.scheme != "digest" && id.scheme.len() <= AUDIT_DIGEST_NAME / ESCAPE_BYTES;
+    let bytes: usize = all.iter().map(|id| id.scheme.len() + id.id.len()).sum();
+    if bytes <= AUDIT_TEXT / ESCAPE_BYTES && all.iter().all(is_plain) {
+        return all.into();
+    }
     let mut digests = all.iter().filter(|id| id.scheme == "digest").count().min(AUDIT_DIGEST_IDENTITIES);
     let name_limit = (AUDIT_DIGEST_NAMES / digests.max(1)).min(AUDIT_DIGEST_NAME);
     let mut proven_room = AUDIT_PROVEN_NAMES;
@@ -99,7 +110,7 @@ pub(crate) fn identities(all: &[Id]) -> Vec<Id> {
         }
     }
     named.reverse();
-    named
+    named.into()
 }
 
 /// Returns the entries of an ACL that fit into the size limit. If there are more, a final entry

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
@@ -37,6 +37,13 @@ use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// Interval between two attempts to write to an audit file after a failure, in milliseconds.
 const AUDIT_RETRY_MS: u64 = 500;
+
+/// Minimum time from one batch to the next, unless `audit.required` is set.
+///
+/// A writer that keeps up would otherwise be woken for each record, and would write it and the head file with two
+/// system calls. That costs several times as much as the record itself. A record that follows a pause is still
+/// written immediately.
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The `tracing` target of audit records in the server's main log.
 pub(crate) const TARGET: &str = "audit";
@@ -252,8 +259,12 @@ struct AuditWriter {
 
 impl AuditWriter {
     fn run(&mut self) {
+        // With `audit.required`, clients wait for their records, and the syncs form the batches.
+        let interval = if self.required { Duration::ZERO } else { BATCH_INTERVAL };
+        let mut earliest = Instant::now();
         loop {
-            let mut batch = self.queue.take();
+            let mut batch = self.queue.take(earliest);
+            earliest = Instant::now() + interval;
             if batch.lost > 0 {
                 batch.records.push_back(self.lost_record(batch.lost));
             }

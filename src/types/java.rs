@@ -103,16 +103,28 @@ pub(crate) fn java_date(millis: i64) -> String {
 
 /// Formats a time like logback's `%d{ISO8601}` in UTC: `2026-11-20 08:14:32,123`.
 pub fn java_iso8601(millis: i64) -> String {
-    let UtcTime { year, month, day, hour, minute, second, .. } =
-        UtcTime::from_unix_seconds(millis.div_euclid(1000));
-    let fraction = millis.rem_euclid(1000);
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02},{fraction:03}")
+    format_time(millis, ' ', ',')
 }
 
 /// Formats a time as RFC 3339 in UTC, the format that `restore --at` accepts: `2026-11-20T08:14:32.123Z`.
 /// These strings sort chronologically.
 pub fn rfc3339(millis: i64) -> String {
-    iso8601_to_rfc3339(&java_iso8601(millis))
+    format_time(millis, 'T', '.') + "Z"
+}
+
+/// Every audit record has a time, and `format!` would need several times as long to pad seven numbers.
+fn format_time(millis: i64, before_hour: char, before_fraction: char) -> String {
+    let UtcTime { year, month, day, hour, minute, second, .. } =
+        UtcTime::from_unix_seconds(millis.div_euclid(1000));
+    let digit = |number: i64| char::from(b'0' + (number % 10) as u8);
+    let mut text = String::with_capacity(24);
+    let _ = write!(text, "{year:04}");
+    for (separator, number) in [('-', month), ('-', day), (before_hour, hour), (':', minute), (':', second)] {
+        text.extend([separator, digit(i64::from(number) / 10), digit(number.into())]);
+    }
+    let fraction = millis.rem_euclid(1000);
+    text.extend([before_fraction, digit(fraction / 100), digit(fraction / 10), digit(fraction)]);
+    text
 }
 
 /// Converts a time from the notation of [`java_iso8601`] to that of [`rfc3339`].
@@ -123,6 +135,16 @@ pub(crate) fn iso8601_to_rfc3339(time: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_formatted_like_those_of_the_calendar_library() {
+        let mut random = crate::types::random::SplitMix64::new(1);
+        for millis in (0..10_000).map(|_| random.below(1 << 47) as i64 - (1 << 45)) {
+            let expected = format!("{:.3}", jiff::Timestamp::from_millisecond(millis).unwrap());
+            assert_eq!(rfc3339(millis), expected);
+            assert_eq!(iso8601_to_rfc3339(&java_iso8601(millis)), expected);
+        }
+    }
 
     #[test]
     fn doubles_print_as_in_java() {
