@@ -13,12 +13,13 @@
 //! * The threads run at a lower priority than the rest of the server, so clients that are already
 //!   authenticated come first when CPU time is scarce.
 
-use std::fmt;
+use std::collections::VecDeque;
 use std::io;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::limits::GSS_SLOW_QUEUE;
 
@@ -50,26 +51,45 @@ pub(crate) enum Lane {
 }
 
 /// The error returned when a queue is full.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("too many authentications are already queued")]
 pub(crate) struct AuthQueueFull;
 
-impl fmt::Display for AuthQueueFull {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "too many authentications are already queued")
+/// The queue of one lane.
+///
+/// Threads that share a channel's receiver behind a mutex would wake each other for every job, when they pass on
+/// the mutex. With a condition variable, a job wakes one thread.
+struct JobQueue {
+    state: Mutex<JobQueueState>,
+    changed: Condvar,
+    capacity: usize,
+}
+
+#[derive(Default)]
+struct JobQueueState {
+    jobs: VecDeque<Job>,
+    is_closed: bool,
+}
+
+impl JobQueue {
+    fn new(capacity: usize) -> Arc<JobQueue> {
+        Arc::new(JobQueue { state: Mutex::default(), changed: Condvar::new(), capacity })
+    }
+
+    /// Waits for the next job. Returns `None` once the queue is closed and empty.
+    fn take(&self) -> Option<Job> {
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, |state| state.jobs.is_empty() && !state.is_closed);
+        state.jobs.pop_front()
     }
 }
 
 /// The authentication threads and their queues. Dropping the pool waits until all queued jobs have run and
 /// the threads have exited.
 pub(crate) struct AuthThreadPool {
-    /// `None` only while the pool is being dropped.
-    queues: Option<Queues>,
+    normal: Arc<JobQueue>,
+    slow: Arc<JobQueue>,
     threads: Vec<JoinHandle<()>>,
-}
-
-struct Queues {
-    usual: SyncSender<Job>,
-    slow: SyncSender<Job>,
 }
 
 impl AuthThreadPool {
@@ -85,24 +105,19 @@ impl AuthThreadPool {
     }
 
     fn with_sizes(threads: usize, queue: usize, slow_queue: usize) -> io::Result<AuthThreadPool> {
-        let (usual, jobs) = sync_channel::<Job>(queue);
-        let (slow, slow_jobs) = sync_channel::<Job>(slow_queue);
-        let jobs = Arc::new(Mutex::new(jobs));
-        let named = |name: String| thread::Builder::new().name(name);
-        let threads = (0..threads.max(1)).map(|i| {
-            let jobs = Arc::clone(&jobs);
-            named(format!("login-{i}")).spawn(move || {
-                lower_priority(LOGIN_NICENESS);
-                work(&jobs);
-            })
-        });
-        let mut threads = threads.collect::<io::Result<Vec<_>>>()?;
-        let slowly = move || {
-            lower_priority(SLOW_LOGIN_NICENESS);
-            work_slowly(&slow_jobs);
+        let mut pool = AuthThreadPool {
+            normal: JobQueue::new(queue),
+            slow: JobQueue::new(slow_queue),
+            threads: Vec::new(),
         };
-        threads.push(named("login-slow".to_owned()).spawn(slowly)?);
-        Ok(AuthThreadPool { queues: Some(Queues { usual, slow }), threads })
+        let named = |name: String| thread::Builder::new().name(name);
+        for i in 0..threads.max(1) {
+            let jobs = Arc::clone(&pool.normal);
+            pool.threads.push(named(format!("login-{i}")).spawn(move || work(&jobs))?);
+        }
+        let jobs = Arc::clone(&pool.slow);
+        pool.threads.push(named("login-slow".to_owned()).spawn(move || work_slowly(&jobs))?);
+        Ok(pool)
     }
 
     /// Queues `job` in the given lane, without blocking.
@@ -111,19 +126,27 @@ impl AuthThreadPool {
     ///
     /// Fails if the queue is full. The job is then dropped.
     pub(crate) fn submit(&self, lane: Lane, job: Job) -> Result<(), AuthQueueFull> {
-        let queues = self.queues.as_ref().ok_or(AuthQueueFull)?;
         let queue = match lane {
-            Lane::Normal => &queues.usual,
-            Lane::Slow => &queues.slow,
+            Lane::Normal => &self.normal,
+            Lane::Slow => &self.slow,
         };
-        queue.try_send(job).map_err(|_| AuthQueueFull)
+        let mut state = queue.state.lock();
+        if state.jobs.len() >= queue.capacity {
+            return Err(AuthQueueFull);
+        }
+        state.jobs.push_back(job);
+        drop(state);
+        queue.changed.notify_one();
+        Ok(())
     }
 }
 
 impl Drop for AuthThreadPool {
     fn drop(&mut self) {
-        // Dropping the senders makes each thread exit once its queue is empty.
-        self.queues = None;
+        for queue in [&self.normal, &self.slow] {
+            queue.state.lock().is_closed = true;
+            queue.changed.notify_all();
+        }
         for thread in self.threads.drain(..) {
             // If the thread panicked, the panic has already been reported.
             let _ = thread.join();
@@ -138,20 +161,17 @@ fn lower_priority(niceness: i32) {
     let _ = rustix::process::setpriority_process(None, niceness.max(own));
 }
 
-fn work(jobs: &Mutex<Receiver<Job>>) {
-    loop {
-        // The lock is released at the end of this statement, so the job runs without it.
-        let next = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
-        match next {
-            Ok(job) => job(),
-            Err(_) => return,
-        }
+fn work(jobs: &JobQueue) {
+    lower_priority(LOGIN_NICENESS);
+    while let Some(job) = jobs.take() {
+        job();
     }
 }
 
 /// Runs the jobs of the slow lane. After each job, sleeps for as long as the job took.
-fn work_slowly(jobs: &Receiver<Job>) {
-    while let Ok(job) = jobs.recv() {
+fn work_slowly(jobs: &JobQueue) {
+    lower_priority(SLOW_LOGIN_NICENESS);
+    while let Some(job) = jobs.take() {
         let begun = Instant::now();
         job();
         thread::sleep(begun.elapsed());

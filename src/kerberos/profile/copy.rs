@@ -75,6 +75,10 @@ fn install_copies(sources: &[PathBuf], site: &Krb5Conf, auth: &AuthSettings) -> 
             copies.push(PrivateFile::new(&with_includes(source)?)?);
         }
     }
+    // The library makes two system calls per file for each context, and seven contexts for each authentication.
+    if auth.krb5_realm.is_none() && copies.len() > 1 {
+        copies.remove(0);
+    }
     // The kernel may still list the thread that has tested the access to the copies.
     for _ in (0..1000).take_while(|_| count_threads().is_ok_and(|threads| threads > 1)) {
         std::thread::sleep(Duration::from_millis(1));
