@@ -236,6 +236,12 @@ impl UnauthenticatedSessions {
         due
     }
 
+    /// Returns for how long no connection can become overdue, even if one is accepted now.
+    pub(crate) fn idle_for(&self) -> Duration {
+        let state = self.state.lock();
+        if state.deadlines.is_empty() && state.abandoned.is_empty() { self.caps.time } else { Duration::ZERO }
+    }
+
     /// Returns the number of unauthenticated connections with a session, and of abandoned sessions.
     pub(crate) fn count(&self) -> usize {
         let state = self.state.lock();

@@ -58,6 +58,9 @@ use crate::types::{ConnId, Now};
 /// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
 const WITHOUT_LOGIN_SWEEP_MS: u64 = 250;
 
+/// The longest interval while there are no such sessions. It bounds the delay of the metric that counts them.
+const WITHOUT_LOGIN_IDLE_SWEEP: Duration = Duration::from_secs(1);
+
 /// One in this many reads on a connection's thread is timed for the `read_final_proc_time_ms` metric.
 const READ_SAMPLE: u32 = 64;
 
@@ -147,13 +150,17 @@ impl ClientService {
     /// aborted, and returns at once if authentication is not required.
     pub(crate) async fn close_unauthenticated(self: Arc<Self>) {
         let Some(unauthenticated) = self.unauthenticated.clone() else { return };
-        let mut pause = WITHOUT_LOGIN_SWEEP_MS;
+        let usual = Duration::from_millis(WITHOUT_LOGIN_SWEEP_MS);
+        let mut pause = usual;
         loop {
-            tokio::time::sleep(Duration::from_millis(pause)).await;
+            tokio::time::sleep(pause).await;
             let due = unauthenticated.take_overdue(clock::mono());
             // Overdue connections are closed in small batches, so that other clients' requests never queue
             // behind thousands of closes. After a non-empty batch there may be more, so check again soon.
-            pause = if due.is_empty() { WITHOUT_LOGIN_SWEEP_MS } else { CLOSED_APART_MS };
+            pause = match due.is_empty() {
+                true => unauthenticated.idle_for().clamp(usual, WITHOUT_LOGIN_IDLE_SWEEP),
+                false => Duration::from_millis(CLOSED_APART_MS),
+            };
             if let Some(serving) = self.state.running() {
                 for conn in due.into_iter().filter(|conn| !meets_auth_requirement(&serving.shared, conn)) {
                     note_refusal(&serving.shared, &conn, "", &unauthenticated.timeout_refusal());

@@ -24,8 +24,15 @@ const MEMORY_WARNING_PERCENT: u64 = 80;
 /// Interval at which the use of memory is measured, in milliseconds.
 const MEASUREMENT_MS: u64 = 100;
 
-/// Number of measurements between two reports. The memory limit is read again for each report.
-const MEASUREMENTS_PER_REPORT: u32 = 20;
+/// The longer interval that applies while at least [`AMPLE_BYTES`] of the limit are unused. The measurements would
+/// otherwise be a sixth of an idle member's CPU time.
+const RELAXED_MEASUREMENT_MS: u64 = 500;
+
+/// More memory than the server can fill in [`RELAXED_MEASUREMENT_MS`].
+const AMPLE_BYTES: u64 = 4 << 30;
+
+/// Interval between two reports. The memory limit is read again for each report.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Minimum interval between two warnings of the same kind about memory, in milliseconds.
 const MEMORY_WARNING_MS: u64 = 60_000;
@@ -80,10 +87,14 @@ impl MemoryMonitor {
     }
 
     fn run(mut self, state: &ServerState) {
-        for count in (1..=MEASUREMENTS_PER_REPORT).cycle().take_while(|_| !state.is_stopped()) {
-            thread::sleep(Duration::from_millis(MEASUREMENT_MS));
+        let mut unused = 0;
+        let mut next_report = clock::mono() + REPORT_INTERVAL;
+        while !state.is_stopped() {
+            let pause = if unused >= AMPLE_BYTES { RELAXED_MEASUREMENT_MS } else { MEASUREMENT_MS };
+            thread::sleep(Duration::from_millis(pause));
             let shared = state.shared();
             let used = self.measure(shared.map(|shared| &**shared));
+            unused = self.limit.bytes.saturating_sub(used.process);
             let division = MemoryDivision::new(self.limit.bytes, used);
             self.guard.update(&division);
             self.output.set_allowance(division.output);
@@ -94,8 +105,10 @@ impl MemoryMonitor {
             free_snapshot_leftovers(shared);
             self.report_released_tree(shared.is_tree_released());
             self.close_excess_watchers(shared, &division);
-            if count == MEASUREMENTS_PER_REPORT {
+            if clock::mono() >= next_report {
+                next_report = clock::mono() + REPORT_INTERVAL;
                 self.limit = self.limits.smallest();
+                unused = self.limit.bytes.saturating_sub(used.process);
                 self.report_limit();
                 self.report(used.tree);
                 self.report_watches(used);

@@ -260,13 +260,10 @@ impl Starting {
         let roles = AdminRoles::new(&settings.admin.auth, Some(Arc::clone(&groups)));
         let roles = Arc::new(roles.protected_like(&settings.admin));
         let service = components.client_service(&settings, sasl, &groups);
-        let mut tasks = credentials::watch(
-            &settings,
-            Arc::clone(&components.keys),
-            service.logins().cloned(),
-            &components.monitor,
-        );
-        tasks.push(credentials::watch_connections(Arc::clone(&components.state), &components.monitor));
+        let keys = Arc::clone(&components.keys);
+        credentials::watch(&settings, keys, service.logins().cloned(), &components.monitor)
+            .map_err(spawn_failure)?;
+        let mut tasks = Vec::new();
         for bound in [plain, secure].into_iter().flatten() {
             tasks.extend(bound.open(&settings, &service)?);
         }

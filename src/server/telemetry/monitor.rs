@@ -103,7 +103,7 @@ impl ServerMonitor {
         self.problems.lock().values().flatten().cloned().collect()
     }
 
-    pub(super) fn state(&self) -> &ServerState {
+    pub(crate) fn state(&self) -> &ServerState {
         &self.state
     }
 
