@@ -157,6 +157,7 @@ impl Operator {
         );
 
         self.site.step(&THREE, "stop");
+        self.site.set("BACKUP", "/var/backups/manual");
         let output = self.site.step(&["zk1"], "restore-first");
         for (variable, label) in [("ARCHIVE", "archive: "), ("ZXID", "--at "), ("EPOCH", "--epoch ")] {
             let (_, rest) = output.split_once(label).expect("the restore prints the value");
