@@ -58,6 +58,7 @@ impl ChainLink {
     /// hash.
     fn successor(&self, front: &[u8]) -> ChainLink {
         // OpenSSL has assembly code for arm64, and for x86-64 without the SHA extensions. The `sha2` crate has neither.
+        // Do not use `openssl::sha::sha256`, which silently fails if `openssl.cnf` selects no provider of SHA-256.
         let mut hasher = Sha256::new();
         hasher.update(&self.hash);
         hasher.update(front);

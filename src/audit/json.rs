@@ -20,7 +20,8 @@ use crate::types::text::{is_control, is_printable_ascii};
 /// string for each formatted value, and checks each key for characters to escape.
 pub(super) fn event(decision: &Decision<'_>) -> String {
     let who = &decision.who;
-    let mut json = JsonWriter(String::with_capacity(448));
+    // The server's own deletions have shorter records, and the queue may hold 100,000 of them.
+    let mut json = JsonWriter(String::with_capacity(if who.identities.is_empty() { 256 } else { 448 }));
     json.0.push('{');
     json.text("time", Some(&rfc3339(decision.wall_ms)));
     json.id("session", who.session);

@@ -5,9 +5,9 @@
 //!
 //! # Invariants
 //!
-//! * The queue is full at [`AUDIT_QUEUE`] bytes. Depending on `audit.whenFull`, it then either drops records or
-//!   reports an [`AuditBacklog`], which makes clients wait. In the second case it still accepts the records of
-//!   work that cannot wait, and blocks their producer only at [`AUDIT_QUEUE_HARD`] bytes.
+//! * The queue holds at most [`AUDIT_QUEUE_HARD`] bytes. Depending on `audit.whenFull`, it then either drops
+//!   records or blocks their producer. In the second case, an [`AuditBacklog`] already makes clients wait from
+//!   [`AUDIT_QUEUE`] bytes, so that only work that cannot wait reaches the limit.
 //! * There are two exceptions to these limits: an empty queue accepts a record of any size, and `push_awaited`
 //!   never drops a record for lack of space.
 //! * A producer never blocks while the audit file is unwritable.
@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// Maximum bytes of audit records queued for the audit writer, which is about 20,000 records. When the queue
-/// is full, `audit.whenFull` determines whether requests wait or records are dropped and counted.
+/// Bytes of queued audit records at which writes wait, unless `audit.whenFull` is `drop`. This is about 20,000
+/// records.
 const AUDIT_QUEUE: usize = 4 << 20;
 
 /// Bytes of queued audit records at which reads and authentications wait too, and new sessions are refused.
@@ -31,8 +31,9 @@ const AUDIT_QUEUE_OVERFULL: usize = 8 << 20;
 /// reserved for the core.
 const AUDIT_QUEUE_HANDSHAKES: usize = 16 << 20;
 
-/// Bytes of queued audit records at which even the core blocks, because the only alternatives are to lose
-/// records or to run out of memory. It leaves room for the deletion of over 100,000 ephemerals.
+/// Bytes of queued audit records at which records are dropped or even the core blocks, because the server would
+/// otherwise run out of memory. It leaves room for the deletion of over 100,000 ephemerals, whose records the core
+/// produces faster than they can be written.
 const AUDIT_QUEUE_HARD: usize = 32 << 20;
 
 /// What happens to a new record when the queue is full (`audit.whenFull`).
@@ -151,12 +152,9 @@ impl AuditQueue {
 
     fn insert(&self, record: String, may_exceed: bool) -> Option<u64> {
         let mut state = self.state.lock();
-        let limit = match self.when_full {
-            WhenFull::Block => AUDIT_QUEUE_HARD,
-            WhenFull::Drop => AUDIT_QUEUE,
-        };
         // An empty queue accepts any record. Otherwise a record larger than the limit would block forever.
-        let fits = |state: &AuditQueueState| state.bytes == 0 || state.bytes + record.len() <= limit;
+        let fits =
+            |state: &AuditQueueState| state.bytes == 0 || state.bytes + record.len() <= AUDIT_QUEUE_HARD;
         while self.when_full == WhenFull::Block && !fits(&state) && !state.unwritable && !state.closed {
             self.emptied.wait(&mut state);
         }
@@ -264,10 +262,12 @@ mod tests {
     fn a_full_queue_in_drop_mode_drops_and_counts_records() {
         let queue = AuditQueue::new(WhenFull::Drop);
         fill(&queue);
+        assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_HARD - AUDIT_QUEUE)), Some(2));
+        assert_eq!(queue.backlog(), AuditBacklog::Normal);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.take(Instant::now()).lost, 2);
-        assert_eq!(queue.push("y".into()), Some(2));
+        assert_eq!(queue.push("y".into()), Some(3));
         assert_eq!(queue.take(Instant::now()).lost, 0);
     }
 

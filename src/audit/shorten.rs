@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use openssl::sha::sha256;
+use sha2::{Digest as _, Sha256};
 
 use crate::limits::{AUDIT_DIGEST_IDENTITIES, AUDIT_PATH, AUDIT_TEXT};
 use crate::types::decision::{AuditedPart, Decision};
@@ -67,7 +67,7 @@ fn truncate_text(text: &str, limit: usize) -> Cow<'_, str> {
 /// the full path, so that different znodes remain distinguishable.
 pub(crate) fn path(path: &str) -> Cow<'_, str> {
     let Some(start) = prefix_if_too_long(path, AUDIT_PATH) else { return path.into() };
-    format!("{start}...(sha256 {})", hex(&sha256(path.as_bytes()))).into()
+    format!("{start}...(sha256 {})", hex(&Sha256::digest(path))).into()
 }
 
 /// Returns a copy of `id` in which the name is shortened and the password hash of a digest identity is

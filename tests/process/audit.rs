@@ -113,6 +113,30 @@ fn files_hold_every_record_in_every_layout_and_verify() {
     }
 }
 
+#[test]
+fn hashes_are_right_even_if_openssl_has_no_provider() {
+    use sha2::{Digest as _, Sha256};
+    let (home, path) = temp_audit_file("audit-provider");
+    let config =
+        home.write("openssl.cnf", "openssl_conf=a\n[a]\nalg_section=b\n[b]\ndefault_properties=fips=yes\n");
+    let mut spec = with_file(&path, "json");
+    spec.env.push(("OPENSSL_CONF".to_owned(), config.display().to_string()));
+    let mut server = ox::start(&spec).expect("a server");
+    let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
+    let znode = format!("/{}", "x".repeat(5000));
+    let create = audit_script::create(
+        oxkeeper::proto::CreateKind::Create,
+        &znode,
+        0,
+        vec![oxkeeper::types::Acl::open()],
+    );
+    expect(&mut wire, OpCode::Create, &create, Code::Ok);
+    server.stop();
+    let text = std::fs::read_to_string(&path).expect("a file");
+    assert!(text.contains(&format!("...(sha256 {:x})", Sha256::digest(&znode))), "{text}");
+    assert_chain_intact(&path);
+}
+
 /// Parses the records of an audit log in the JSON layout.
 fn objects(path: &Path) -> Vec<serde_json::Value> {
     let text = std::fs::read_to_string(path).expect("a file");
