@@ -71,17 +71,18 @@ fn kerberized() -> Plan {
 }
 
 /// Gives every member a keytab with a new key alone, and waits until it has discarded the old one.
+///
+/// A member requests new tickets for the others when its own key has changed. The keys therefore change one after
+/// another, which leaves each member with outdated tickets for those with higher ids.
 fn replace_quorum_keys(group: &Group) {
     let realm = group.site.realm().expect("a realm");
     let is_confirmation = |line: &&str| line.contains("the KDC confirmed") && line.contains("zkquorum");
     let confirmations = |member: &Member| member.log().lines().filter(is_confirmation).count();
-    let before: Vec<usize> = group.members.iter().map(confirmations).collect();
     for member in &group.members {
+        let before = confirmations(member);
         realm.bump_key(&format!("zkquorum/{}", member.host)).expect("a new key");
         group.site.issue_keytab(&member.host).expect("a keytab with the new key alone");
         give_to_server(&group.site.host_keytab(&member.host));
-    }
-    for (member, before) in group.members.iter().zip(before) {
         eventually("the old keys are discarded", || confirmations(member) > before);
     }
 }
