@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::keytab::Keytab;
+use super::keytab::{Keytab, KeytabEntry};
 use super::krb5_ffi::KrbError;
 use crate::types::Instant;
 
@@ -38,7 +38,7 @@ enum Verdict {
 pub(super) struct KeyRotation {
     /// Newest first, and never empty.
     versions: Vec<Arc<Keytab>>,
-    /// The keys of all versions.
+    /// The keys of all versions, for the principals that the newest one has.
     merged: Arc<Keytab>,
     verdict: Verdict,
     /// When the newest version was last tested.
@@ -83,7 +83,10 @@ impl KeyRotation {
             self.versions.remove(MAX_VERSIONS - 2);
         }
         let mut merged = Keytab::clone(&keys);
-        for entry in self.versions.iter().flat_map(|version| &version.entries) {
+        // No ticket could confirm the removal of a principal, so that takes effect at once.
+        let remains =
+            |old: &&KeytabEntry| keys.entries.iter().any(|new| new.name.eq_ignore_ascii_case(&old.name));
+        for entry in self.versions.iter().flat_map(|version| &version.entries).filter(remains) {
             if !merged.entries.contains(entry) {
                 merged.entries.push(entry.clone());
             }

@@ -91,3 +91,39 @@ fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
         assert_eq!(file.current().entries.len(), keys_in_use);
     }
 }
+
+#[test]
+fn a_ticket_for_any_key_retires_the_keys_that_are_no_longer_needed() {
+    // A key is a host and a key version. The server's own host is `a`.
+    let encode = |keys: &str| {
+        let entry = |key: &str| {
+            let mut entry = key_of(&["zookeeper", &key[..1]], key[1..].parse().unwrap(), 18, None);
+            entry.splice(entry.len() - 2.., key.bytes());
+            entry
+        };
+        VERSION.into_iter().chain(keys.split(' ').flat_map(entry)).collect::<Vec<u8>>()
+    };
+    for (case, before, after, tickets, accepted) in [
+        ("clients use another principal", "a1 b1", "a2 b2", "b2", "a2 b2"),
+        ("old keys are removed in a second step", "a1 b1 a2 b2", "a2 b2", "b2", "a2 b2"),
+        ("the file has a future key", "a1", "a2 a9", "a2", "a2 a9"),
+        ("a principal is removed", "a1 b1", "a1", "", "a1"),
+        ("an unchanged key says nothing about a changed one", "a1 b1", "a2 b1", "b1", "a2 b1 a1"),
+        ("the server's own key is known to be wrong", "a1 b1", "a2 b2", "a1 b2", "a2 b2 a1 b1"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keytab");
+        std::fs::write(&path, encode(before)).unwrap();
+        let file = crate::kerberos::store::KeytabFile::open(&path, "zookeeper/a").unwrap();
+        // A new inode shows the change even if the size and the time are the same.
+        std::fs::write(dir.path().join("new"), encode(after)).unwrap();
+        std::fs::rename(dir.path().join("new"), &path).unwrap();
+        file.refresh().unwrap();
+        for ticket in tickets.split_whitespace() {
+            let decrypts =
+                |keys: &Keytab| keys.entries.iter().any(|entry| entry.key.ends_with(ticket.as_bytes()));
+            file.record_accepted_ticket(crate::os::clock::unix_seconds() + 1, decrypts);
+        }
+        assert_eq!(*file.current(), parse(&encode(accepted)).unwrap(), "{case}");
+    }
+}

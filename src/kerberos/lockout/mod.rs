@@ -139,7 +139,7 @@ pub(super) fn newest_keys<'k>(principal: &'k str, keys: &'k Keytab) -> impl Iter
 }
 
 /// The result does not change if the same keys are exported again, or if other keys are added to the file.
-fn key_id(principal: &str, keys: &Keytab) -> KeyId {
+pub(super) fn key_id(principal: &str, keys: &Keytab) -> KeyId {
     let mut own: Vec<&[u8]> = newest_keys(principal, keys).map(|entry| entry.key.as_slice()).collect();
     own.sort_unstable();
     own.dedup();
