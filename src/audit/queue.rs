@@ -150,7 +150,7 @@ impl AuditQueue {
         self.insert(record, true)
     }
 
-    fn insert(&self, record: String, may_exceed: bool) -> Option<u64> {
+    fn insert(&self, mut record: String, may_exceed: bool) -> Option<u64> {
         let mut state = self.state.lock();
         // An empty queue accepts any record. Otherwise a record larger than the limit would block forever.
         let fits =
@@ -161,6 +161,10 @@ impl AuditQueue {
         if !(may_exceed || fits(&state)) || state.closed {
             state.lost += 1;
             return None;
+        }
+        // The limit counts lengths, and spare capacity could double the memory of a long queue.
+        if state.bytes >= AUDIT_QUEUE {
+            record.shrink_to_fit();
         }
         state.bytes += record.len();
         self.publish_backlog(&state);
@@ -256,6 +260,14 @@ mod tests {
         queue.push("a".into());
         assert_eq!(queue.take(earliest).records, ["a"]);
         assert!(Instant::now() >= earliest);
+    }
+
+    #[test]
+    fn a_long_queue_keeps_no_spare_capacity() {
+        let queue = AuditQueue::new(WhenFull::Drop);
+        fill(&queue);
+        queue.push(String::with_capacity(512) + "y");
+        assert_eq!(queue.take(Instant::now()).records[1].capacity(), 1);
     }
 
     #[test]

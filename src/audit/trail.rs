@@ -18,7 +18,7 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -191,10 +191,14 @@ impl Trail {
     /// Closes the queue, and waits for at most `patience` until the writer thread has written the remaining
     /// records.
     pub(crate) fn stop(&self, patience: Duration) {
-        if let Some(files) = &self.files {
-            files.queue.close();
-            // After a timeout, unwritten records are lost when the process exits.
-            let _ = files.thread_exited.lock().recv_timeout(patience);
+        let Some(files) = &self.files else { return };
+        files.queue.close();
+        if files.thread_exited.lock().recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
+            error!(
+                file = %files.path.display(),
+                "disk: the audit log was not written completely before the server stopped, so its last records \
+                 may be lost: check the disk that holds audit.file"
+            );
         }
     }
 }

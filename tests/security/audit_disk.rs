@@ -1,35 +1,38 @@
-//! Checks that a hanging audit disk delays only the writes of that member's own clients, and loses no record.
+//! Checks that a hanging audit disk delays only the writes of that member's own clients, and loses no record
+//! without a report.
 
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
+
 use crate::need;
 use crate::support::Kind;
+use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::process::Process;
 use crate::support::raw_client::Wire;
+use crate::support::server::{Server, Spec};
 use crate::support::skip;
 
 /// With paths of [`PATH_BYTES`], this many records are more than the audit queue holds.
 const WRITES: usize = 1600;
 const PATH_BYTES: usize = 3500;
 
-/// Delays the file writes of a member's audit thread until the returned process is dropped.
-fn stall_audit_thread(group: &mut Group, id: u64) -> Result<Process, String> {
-    let member = group.member(id);
-    let tasks =
-        std::fs::read_dir(format!("/proc/{}/task", member.pid().expect("a process"))).expect("threads");
+/// Delays the file writes of a server's audit thread until the returned process is dropped.
+fn stall_audit_thread(pid: u32, home: &Path) -> Result<Process, String> {
+    let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).expect("threads");
     let is_audit = |task: &std::fs::DirEntry| {
         std::fs::read(task.path().join("comm")).is_ok_and(|name| name == b"audit\n")
     };
     let thread = tasks.flatten().find(is_audit).expect("the audit thread");
     let mut command = Command::new("strace");
     command.args(["-e", "inject=write,pwrite64:delay_enter=120000000", "-p"]).arg(thread.file_name());
-    let mut strace =
-        Process::start(command, &member.home().join("strace.log")).map_err(|e| format!("strace: {e}"))?;
+    let mut strace = Process::start(command, &home.join("strace.log")).map_err(|e| format!("strace: {e}"))?;
     let deadline = Instant::now() + SETTLE;
     while !strace.log().contains("attached") {
         if strace.ended().is_some() || Instant::now() > deadline {
@@ -55,7 +58,8 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
     let follower = group.follower().expect("a follower");
     let leader_port = group.member(leader).port();
     let connect = |port| Wire::connect(port, 30_000).expect("a session");
-    let stall = need!("a hanging audit disk", stall_audit_thread(&mut group, leader));
+    let pid = group.member(leader).pid().expect("a process");
+    let stall = need!("a hanging audit disk", stall_audit_thread(pid, group.member(leader).home()));
     let completed = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -79,4 +83,34 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
     let records =
         std::fs::read_to_string(group.member(leader).data_dir().join("audit.log")).expect("the audit file");
     assert_eq!(records.lines().filter(|line| line.contains("znode=/flood")).count(), WRITES);
+}
+
+#[test]
+fn a_stopping_server_waits_for_its_audit_disk_and_reports_a_loss() {
+    const REPORT: &str = "its last records may be lost";
+    need!("a hanging audit disk", skip::root());
+    for disk_recovers in [true, false] {
+        let dir = Dir::new("audit-stop");
+        let file = dir.path().join("audit.log");
+        let spec = Spec::new()
+            .data_dir(dir.path())
+            .cfg("audit.enable=true")
+            .cfg(&format!("audit.file={}", file.display()));
+        let mut server = Server::start(Kind::Oxkeeper, &spec).expect("a server");
+        let pid = server.process().pid();
+        let stall = need!("a hanging audit disk", stall_audit_thread(pid, server.home()));
+        server.process().signal(Signal::TERM);
+        if disk_recovers {
+            // Longer than the other steps of a shutdown wait for their disks.
+            sleep(Duration::from_secs(3));
+        } else {
+            server.logged(REPORT);
+        }
+        drop(stall);
+        assert!(server.process().wait(SETTLE).expect("an exit").success());
+        assert_eq!(server.log().contains(REPORT), !disk_recovers, "{}", server.log());
+        if disk_recovers {
+            assert!(std::fs::read_to_string(&file).expect("the audit file").contains("serverStop"));
+        }
+    }
 }

@@ -10,7 +10,8 @@
 //!    the storage has failed or the member no longer has a role.
 //! 6. The connections send their last replies, and the disk thread is asked to exit. The server waits up to
 //!    [`FLUSH_MS`] each for the connections, the disk thread and the snapshot thread.
-//! 7. The stop is recorded in the audit log, which is closed last.
+//! 7. The stop is recorded in the audit log, which is closed last. Its writer gets the remaining time, because it may
+//!    have a large backlog.
 //!
 //! # Invariants
 //!
@@ -54,6 +55,9 @@ const HAND_OVER_MS: u64 = 1500;
 /// How long the server waits for requests in flight to finish after SIGTERM, in milliseconds. It then closes
 /// all connections.
 const FINISH_MS: u64 = 4000;
+
+/// The time that step 7 leaves for reporting lost records and exiting before the deadline.
+const EXIT_TIME: Duration = Duration::from_millis(500);
 
 // The waits in steps 3 to 5 are never cut short, so they must leave enough time for step 7.
 const _: () = assert!(HAND_OVER_MS + FLUSH_MS + FINISH_MS <= SHUTDOWN_DEADLINE_MS - FLUSH_MS);
@@ -133,7 +137,9 @@ impl RunningServer {
         snapshots.wait(timeout());
         if let Some(trail) = self.audit.as_ref().map(Auditor::trail) {
             trail.record_server_action(Operation::ServerStop, |decision| decision.outcome = Outcome::Invoked);
-            trail.stop(Duration::from_millis(FLUSH_MS));
+            trail.stop(
+                deadline.since(clock::mono()).saturating_sub(EXIT_TIME).max(Duration::from_millis(FLUSH_MS)),
+            );
         }
     }
 
