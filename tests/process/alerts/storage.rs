@@ -185,7 +185,8 @@ pub fn the_audit_disk_is_full() -> Recording {
         Lab::plain(1, &["audit.enable=true", &format!("audit.file={}/audit.log", disk.path().display())]);
     let mut client = lab.connect(1);
     disk.fill();
-    write(&mut client, 100);
+    // A shorter record could fit into the file's last page, and a successful write clears the gauge.
+    assert_eq!(client.create(&format!("/{}", "x".repeat(4096)), b"", 0).unwrap(), 0);
     lab.wait(1, "oxkeeper_audit_unwritable", 1.0);
     lab.record(1);
     disk.clear();

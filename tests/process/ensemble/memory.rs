@@ -210,15 +210,20 @@ fn queued_reads_of_a_znode_that_another_session_enlarges_all_arrive() {
     };
     signal_followers(&mut group, Signal::STOP);
     let leader = group.members.iter().find(|member| member.port() == port).unwrap();
-    for (client, path, bytes, reads) in [(&mut writer, "/small", LARGE, 0), (&mut reader, "/large", 0, 300)] {
-        let mut out = Vec::new();
-        client.put(&mut out, OpCode::SetData, |w| set_record(w, path, &vec![8; bytes]));
-        put_reads(client, &mut out, "/small", reads);
-        client.send(&out).unwrap();
-        wait_until(&group, "the requests are queued", || {
-            leader.metric("outstanding_requests").is_some_and(|queued| queued as usize > reads)
-        });
-    }
+    let exceeds = |metric, least| leader.metric(metric).is_some_and(|value| value as usize > least);
+
+    let mut out = Vec::new();
+    writer.put(&mut out, OpCode::SetData, |w| set_record(w, "/small", &vec![8; LARGE]));
+    writer.send(&out).unwrap();
+    // `outstanding_requests` cannot show this, because it may still count the create.
+    wait_until(&group, "the large value is proposed", || exceeds("last_proposal_size", LARGE));
+
+    out.clear();
+    reader.put(&mut out, OpCode::SetData, |w| set_record(w, "/large", b""));
+    put_reads(&mut reader, &mut out, "/small", 300);
+    reader.send(&out).unwrap();
+    wait_until(&group, "the reads are queued", || exceeds("outstanding_requests", 300));
+
     signal_followers(&mut group, Signal::CONT);
     assert_eq!(reader.reply().unwrap().err, 0);
     for _ in 0..300 {
