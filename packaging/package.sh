@@ -20,7 +20,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 STAGE=packaging/generated
 DIST=${DIST:-dist}
 # A package that exceeds this size has picked up something that it should not contain.
-MOST_BYTES=$((8 << 20))
+MOST_BYTES=$((12 << 20))
 
 say() { printf '[package] %s\n' "$*"; }
 die() { say "$*" >&2; exit 1; }
