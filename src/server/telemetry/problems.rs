@@ -38,8 +38,13 @@ pub(crate) fn kinds(monitor: &ServerMonitor) -> Vec<ProblemKind> {
 pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
     let own = &monitor.metrics().own;
     let now = clock::wall_ms().unsigned_abs() / 1000;
+    let storage_errors = monitor.metrics().unrecoverable_error_count.get();
+    // A failed storage also counts as full, but freeing space would not help.
+    let is_disk_full =
+        storage_errors == 0 && monitor.state().shared().is_some_and(|shared| shared.is_disk_full());
     let values = [
-        (ProblemKind::StorageFailed, monitor.metrics().unrecoverable_error_count.get()),
+        (ProblemKind::StorageFailed, storage_errors),
+        (ProblemKind::DiskFull, u64::from(is_disk_full)),
         (ProblemKind::CutOff, own.cut_off.get()),
         (ProblemKind::DiskStalled, own.disk_stalled.get()),
         (ProblemKind::LeaderRefused, own.leader_refused.get()),
