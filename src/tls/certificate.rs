@@ -163,6 +163,12 @@ impl<'a> Certificate<'a> {
         self.extension_items(BASIC_CONSTRAINTS).any(|field| field.tag == BOOLEAN && field.value != [0])
     }
 
+    /// Returns whether this certificate may issue others. A version 1 root has no extension to say so.
+    pub(super) fn may_issue(&self) -> bool {
+        (self.is_ca() || (self.version == 1 && self.is_self_issued()))
+            && self.allows(KeyUsage::CertificateSign)
+    }
+
     /// Returns whether the certificate restricts the names for which its subject may issue certificates.
     pub(crate) fn has_name_constraints(&self) -> bool {
         self.extension(NAME_CONSTRAINTS).is_some()

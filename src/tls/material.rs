@@ -180,8 +180,8 @@ fn load_trust_store(
     let mut roots = RootCertStore::empty();
     let Some(file) = &store.location else { return Ok((roots, Vec::new())) };
     let store::Entries { mut trusted, keys, .. } = store::load(store, file)?;
-    // Sites with one shared key use its key store as the trust store too. Java then trusts the key's own certificate,
-    // but not its issuers.
+    // Sites with one shared key use its key store as the trust store too. That trusts the key's own
+    // certificate, but not its issuers.
     if trusted.is_empty() {
         trusted.extend(keys.iter().filter_map(|key| key.chain.first().cloned()));
     }

@@ -26,7 +26,7 @@ use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::{CertificateError, Error, RootCertStore};
 use webpki::{EndEntityCert, VerifiedPath};
 
-use super::certificate::{self, Certificate, parse_all};
+use super::certificate::{Certificate, parse_all};
 use super::error::TlsError;
 use super::fips::FIPS;
 use super::material::Material;
@@ -84,7 +84,7 @@ impl Trust {
             material.trusted.iter().filter(|der| is_anchor(der)).cloned().collect();
         let mut anchors = RootCertStore::empty();
         anchors.add_parsable_certificates(authorities.iter().cloned().map(CertificateDer::from));
-        Ok(Arc::new(Trust {
+        let mut trust = Trust {
             anchors,
             roots: Arc::clone(&material.roots),
             trusted: Arc::clone(&material.trusted),
@@ -92,7 +92,22 @@ impl Trust {
             paths: PathBuilder::new(Arc::new(authorities)),
             algorithms,
             constrained: material.trusted.iter().filter(limited).cloned().collect(),
-        }))
+        };
+        if trust.has_lists() {
+            trust.add_own_issuers(material);
+        }
+        Ok(Arc::new(trust))
+    }
+
+    /// Lets the lists of this server's intermediate CAs revoke, because many trust stores have only the root.
+    fn add_own_issuers(&mut self, material: &Material) {
+        for purpose in [Purpose::SERVER, Purpose::CLIENT] {
+            if let [own, issuers @ ..] = material.chain_for(purpose)
+                && let Ok(path) = self.path(own, issuers, clock::unix_seconds())
+            {
+                self.revocations.add_known_cas(&path[1..]);
+            }
+        }
     }
 
     /// Returns all entries of the trust store. A client offers a pinned certificate only if it is announced too.
@@ -266,12 +281,9 @@ impl Trust {
     }
 }
 
-/// Returns whether a certificate in a trust store may issue others. A version 1 root has no extension to say so.
+/// Returns whether a certificate in a trust store may issue others.
 pub(crate) fn is_anchor(der: &[u8]) -> bool {
-    parse(der).is_ok_and(|trusted| {
-        (trusted.is_ca() || (trusted.version == 1 && trusted.is_self_issued()))
-            && trusted.allows(certificate::KeyUsage::CertificateSign)
-    })
+    parse(der).is_ok_and(|trusted| trusted.may_issue())
 }
 
 /// Returns whether a list of any of `trusts` revokes a chain that a handshake has accepted. Unlike in

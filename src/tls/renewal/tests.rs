@@ -1,5 +1,7 @@
 //! Tests that bad renewals are refused, and that legitimate ones never are.
 
+mod renewed_ca;
+
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CustomExtension, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType,
@@ -50,10 +52,13 @@ impl Ca {
     }
 
     fn revoke_until(&self, serial: u64, year: i32) -> String {
+        self.revoke_all_until(&[serial], year)
+    }
+
+    fn revoke_all_until(&self, serials: &[u64], year: i32) -> String {
         let time = date_time_ymd(2025, 1, 1);
-        let serial_number = serial.into();
-        let revoked = RevokedCertParams {
-            serial_number,
+        let revoked = |serial: &u64| RevokedCertParams {
+            serial_number: (*serial).into(),
             revocation_time: time,
             reason_code: None,
             invalidity_date: None,
@@ -63,7 +68,7 @@ impl Ca {
             next_update: date_time_ymd(year, 1, 1),
             crl_number: 1.into(),
             issuing_distribution_point: None,
-            revoked_certs: vec![revoked],
+            revoked_certs: serials.iter().map(revoked).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
         list.signed_by(&self.issuer).unwrap().pem().unwrap()

@@ -2,9 +2,11 @@
 //!
 //! # Invariants
 //!
-//! * A list counts only if the key of the certificate's issuer has signed it, or if it is indirect and the certificate
-//!   names its signer, which must be in the trust store. A CA that renews its key keeps its name and publishes one
-//!   list for each key, so the name alone proves nothing.
+//! * A list vouches for a certificate only if the key of the certificate's issuer has signed it, or if it is indirect
+//!   and the certificate names its signer, which must be in the trust store. A CA that renews its key keeps its name,
+//!   and may publish one list for each key. That another key's list lacks a certificate thus proves nothing.
+//! * Such a CA may instead publish one list for all of its keys. A list therefore also revokes if a known CA with the
+//!   issuer's name has signed it.
 //! * An entry revokes its certificate even if the list has expired.
 
 mod list;
@@ -90,10 +92,18 @@ impl RevocationList {
     }
 }
 
+/// A list, and what is known about its signer.
+struct LoadedList {
+    list: RevocationList,
+    /// Whether a certificate in the trust store has signed the list. It need not be a CA.
+    is_trusted: bool,
+    /// Whether one of the CAs given to [`Revocations::add_known_cas`] has signed it.
+    is_from_known_ca: bool,
+}
+
 /// The revocation lists for one trust store.
 pub(super) struct Revocations {
-    /// Each list, and whether a certificate in the trust store has signed it.
-    lists: Vec<(RevocationList, bool)>,
+    lists: Vec<LoadedList>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -106,12 +116,20 @@ impl Revocations {
         let load = |der: &[u8]| {
             let list = RevocationList::new(der)?;
             let is_trusted = parse_all(trusted).any(|signer| list.is_signed_by(&signer, &algorithms));
-            Ok::<_, UnusableList>((list, is_trusted))
+            Ok::<_, UnusableList>(LoadedList { list, is_trusted, is_from_known_ca: false })
         };
-        Ok(Revocations {
-            lists: lists.iter().map(|der| load(der.as_ref())).collect::<Result<_, _>>()?,
-            algorithms,
-        })
+        let lists = lists.iter().map(|der| load(der.as_ref())).collect::<Result<_, _>>()?;
+        let mut revocations = Revocations { lists, algorithms };
+        revocations.add_known_cas(trusted);
+        Ok(revocations)
+    }
+
+    /// Lets the CAs among `verified` revoke every certificate that was issued under their name, with any key.
+    pub(super) fn add_known_cas(&mut self, verified: &[Vec<u8>]) {
+        for loaded in &mut self.lists {
+            loaded.is_from_known_ca |= parse_all(verified)
+                .any(|ca| ca.may_issue() && loaded.list.is_signed_by(&ca, &self.algorithms));
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -120,7 +138,7 @@ impl Revocations {
 
     /// Returns whether any list has the certificate's issuer and serial number. No signature is verified.
     pub(super) fn mention(&self, certificate: &Certificate<'_>) -> bool {
-        self.lists.iter().any(|(list, _)| list.mentions(certificate))
+        self.lists.iter().any(|loaded| loaded.list.mentions(certificate))
     }
 
     /// Returns the names of the intermediate CAs among `anchors` that are revoked.
@@ -144,9 +162,9 @@ impl Revocations {
     /// Returns whether `ca` has no list of its own, although another trusted key has published one under its name.
     pub(super) fn has_only_other_keys_list(&self, ca: &Certificate<'_>) -> bool {
         let name = IssuerName::new(ca.subject);
-        let with_name = || self.lists.iter().filter(|(list, _)| list.issuer == name);
-        with_name().any(|(list, is_trusted)| *is_trusted && !list.scope.is_indirect())
-            && !with_name().any(|(list, _)| list.is_signed_by(ca, &self.algorithms))
+        let with_name = || self.lists.iter().filter(|loaded| loaded.list.issuer == name);
+        with_name().any(|loaded| loaded.is_trusted && !loaded.list.scope.is_indirect())
+            && !with_name().any(|loaded| loaded.list.is_signed_by(ca, &self.algorithms))
     }
 
     /// Checks that current lists cover `certificate`, which `issuer` has signed, and that none revokes it.
@@ -161,27 +179,29 @@ impl Revocations {
         now: i64,
     ) -> Result<(), CertificateError> {
         let name = IssuerName::new(certificate.issuer);
-        let counts = |(list, is_trusted): &&(RevocationList, bool)| {
+        let mut vouching = Vec::new();
+        for LoadedList { list, is_trusted, is_from_known_ca } in &self.lists {
+            let includes = |is_direct| list.scope.includes(&list.issuer, certificate, &name, is_direct);
             let is_own = list.is_signed_by(issuer, &self.algorithms);
-            (is_own || *is_trusted) && list.scope.includes(&list.issuer, certificate, &name, is_own)
-        };
-        let lists: Vec<_> = self.lists.iter().filter(counts).map(|(list, _)| list).collect();
-        status(&lists, certificate, now)
+            let may_vouch = (is_own || *is_trusted) && includes(is_own);
+            let may_revoke = may_vouch || (*is_from_known_ca && list.issuer == name && includes(true));
+            if may_revoke && list.mentions(certificate) {
+                return Err(CertificateError::Revoked);
+            }
+            if may_vouch {
+                vouching.push(list);
+            }
+        }
+        check_coverage(&vouching, now)
     }
 }
 
-fn status(
-    lists: &[&RevocationList],
-    certificate: &Certificate<'_>,
-    now: i64,
-) -> Result<(), CertificateError> {
+fn check_coverage(lists: &[&RevocationList], now: i64) -> Result<(), CertificateError> {
     let cover_all_reasons = |only_current: bool| {
         let counted = lists.iter().filter(|list| !only_current || list.is_current(now));
         counted.fold(0, |reasons, list| reasons | list.scope.reasons()) == ALL_REASONS
     };
-    if lists.iter().any(|list| list.mentions(certificate)) {
-        Err(CertificateError::Revoked)
-    } else if cover_all_reasons(true) {
+    if cover_all_reasons(true) {
         Ok(())
     } else if cover_all_reasons(false) {
         Err(CertificateError::ExpiredRevocationList)

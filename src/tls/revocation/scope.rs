@@ -83,7 +83,7 @@ impl Scope {
     }
 
     /// Returns whether a list of `list_issuer` with this scope speaks for `certificate`, whose issuer is `issuer`.
-    /// Unless that issuer's key has signed the list, the certificate must delegate to the list's issuer.
+    /// Unless that issuer has signed the list, the certificate must delegate to the list's issuer.
     pub(super) fn includes(
         &self,
         list_issuer: &IssuerName,
