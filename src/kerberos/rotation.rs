@@ -73,6 +73,14 @@ impl KeyRotation {
         self.versions.len() > 1
     }
 
+    /// Uses only `keys` from now on.
+    pub(super) fn replace(&mut self, keys: Arc<Keytab>) {
+        if keys != self.merged {
+            *self = KeyRotation { verdict: Verdict::Questioned, ..KeyRotation::new(keys) };
+        }
+    }
+
+    /// Uses `keys` together with the previous versions.
     pub(super) fn add(&mut self, keys: Arc<Keytab>) {
         if keys == self.newest() {
             return;

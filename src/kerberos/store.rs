@@ -5,12 +5,15 @@
 //! * The next authentication sees a replaced keytab. No restart is needed.
 //! * A changed file is used if, and only if, a server could start with it. Otherwise the previous keys stay
 //!   in use. A key may be installed before the KDC has it.
-//! * The previous keys also stay in use until the KDC has confirmed the new ones, by accepting them or by
-//!   issuing a ticket that they decrypt. Accepting a ticket never waits for the KDC.
+//! * If the server logs in with the file, the previous keys also stay in use until the KDC has confirmed the
+//!   new ones, by accepting them or by issuing a ticket that they decrypt. Any other server might never get that
+//!   confirmation, so it uses exactly the keys of the file, as ZooKeeper does.
+//! * Accepting a ticket never waits for the KDC.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -52,6 +55,7 @@ pub(super) struct KeytabFile {
     path: PathBuf,
     /// The principal or the service name that the file must have a key for.
     principal: String,
+    is_for_login: AtomicBool,
     cached: Mutex<CachedKeys>,
 }
 
@@ -80,11 +84,17 @@ impl KeytabFile {
         let file = Arc::new(KeytabFile {
             path: path.to_owned(),
             principal: principal.to_owned(),
+            is_for_login: AtomicBool::new(false),
             cached: Mutex::new(cached),
         });
         open.retain(|file| file.strong_count() > 0);
         open.push(Arc::downgrade(&file));
         Ok(file)
+    }
+
+    /// Like [`KeytabFile::open`], for a keytab with which this process obtains its own tickets.
+    pub(super) fn open_for_login(path: &Path, principal: &str) -> Result<Arc<KeytabFile>, KerberosError> {
+        KeytabFile::open(path, principal).inspect(|file| file.is_for_login.store(true, Relaxed))
     }
 
     /// Returns the newest usable keys, followed by the previous ones that are still in use.
@@ -105,7 +115,12 @@ impl KeytabFile {
             })?;
             cached.source = loaded.source;
             cached.loaded_at = loaded.loaded_at;
-            cached.keys.add(loaded.keys.newest());
+            // The settings for logging in and for accepting tickets may spell the principal differently.
+            if open_files().iter().any(|file| file.path == self.path && file.is_for_login.load(Relaxed)) {
+                cached.keys.add(loaded.keys.newest());
+            } else {
+                cached.keys.replace(loaded.keys.newest());
+            }
             info!(path = %self.path.display(), principal = self.principal, "loaded the changed keytab");
         }
         Ok(cached.keys.newest())
@@ -177,7 +192,7 @@ impl KeytabFile {
     }
 
     /// Records an accepted ticket from the time `issued`, which shows the key that the KDC had then.
-    /// This is the only evidence for a server that holds no ticket of its own.
+    /// This is the only evidence while [`lockout::test`] cannot compare the keys.
     pub(super) fn record_accepted_ticket(&self, issued: i64, decrypts: impl Fn(&Keytab) -> bool) {
         let cached = self.cached.lock();
         if !cached.keys.learns_from_ticket(issued) {
@@ -185,33 +200,16 @@ impl KeytabFile {
         }
         let newest = cached.keys.newest();
         let merged = cached.keys.merged();
-        let previous = cached.keys.versions()[1..].to_vec();
-        let is_rejected = cached.keys.rejection().is_some();
         let loaded_at = cached.loaded_at;
         drop(cached);
         let principal = self.own_key(&newest).principal();
         // An old ticket must not confirm an outdated file. One from after the change may confirm a lower key
         // version, which a principal has after it was created again.
         let is_recent = issued > loaded_at;
-        let highest: Vec<_> =
-            lockout::newest_keys(&principal, if is_recent { &newest } else { &merged }).collect();
+        let highest: Vec<_> = if is_recent { &newest } else { &merged }.newest_keys(&principal).collect();
         let mut keys = Keytab::clone(&newest);
         keys.entries.retain(|entry| highest.contains(&entry));
         if decrypts(&keys) {
-            return self.confirm(&newest);
-        }
-        if !is_recent {
-            return;
-        }
-        if !decrypts(&newest) {
-            // Only a previous version has the key, so this client could not authenticate after a restart.
-            return self.record_failure(&newest, &lockout::mismatch());
-        }
-        // The ticket is for another principal or a lower key version, and clients might never use the server's own
-        // key. A previous version is not needed if it lacks the KDC's key, or has the same key for logging in.
-        let own_key = lockout::key_id(&principal, &newest);
-        let is_superseded = |old: &Arc<Keytab>| !decrypts(old) || lockout::key_id(&principal, old) == own_key;
-        if !is_rejected && previous.iter().all(is_superseded) {
             self.confirm(&newest);
         }
     }

@@ -1,6 +1,7 @@
 //! Tests the parser with keytabs that are built byte by byte, following MIT's documentation of the format.
 
 use super::*;
+use crate::kerberos::store::KeytabFile;
 
 fn counted(bytes: &[u8]) -> Vec<u8> {
     [&u16::try_from(bytes.len()).unwrap().to_be_bytes()[..], bytes].concat()
@@ -82,7 +83,7 @@ fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
     let path = dir.path().join("keytab");
     let install = |key: Vec<u8>| std::fs::write(&path, [&VERSION[..], &key].concat()).unwrap();
     install(key_of(&["zookeeper"], 4, 18, None));
-    let file = crate::kerberos::store::KeytabFile::open(&path, "zookeeper").unwrap();
+    let file = KeytabFile::open_for_login(&path, "zookeeper").unwrap();
     install(key_of(&["zookeeper"], 2, 18, Some(2)));
     file.refresh().unwrap();
     let now = crate::os::clock::unix_seconds();
@@ -92,38 +93,42 @@ fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
     }
 }
 
+/// Encodes keys that are each written as a host and a key version, such as `a1`.
+fn encode(keys: &str) -> Vec<u8> {
+    let entry = |key: &str| key_of(&["zookeeper", &key[..1]], key[1..].parse().unwrap(), 18, None);
+    VERSION.into_iter().chain(keys.split(' ').flat_map(entry)).collect()
+}
+
 #[test]
-fn a_ticket_for_any_key_retires_the_keys_that_are_no_longer_needed() {
-    // A key is a host and a key version. The server's own host is `a`.
-    let encode = |keys: &str| {
-        let entry = |key: &str| {
-            let mut entry = key_of(&["zookeeper", &key[..1]], key[1..].parse().unwrap(), 18, None);
-            entry.splice(entry.len() - 2.., key.bytes());
-            entry
-        };
-        VERSION.into_iter().chain(keys.split(' ').flat_map(entry)).collect::<Vec<u8>>()
-    };
-    for (case, before, after, tickets, accepted) in [
-        ("clients use another principal", "a1 b1", "a2 b2", "b2", "a2 b2"),
-        ("old keys are removed in a second step", "a1 b1 a2 b2", "a2 b2", "b2", "a2 b2"),
-        ("the file has a future key", "a1", "a2 a9", "a2", "a2 a9"),
-        ("a principal is removed", "a1 b1", "a1", "", "a1"),
-        ("an unchanged key says nothing about a changed one", "a1 b1", "a2 b1", "b1", "a2 b1 a1"),
-        ("the server's own key is known to be wrong", "a1 b1", "a2 b2", "a1 b2", "a2 b2 a1 b1"),
+fn previous_keys_stay_only_if_the_server_logs_in_with_the_file_or_cannot_use_it() {
+    for (case, after, without_login, with_login) in [
+        ("all keys are replaced", "a2 b2", "a2 b2", "a2 b2 a1 b1"),
+        ("one key is replaced", "a2 b1", "a2 b1", "a2 b1 a1"),
+        ("a key is added", "a1 b1 a2", "a1 b1 a2", "a1 b1 a2"),
+        ("another principal is removed", "a1", "a1", "a1"),
+        ("the server's principal is removed", "b2", "a1 b1", "a1 b1"),
     ] {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("keytab");
-        std::fs::write(&path, encode(before)).unwrap();
-        let file = crate::kerberos::store::KeytabFile::open(&path, "zookeeper/a").unwrap();
-        // A new inode shows the change even if the size and the time are the same.
-        std::fs::write(dir.path().join("new"), encode(after)).unwrap();
-        std::fs::rename(dir.path().join("new"), &path).unwrap();
-        file.refresh().unwrap();
-        for ticket in tickets.split_whitespace() {
-            let decrypts =
-                |keys: &Keytab| keys.entries.iter().any(|entry| entry.key.ends_with(ticket.as_bytes()));
-            file.record_accepted_ticket(crate::os::clock::unix_seconds() + 1, decrypts);
+        for (login_keytab, accepted) in [("other", without_login), ("keytab", with_login)] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = |name| dir.path().join(name);
+            for (name, keys) in [("keytab", "a1 b1"), ("other", "a1 b1"), ("new", after)] {
+                std::fs::write(path(name), encode(keys)).unwrap();
+            }
+            let file = KeytabFile::open(&path("keytab"), "zookeeper/a").unwrap();
+            let _login = KeytabFile::open_for_login(&path(login_keytab), "zookeeper/a@ZK.TEST").unwrap();
+            std::fs::rename(path("new"), path("keytab")).unwrap();
+            assert_eq!(*file.current(), parse(&encode(accepted)).unwrap(), "{case}, {login_keytab}");
         }
-        assert_eq!(*file.current(), parse(&encode(accepted)).unwrap(), "{case}");
+    }
+}
+
+#[test]
+fn only_different_keys_with_the_highest_version_are_ambiguous() {
+    for (keys, is_ambiguous) in [("a1 a1", true), ("a1 a2", false), ("a2 a1 a1", false), ("a1 b1 b1", false)]
+    {
+        let mut keytab = parse(&encode(keys)).unwrap();
+        assert!(!keytab.has_ambiguous_keys("zookeeper/a"), "{keys}");
+        keytab.entries.last_mut().unwrap().key.fill(8);
+        assert_eq!(keytab.has_ambiguous_keys("zookeeper/a"), is_ambiguous, "{keys}");
     }
 }

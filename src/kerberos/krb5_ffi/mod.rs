@@ -29,7 +29,7 @@ use std::ptr::{null, null_mut};
 use std::sync::Arc;
 
 use super::ffi::{CredentialUsage, acquire_credential};
-use super::keytab::Keytab;
+use super::keytab::{self, Keytab};
 
 /// An error from libkrb5.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -483,6 +483,33 @@ fn find_tgt<'c>(context: &'c Krb5Context, cache: Option<&str>) -> Result<(Creds<
 ///
 /// Fails if the keytab cannot be read, or if the KDC is unreachable or rejects the key.
 pub(crate) fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
+    match keytab::read(keytab) {
+        Ok(keys) if keys.has_ambiguous_keys(principal) => login_with_keys(principal, &Arc::new(keys)),
+        _ => login_with_named_keytab(principal, keytab),
+    }
+}
+
+/// Like [`login`], with keys that are no longer, or not only, in a file.
+///
+/// Among different keys with the same version and type, Java uses the last one, and libkrb5 the first. A site may
+/// depend on either, so the first is tried if the KDC rejects the last.
+pub(super) fn login_with_keys(principal: &str, keys: &Arc<Keytab>) -> Result<(MemoryCache, Tgt), KrbError> {
+    let attempt = |keys: &Arc<Keytab>| {
+        let keytab = memory_keytab::MemoryKeytab::new(keys)?;
+        login_with_named_keytab(principal, Path::new(keytab.name()))
+    };
+    if keys.has_ambiguous_keys(principal) {
+        let mut reversed = Keytab::clone(keys);
+        reversed.entries.reverse();
+        match attempt(&Arc::new(reversed)) {
+            Err(error) if error.is_wrong_key() => {}
+            result => return result,
+        }
+    }
+    attempt(keys)
+}
+
+fn login_with_named_keytab(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
     let context = Krb5Context::new()?;
     let client = context.parse_principal(principal)?;
     let name = keytab.to_str().ok_or_else(|| KrbError {
@@ -506,11 +533,6 @@ pub(crate) fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt)
     };
     context.check(code)?;
     context.store_in_memory(&mut creds)
-}
-
-/// Like [`login`], with keys that are no longer, or not only, in a file.
-pub(super) fn login_with_keys(principal: &str, keys: &Arc<Keytab>) -> Result<(MemoryCache, Tgt), KrbError> {
-    login(principal, Path::new(memory_keytab::MemoryKeytab::new(keys)?.name()))
 }
 
 /// Renews the ticket-granting ticket in a cache, and stores the result in a new in-memory cache. The source

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
-use super::keytab::{Keytab, KeytabEntry};
+use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::krb5_ffi::{self, KrbError, MemoryCache, Tgt};
 use super::{TicketKey, kdc};
@@ -116,7 +116,7 @@ pub(super) fn mismatch() -> KrbError {
 
 /// Compares `keys` with those of the KDC. Fails only if the KDC is unreachable.
 fn compare(granting: &MemoryCache, principal: &str, keys: &Keytab) -> Result<Comparison, KrbError> {
-    let own = || newest_keys(principal, keys);
+    let own = || keys.newest_keys(principal);
     match TicketKey::request(granting, principal, own()) {
         Ok(key) if key.is_held => Ok(Comparison::Same),
         Ok(key) if own().any(|entry| entry.enctype == key.enctype) => Ok(Comparison::Different),
@@ -131,16 +131,9 @@ fn is_counted(principal: &str, error: &KrbError) -> bool {
     !(error.is_undecryptable() && kdc::skips_preauthentication(&Krb5Conf::of_process(), principal))
 }
 
-/// Returns the keys that libkrb5 authenticates with, which are those with the highest version number.
-pub(super) fn newest_keys<'k>(principal: &'k str, keys: &'k Keytab) -> impl Iterator<Item = &'k KeytabEntry> {
-    let own = keys.entries.iter().filter(move |entry| entry.principal() == principal);
-    let highest = own.clone().map(|entry| entry.kvno).max();
-    own.filter(move |entry| Some(entry.kvno) == highest)
-}
-
 /// The result does not change if the same keys are exported again, or if other keys are added to the file.
-pub(super) fn key_id(principal: &str, keys: &Keytab) -> KeyId {
-    let mut own: Vec<&[u8]> = newest_keys(principal, keys).map(|entry| entry.key.as_slice()).collect();
+fn key_id(principal: &str, keys: &Keytab) -> KeyId {
+    let mut own: Vec<&[u8]> = keys.newest_keys(principal).map(|entry| entry.key.as_slice()).collect();
     own.sort_unstable();
     own.dedup();
     own.iter().fold(Sha256::new_with_prefix(principal), Sha256::chain_update).finalize().into()

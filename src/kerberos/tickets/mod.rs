@@ -279,7 +279,7 @@ impl SharedTickets {
                 AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {remedy}", path.display()))
                     .with_peer_name(principal)
             })?;
-            if let Ok(file) = KeytabFile::open(path, principal) {
+            if let Ok(file) = KeytabFile::open_for_login(path, principal) {
                 self.keytab.get_or_init(|| file);
             }
         }

@@ -91,7 +91,7 @@ fn a_server_whose_key_was_replaced_at_the_kdc_stays_ready_and_presents_no_key() 
 }
 
 #[test]
-fn the_previous_key_stays_until_a_ticket_for_the_new_one_arrives() {
+fn a_server_that_never_logs_in_refuses_a_removed_key_at_once() {
     let site = need!("a lagging KDC", Site::new("ZK.TEST", &["alice"]));
     let observed = Observed::start(&site);
     let change = format!("cpw -pw rotated-password {SERVICE}");
@@ -100,13 +100,33 @@ fn the_previous_key_stays_until_a_ticket_for_the_new_one_arrives() {
     primary.kadmin(&change).unwrap();
     fs::write(site.keytab(), fs::read(primary.keytab(&[SERVICE]).unwrap()).unwrap()).unwrap();
     observed.server.logged("loaded the changed keytab");
-    // Only a ticket from a later second is evidence against the new key.
-    std::thread::sleep(std::time::Duration::from_millis(1100));
-    assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
-    observed.expect("keytab_rejected", "a changed keytab was refused", true);
-    assert!(!observed.server.log().contains("the KDC confirmed"));
+    let client = Process::start(shell(&site, &observed.server), &site.realm.path("shell.log")).unwrap();
+    observed.server.logged("KRB_NO_KEY");
+    drop(client);
     site.realm.kadmin(&change).unwrap();
-    assert!(can_authenticate(&site, &observed.server));
-    observed.server.logged("the KDC confirmed the changed keytab");
+    assert!(observed.is_ready() && can_authenticate(&site, &observed.server));
     observed.expect("keytab_rejected", "a changed keytab was refused", false);
+}
+
+#[test]
+fn either_of_two_keys_with_the_same_version_may_be_the_right_one() {
+    let site = need!("two keys with one version", Site::new("ZK.TEST", &["alice"]));
+    let former = Realm::start("ZK.TEST").unwrap();
+    former.principals(&[SERVICE, "alice"]).unwrap();
+    let stale = fs::read(former.keytab(&[SERVICE, "alice"]).unwrap()).unwrap();
+    let right = fs::read(site.realm.keytab(&[SERVICE, "alice"]).unwrap()).unwrap();
+    assert_ne!(stale, right);
+    let observed = Observed::start(&site);
+    for (first, last) in [(&stale, &right), (&right, &stale)] {
+        // The first two bytes are the file's header.
+        fs::write(site.keytab(), [first, &last[2..]].concat()).unwrap();
+        let mut shell = ox::command(&["shell", "-server", &format!("localhost:{}", observed.server.port())]);
+        shell
+            .arg("--keytab")
+            .arg(site.keytab())
+            .args(["--principal", "alice", "whoami"])
+            .envs(site.realm.env());
+        let (_, output) = run(shell);
+        assert!(output.contains("sasl: alice"), "{output}");
+    }
 }
