@@ -10,6 +10,7 @@ use crate::types::SessionId;
 use parking_lot::RwLock;
 use sha3::{Digest as _, Sha3_256};
 use std::sync::atomic::{AtomicBool, Ordering};
+use subtle::ConstantTimeEq as _;
 
 /// The line that stands for ZooKeeper's computation.
 const ZOOKEEPER: &str = "zookeeper";
@@ -123,7 +124,7 @@ impl SessionPasswords {
     }
 
     pub(crate) fn accepts(&self, id: SessionId, presented: &[u8]) -> bool {
-        self.secrets.read().0.iter().any(|secret| constant_time_eq(presented, &secret.password(id)))
+        self.secrets.read().0.iter().any(|secret| presented.ct_eq(&secret.password(id)).into())
     }
 
     /// Returns whether only passwords from secrets are accepted, and `fingerprint` is that of one of these secrets.
@@ -137,11 +138,6 @@ impl SessionPasswords {
     pub(crate) fn fingerprints(&self) -> Vec<u32> {
         self.secrets.read().fingerprints()
     }
-}
-
-/// Compares two byte strings in a time that does not depend on where they differ.
-fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |difference, (x, y)| difference | (x ^ y)) == 0
 }
 
 #[cfg(test)]
