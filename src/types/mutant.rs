@@ -145,6 +145,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("doubt-never-ends", "a member with a shortened history abstains although all voters have answered"),
     ("late-voter-left-out", "a leader keeps an epoch that a late voter may not accept"),
     ("bare-epoch-trusted", "a member with epoch files but no snapshot or log votes as if it were intact"),
+    ("zxids-resolve-refusal", "a refusing member votes once the others have its zxids, but not its changes"),
+    ("doubted-successor", "a leader whose tree is in doubt hands over to a follower with the same doubt"),
     ("served-majority-gives-way", "a majority that has served without changing a znode records no conflict"),
     ("recorded-conflict-gives-way", "a member without changes votes for the rival that it has recorded"),
     ("marks-outlive-files", "the marks of an emptied directory apply to its next database"),

@@ -57,6 +57,19 @@ impl Leader {
         wall_ms: i64,
         now: Instant,
     ) -> Result<(), HandOverRefusal> {
+        match (self.hand_over_among(|server| to.is_none_or(|to| to == server), wall_ms, now), to) {
+            (Err(HandOverRefusal::NoCandidate), Some(to)) => Err(HandOverRefusal::Ineligible { to }),
+            (result, _) => result,
+        }
+    }
+
+    /// Like [`Leader::hand_over`], to the most up-to-date follower that satisfies `is_candidate`.
+    pub(crate) fn hand_over_among(
+        &mut self,
+        is_candidate: impl Fn(ServerId) -> bool,
+        wall_ms: i64,
+        now: Instant,
+    ) -> Result<(), HandOverRefusal> {
         if self.stage != LeaderStage::Serving {
             return Err(HandOverRefusal::NotEstablished);
         }
@@ -65,24 +78,16 @@ impl Leader {
         }
         let active = self.quorums.active();
         let able = self.peers.active().filter(|(_, p)| {
-            !p.observer
-                && active.is_voter(p.server)
-                && active.weight(p.server) > 0
-                && to.is_none_or(|t| t == p.server)
+            !p.observer && active.is_voter(p.server) && active.weight(p.server) > 0 && is_candidate(p.server)
         });
         // Prefer a follower that has answered recently. The ACKs alone cannot reveal a follower that has gone
         // silent, because in an idle ensemble it has acknowledged just as much as the others.
         // A follower that lags would have to apply its backlog before it could lead.
         let answers = |p: &LearnerPeer| now.since(p.last_heard) <= 3 * self.config.ping_interval;
-        let Some((to, server)) = able
+        let (to, server) = able
             .max_by_key(|(link, p)| (answers(p), self.keeps_up(*link), p.acked, p.server))
             .map(|(link, p)| (link, p.server))
-        else {
-            return Err(match to {
-                Some(to) => HandOverRefusal::Ineligible { to },
-                None => HandOverRefusal::NoCandidate,
-            });
-        };
+            .ok_or(HandOverRefusal::NoCandidate)?;
         let ends = now + self.config.sync_timeout();
         self.hand_over =
             Some(HandOver { to, server, wall_ms, extra_zxid: None, waits_since: now, deadline: ends });

@@ -80,10 +80,13 @@ impl Situation<'_> {
     /// Returns whether a quorum now has this member's data, or no voter has any other data.
     fn is_refusal_resolved(&self) -> bool {
         let has_own_data = |report: &VoterReport| {
-            report
-                .history
-                .as_ref()
-                .is_some_and(|theirs| theirs.has_commits_of(self.voters.own()) == Some(true))
+            // The zxids alone do not show this, because a standalone run reuses those of the ensemble.
+            let lacks_changes = report.relation == Relation::Prevails && !mutant::on("zxids-resolve-refusal");
+            !lacks_changes
+                && report
+                    .history
+                    .as_ref()
+                    .is_some_and(|theirs| theirs.has_commits_of(self.voters.own()) == Some(true))
         };
         let would_follow = |report: &VoterReport| report.is_empty || has_own_data(report);
         self.quorums.contains_quorum(&self.allies(has_own_data))

@@ -599,8 +599,9 @@ impl Leading {
             TreeCheck::InDoubt => {
                 cx.node.set_tree_check(TreeCheck::Undecided);
                 let undoubted = &self.leader.synced() - &cx.history.voters().with_trees_in_doubt();
-                if undoubted.iter().any(|member| *member != cx.config.me)
-                    && self.hand_over(None, now).is_ok()
+                // A successor in doubt would pass the leadership back to this member, which then keeps it.
+                let is_candidate = |member| undoubted.contains(&member) || mutant::on("doubted-successor");
+                if self.leader.hand_over_among(is_candidate, now.wall_ms, now.mono).is_ok()
                     && let LeadingStage::CatchingUp { requests } = &mut self.stage
                 {
                     self.leader.hold_back(std::mem::take(requests));

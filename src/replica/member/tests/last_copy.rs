@@ -448,6 +448,31 @@ fn a_serving_ensemble_keeps_its_sessions_against_a_member_that_has_strayed() {
     }
 }
 
+#[test]
+fn a_refusing_member_does_not_take_over_from_a_majority_that_has_used_the_same_zxids() {
+    mutant::assert_detects(&["zxids-resolve-refusal"], || {
+        let mut cluster = Cluster::new(3, as_in_production);
+        cluster.elect();
+        let mut client = cluster.connect(2);
+        assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+        run_alone(&mut cluster, true);
+        // The others reach the stray member's epoch and zxid without changing a znode.
+        cluster.now.wall_ms += 1000;
+        restart(&mut cluster, &[2, 3]);
+        (0..3).for_each(|_| drop(cluster.connect(2)));
+        cluster.start(1);
+        cluster.advance(5000);
+        assert!(cluster.servers[&1].member.refuses_leader());
+        for id in [2, 3] {
+            cluster.kill(id);
+            cluster.start(id);
+            cluster.advance(5000);
+            assert!(matches!(cluster.leader(), Some(2 | 3)) && !cluster.exists(id, "/stray"));
+            assert!(cluster.servers[&1].member.abstention().is_some());
+        }
+    });
+}
+
 /// Returns a disk that has only the given epoch files.
 fn bare_epochs(accepted: u32, current: u32) -> MemDisk {
     let disk = MemDisk::new();

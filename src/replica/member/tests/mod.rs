@@ -241,6 +241,21 @@ fn a_member_whose_tree_is_in_doubt_leads_only_if_the_others_are_in_doubt_too() {
 }
 
 #[test]
+fn two_members_whose_trees_are_in_doubt_do_not_hand_the_leadership_to_each_other() {
+    mutant::assert_detects(&["doubted-successor"], || {
+        let mut cluster = Cluster::mixed(5, 0, &[5], |_| {});
+        assert_eq!(cluster.elect(), 5);
+        for id in [3, 4] {
+            cluster.servers.get_mut(&id).unwrap().member.set_tree_check(TreeCheck::InDoubt);
+        }
+        cluster.kill(1);
+        cluster.kill(5);
+        cluster.advance(5000);
+        assert_eq!(cluster.leader(), Some(2));
+    });
+}
+
+#[test]
 fn a_quorum_whose_trees_are_all_in_doubt_needs_only_one_election() {
     let mut cluster = Cluster::mixed(3, 0, &[3], |_| {});
     assert_eq!(cluster.elect(), 3);
