@@ -108,7 +108,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
             match self.poll_socket(cx, &mut scratch.input[..room]) {
                 Poll::Pending => return None,
                 Poll::Ready(Err(e)) => return Some(CloseReason::Io(e)),
-                // A client that has closed only its sending side still gets its replies, unless memory is short.
+                // A client that has closed only its sending side still gets the replies to its reads, unless memory
+                // is short. The connection does not wait for writes that are in flight when its input ends.
                 Poll::Ready(Ok(0)) => {
                     return self.throttle.is_queued().then_some(CloseReason::PeerClosed);
                 }

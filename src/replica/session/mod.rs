@@ -26,7 +26,9 @@ use crate::watch::Watches;
 /// too.
 #[must_use]
 pub(crate) fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
-    conn.set_phase(ConnPhase::Closed);
+    // Another thread may still be able to write to the socket. Once the watches are gone, a reply would reach the
+    // client without the event that has to precede it.
+    conn.close_after_flush();
     cx.shared.conns.lock().remove(&conn.id);
     cx.sessions.remove_watches(cx.shared, conn);
     let id = conn.session_id();

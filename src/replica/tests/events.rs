@@ -213,3 +213,16 @@ fn a_long_set_watches_after_a_write_takes_several_steps() {
         );
     }
 }
+
+#[test]
+fn a_closing_connection_gets_no_reply_without_the_event_before_it() {
+    let mut w = NodeHarness::plain();
+    let c = w.connect();
+    assert_eq!(w.create(&c, "/a", 0), 0);
+    w.ask(&c, OpCode::GetData, &get("/a", true));
+    w.send(&c, 7, OpCode::SetData, &set("/a", b"x"));
+    w.node.handle(Input::Disconnected { conn: Arc::clone(&c) }, w.now);
+    w.sync();
+    assert_eq!(w.shared.store().tree.get("/a").unwrap().data_len(), 1);
+    assert_eq!(headers(&w.frames(&c)), []);
+}
