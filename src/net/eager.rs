@@ -1,8 +1,9 @@
 //! Writes to a client's socket even though the kernel has not reported it as writable.
 //!
-//! Linux reports a full socket as writable only after a third of its buffer has drained, which can be more
-//! than a megabyte. But it accepts bytes as soon as there is any room. Trying the write is therefore what
-//! lets the server distinguish a slow reader from one that has stopped.
+//! Linux reports a full socket as writable only after much of its output has drained: half of `TCP_NOTSENT_LOWAT`,
+//! or without that option a third of its buffer, which can be more than a megabyte. But it accepts bytes as soon as
+//! there is any room. Trying the write is therefore what lets the server distinguish a slow reader from one that
+//! has stopped.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

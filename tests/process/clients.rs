@@ -8,6 +8,7 @@ use oxkeeper::proto::OpCode;
 
 use crate::support::raw_client::{Wire, create_record};
 use crate::support::server::{Server, Spec};
+use crate::support::wait::eventually;
 use crate::support::{fourlw, ox};
 
 fn start(spec: &Spec) -> Server {
@@ -205,4 +206,37 @@ fn throttles_refuse_connects_and_large_requests_and_only_delay_the_rest() {
         let value = fourlw::value(&mntr, key).and_then(|v| v.parse().ok()).unwrap_or(0);
         assert!(value >= 1, "{key} is {value}");
     }
+}
+
+/// Returns the largest number of bytes that the kernel holds for one client of the server at `port`.
+fn longest_send_queue(port: u16) -> u64 {
+    let tables =
+        ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| std::fs::read_to_string(path).unwrap_or_default());
+    let rows =
+        tables.iter().flat_map(|table| table.lines()).map(|row| row.split_whitespace().collect::<Vec<_>>());
+    let own = rows.filter(|row| row[1].ends_with(&format!(":{port:04X}")));
+    own.map(|row| u64::from_str_radix(&row[4][..8], 16).expect("tx_queue")).max().unwrap_or(0)
+}
+
+#[test]
+fn a_paused_reader_holds_little_memory_in_the_kernel_and_loses_no_reply() {
+    const READS: usize = 200;
+    let server = start(&Spec::new());
+    let mut client = Wire::connect(server.port(), 40_000).expect("a session");
+    assert_eq!(client.create("/value", &[7; 50_000], 0).expect("a reply"), 0);
+    let mut requests = Vec::new();
+    for _ in 0..READS {
+        client.put(&mut requests, OpCode::GetData, |w| {
+            w.string(Some("/value"));
+            w.bool(false);
+        });
+    }
+    client.send(&requests).expect("sent");
+    eventually("output waits in the server", || {
+        fourlw::value(&server.ask("mntr"), "zk_oxkeeper_memory_output_bytes")
+            .is_some_and(|bytes| bytes != "0")
+    });
+    let queued = longest_send_queue(server.port());
+    assert!(queued < 512 << 10, "{queued}");
+    assert!((0..READS).all(|_| client.reply().expect("a reply").body.len() > 50_000));
 }
