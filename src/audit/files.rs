@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `<path>` | the current file |
 //! | `<path>.1`, `<path>.2`, ... | the rotated files, from newest to oldest |
-//! | `<path>.head` | the last link written, which reveals records missing from the end |
+//! | `<path>.head` | the last link written, which reveals records that are missing from the end |
 //! | `<path>.kept` | a second chain, for records saved from a flood (see `retention`) |
 //!
 //! # Invariants
@@ -15,11 +15,12 @@
 //!   that contains the last link of the previous file.
 //! * A partial line left by a crash is never removed. The next record (`auditRepair`) gives its length and
 //!   hash, so that verification can distinguish it from a later modification.
+//! * No record is written after a loss until an `auditLost` record has reported that loss.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions, remove_file};
 use std::io::{self, BufReader, ErrorKind};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use super::fields::RecordFields;
 use super::layout::Layout;
 use super::retention::{Flood, KeepReason, UsageByCause};
 use super::scan::{Scan, fragment_fingerprint, scan};
+use crate::disk::is_full;
 use crate::error::Code;
 use crate::limits::AUDIT_LINE;
 use crate::os::clock;
@@ -63,8 +65,8 @@ pub(crate) struct AuditFiles {
     /// The current file. `None` during a rotation, and after a failed rotation until the next attempt
     /// succeeds.
     file: Option<File>,
-    /// The `<path>.head` file.
-    head: File,
+    /// The `<path>.head` file. `None` if the disk had no room to create it.
+    head: Option<File>,
     /// The size of the current file, which is also the offset of the next write.
     size: u64,
     /// The size of the current file when it contained only its header record. It is 0 for a file that already
@@ -72,12 +74,23 @@ pub(crate) struct AuditFiles {
     header_size: u64,
     /// The link of the last record written.
     last: ChainLink,
-    /// The first and last number of the records that were found to be missing at startup. Cleared once an
-    /// `auditLost` record has reported them.
-    missing_records: Option<(u64, u64)>,
+    unmarked: UnmarkedDamage,
     retention: Retention,
     /// The age that the newest deleted record had when a rotation removed it.
     deleted_age: Option<Duration>,
+}
+
+/// What has to be written before the next record. It waits here while the disk is full.
+#[derive(Debug, Default)]
+struct UnmarkedDamage {
+    /// Whether the file ends without a newline.
+    lacks_newline: bool,
+    /// The length and hash of a partial last line.
+    partial_line: Option<String>,
+    /// The first and last number of the records that were found to be missing at startup.
+    missing_records: Option<(u64, u64)>,
+    /// The number of records that could not be written.
+    lost_records: u64,
 }
 
 /// What happens to the records in the oldest file when a rotation removes that file.
@@ -101,25 +114,32 @@ impl AuditFiles {
     ///
     /// Fails if a file cannot be read or written. The error message includes the path.
     pub(crate) fn open(config: FilesConfig) -> io::Result<AuditFiles> {
+        let mut files = AuditFiles::open_even_if_full(config)?;
+        files.prepare().map_err(|e| with_path(&files.config.path, e))?;
+        Ok(files)
+    }
+
+    /// Like [`AuditFiles::open`], but leaves what a full disk prevents to the next [`AuditFiles::append`].
+    pub(super) fn open_even_if_full(config: FilesConfig) -> io::Result<AuditFiles> {
         AuditFiles::open_with(config, Retention::Fair { usage: UsageByCause::default(), kept: None })
     }
 
     fn open_with(config: FilesConfig, retention: Retention) -> io::Result<AuditFiles> {
-        let named = |path: &Path, e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
-        let head_path = head_path(&config.path);
-        let head = open_or_create(&head_path).map_err(|e| named(&head_path, e))?;
         let mut files = AuditFiles {
+            head: unless_full(open_head(&config.path))?,
             config,
             file: None,
-            head,
             size: 0,
             header_size: 0,
             last: ChainLink::START,
-            missing_records: None,
+            unmarked: UnmarkedDamage::default(),
             retention,
             deleted_age: None,
         };
-        files.resume().map_err(|e| named(&files.config.path, e))?;
+        files
+            .resume()
+            .and_then(|()| unless_full(files.prepare()))
+            .map_err(|e| with_path(&files.config.path, e))?;
         Ok(files)
     }
 
@@ -141,10 +161,7 @@ impl AuditFiles {
     /// Fails on an I/O error. The records that remain in the queue were not written, so the caller can retry
     /// with them.
     pub(crate) fn append(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
-        // An earlier rotation failed before it could start the new file.
-        if self.file.is_none() {
-            self.start_new_file()?;
-        }
+        self.prepare()?;
         while !records.is_empty() {
             // Collect as many records as fit into the current file and into one write.
             let mut out = Vec::new();
@@ -184,6 +201,34 @@ impl AuditFiles {
         Ok(())
     }
 
+    /// Notes that the caller has given up `count` records, so that the files show the gap.
+    pub(super) fn record_loss(&mut self, count: u64) {
+        self.unmarked.lost_records += count;
+        self.update_head_file();
+    }
+
+    /// Makes sure that there is a current file, and that it is ready for the next record.
+    fn prepare(&mut self) -> io::Result<()> {
+        if self.is_file_removed() {
+            warn!(
+                file = %self.config.path.display(),
+                "the current audit file was removed; a new one continues from the chain value {}", self.last
+            );
+            self.file = None;
+        }
+        if self.file.is_none() {
+            self.start_new_file()?;
+        }
+        self.mark_damage()
+    }
+
+    /// Returns whether the current file has no name left. A renamed file still keeps its records.
+    fn is_file_removed(&self) -> bool {
+        let Some(Ok(open)) = self.file.as_ref().map(File::metadata) else { return false };
+        // Some network file systems report no links for any file.
+        open.nlink() == 0 && !self.config.path.metadata().is_ok_and(|named| named.ino() == open.ino())
+    }
+
     /// Syncs the current file, which makes all records written so far durable.
     ///
     /// # Errors
@@ -215,8 +260,15 @@ impl AuditFiles {
 
     /// Stores the last link in the head file, padded to a fixed width so that it can be overwritten in place.
     /// Errors are ignored, because the head file is only used to detect truncation.
+    ///
+    /// The link's number also counts the losses that have no `auditLost` record yet. Overwriting needs no space, so
+    /// they show as records missing from the end even if the server stops while the disk is full.
     fn update_head_file(&self) {
-        let _ = self.head.write_all_at(format!("{:<86}\n", self.last.to_string()).as_bytes(), 0);
+        let Some(head) = &self.head else { return };
+        let missing = self.unmarked.missing_records.map_or(0, |(from, to)| to - from + 1);
+        let number = self.last.number.saturating_add(missing).saturating_add(self.unmarked.lost_records);
+        let link = ChainLink { number, ..self.last }.to_string();
+        let _ = head.write_all_at(format!("{link:<86}\n").as_bytes(), 0);
     }
 
     /// Writes a record about the audit log itself, such as a file header or a report of lost records.
@@ -235,100 +287,94 @@ impl AuditFiles {
         self.write(&out, last)
     }
 
-    /// Continues the chain in the existing files. It scans the current file, marks a partial last line, and
-    /// reports any records that are missing from the end.
+    /// Finds the end of the chain in the existing files, and any damage there. Writes nothing.
     fn resume(&mut self) -> io::Result<()> {
         let path = self.config.path.clone();
-        let found = match File::open(&path) {
-            Ok(file) => Some(scan(BufReader::with_capacity(1 << 18, file))?),
-            Err(e) if e.kind() == ErrorKind::NotFound => None,
-            Err(e) => return Err(e),
-        };
-        let found_empty = found.as_ref().is_some_and(|scan| scan.bytes == 0);
-        let Some(found) = found.filter(|scan| scan.bytes > 0) else {
-            // An empty file has no header record. Remove it, so that it is recreated instead of being
-            // rotated.
-            if found_empty {
-                remove_file(&path)?;
-            }
-            self.last = read_last_link(&numbered(&path, 1))?.unwrap_or(ChainLink::START);
-            self.check_head_file();
-            return self.start_new_file();
-        };
+        let found = scan_if_present(&path)?;
         // If the current file has no complete record, the chain ends in the previous file.
         self.last = match found.last {
             Some(last) => last,
-            None => read_last_link(&numbered(&path, 1))?.unwrap_or(ChainLink::START),
+            None => scan_if_present(&numbered(&path, 1))?.last.unwrap_or(ChainLink::START),
         };
-        let file = open_or_create(&path)?;
-        self.size = found.bytes;
-        self.file = Some(file);
-        log_first_problem(&path, &found);
+        if found.bytes > 0 {
+            self.file = Some(open_or_create(&path)?);
+            self.size = found.bytes;
+            log_first_problem(&path, &found);
+        }
         if found.bytes > found.records_end {
-            self.repair_partial_line(&found)?;
+            self.examine_partial_line(&found)?;
         }
         self.check_head_file();
-        self.report_missing_records()
+        Ok(())
     }
 
-    /// Terminates the partial line that a crash left at the end of the file, and appends an `auditRepair`
-    /// record with its length and hash.
-    fn repair_partial_line(&mut self, found: &Scan) -> io::Result<()> {
-        let Some(file) = &self.file else { return Ok(()) };
+    /// Notes how to mark the partial line that a crash left at the end of the file.
+    fn examine_partial_line(&mut self, found: &Scan) -> io::Result<()> {
         let length = usize::try_from(found.bytes - found.records_end).unwrap_or(usize::MAX);
         let mut rest = vec![0; length.min(AUDIT_LINE)];
         read_up_to(&self.config.path, found.records_end, &mut rest)?;
-        let ended = rest.last() == Some(&b'\n');
+        self.unmarked.lacks_newline = rest.last() != Some(&b'\n');
         if let Some(line) = ChainedLine::parse(&rest).filter(|line| line.follows(&self.last)) {
             // Only the newline is missing. The record itself is intact, so it needs no repair record.
-            file.write_all_at(b"\n", self.size)?;
-            self.size += 1;
             self.last = line.link;
             return Ok(());
         }
-        if !ended {
-            file.write_all_at(b"\n", self.size)?;
-            self.size += 1;
-        }
-        let cut = fragment_fingerprint(rest.strip_suffix(b"\n").unwrap_or(&rest));
+        self.unmarked.partial_line = Some(fragment_fingerprint(rest.strip_suffix(b"\n").unwrap_or(&rest)));
         warn!(
             file = %self.config.path.display(),
             bytes = length,
-            "the audit file ended with an incomplete line, probably because of a crash; the line was \
+            "the audit file ended with an incomplete line, probably because of a crash; the line is \
              kept and marked with an auditRepair record"
         );
-        // The repair record overwrites the head file, which is the only evidence of records after the cut.
-        self.check_head_file();
-        self.write_internal_record(Operation::AuditRepair, &[("cut", &cut)])
+        Ok(())
     }
 
     /// Compares the head file with the last record that was found. If the head file has a later link, records
     /// are missing from the end: this is logged and noted in `missing_records`.
     fn check_head_file(&mut self) {
         let mut text = [0; 86];
-        let read = self.head.read_at(&mut text, 0).unwrap_or(0);
+        let read = self.head.as_ref().and_then(|head| head.read_at(&mut text, 0).ok()).unwrap_or(0);
         let text = text.get(..read).and_then(|t| std::str::from_utf8(t).ok()).unwrap_or_default();
         if let Some(head) = ChainLink::parse(text.trim_end())
             && head.number > self.last.number
         {
             error!(
                 file = %self.config.path.display(),
-                "audit records {} to {} were written but are missing from the audit file; find out why \
-                 the file was truncated",
+                "audit records {} to {} are missing from the audit file; unless its disk was full or failing, \
+                 find out why the file was truncated",
                 self.last.number + 1,
                 head.number
             );
-            self.missing_records = Some((self.last.number + 1, head.number));
+            self.unmarked.missing_records = Some((self.last.number + 1, head.number));
         }
     }
 
-    /// Writes an `auditLost` record if `check_head_file` has found records to be missing.
-    fn report_missing_records(&mut self) -> io::Result<()> {
-        let Some((from, to)) = self.missing_records else { return Ok(()) };
-        let from = from.to_string();
-        let to = to.to_string();
-        self.write_internal_record(Operation::AuditLost, &[("from", &from), ("to", &to), ("why", "cut")])?;
-        self.missing_records = None;
+    /// Writes what [`UnmarkedDamage`] holds. After a failure, the next call continues with the rest.
+    fn mark_damage(&mut self) -> io::Result<()> {
+        if self.unmarked.lacks_newline {
+            self.write(b"\n", self.last)?;
+            self.unmarked.lacks_newline = false;
+        }
+        if let Some(cut) = self.unmarked.partial_line.clone() {
+            self.write_internal_record(Operation::AuditRepair, &[("cut", &cut)])?;
+            self.unmarked.partial_line = None;
+        }
+        if let Some((from, to)) = self.unmarked.missing_records {
+            let from = from.to_string();
+            let to = to.to_string();
+            self.write_internal_record(
+                Operation::AuditLost,
+                &[("from", &from), ("to", &to), ("why", "cut")],
+            )?;
+            self.unmarked.missing_records = None;
+            self.update_head_file();
+        }
+        if self.unmarked.lost_records > 0 {
+            let count = self.unmarked.lost_records.to_string();
+            self.write_internal_record(Operation::AuditLost, &[("count", &count), ("why", "unwritable")])?;
+            self.unmarked.lost_records = 0;
+            self.update_head_file();
+        }
         Ok(())
     }
 
@@ -344,6 +390,10 @@ impl AuditFiles {
     /// Starts a new current file and writes its header record. If a current file exists, it is rotated first.
     fn start_new_file(&mut self) -> io::Result<()> {
         let path = self.config.path.clone();
+        // An empty file has no header record, and is not worth a place among the rotated ones.
+        if path.metadata().is_ok_and(|file| file.len() == 0) {
+            remove_file(&path)?;
+        }
         if path.try_exists()? {
             self.preserve_records_from_flood();
             if let Ok(written) =
@@ -356,6 +406,8 @@ impl AuditFiles {
                 keep => rotate(&path, keep)?,
             }
         }
+        // The head file may have been removed together with the current one.
+        self.head = open_head(&path).ok().or(self.head.take());
         let file = options().create_new(true).open(&path)?;
         // Sync the directory, so that the renames and the new file survive a power failure.
         if let Some(folder) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
@@ -363,6 +415,8 @@ impl AuditFiles {
         }
         self.size = 0;
         self.file = Some(file);
+        self.unmarked.lacks_newline = false;
+        self.unmarked.partial_line = None;
         let previous = self.last.to_string();
         // The header stores the usage summary of the previous file, which flood detection needs later.
         let usage = match &mut self.retention {
@@ -374,10 +428,10 @@ impl AuditFiles {
         let begun = self.write_internal_record(Operation::AuditFile, &extra);
         if begun.is_err() {
             self.file = None;
-            remove_file(&path)?; // Otherwise the next attempt would rotate this empty file.
+            remove_file(&path)?;
         }
         self.header_size = self.size;
-        begun.and_then(|()| self.report_missing_records())
+        begun
     }
 
     /// If one client has flooded the files, copies the other records from the oldest file to the kept files.
@@ -475,13 +529,30 @@ fn log_first_problem(path: &Path, found: &Scan) {
     }
 }
 
-/// Returns the last link in a file, or `None` if the file does not exist or has no records.
-fn read_last_link(path: &Path) -> io::Result<Option<ChainLink>> {
+/// Scans a file. One that does not exist counts as empty.
+fn scan_if_present(path: &Path) -> io::Result<Scan> {
     match File::open(path) {
-        Ok(file) => Ok(scan(BufReader::with_capacity(1 << 18, file))?.last),
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
+        Ok(file) => scan(BufReader::with_capacity(1 << 18, file)),
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(Scan::default()),
         Err(e) => Err(e),
     }
+}
+
+/// Turns the error of a full disk into `None`.
+fn unless_full<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(e) if is_full(&e) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn with_path(path: &Path, e: io::Error) -> io::Error {
+    io::Error::new(e.kind(), format!("{}: {e}", path.display()))
+}
+
+fn open_head(path: &Path) -> io::Result<File> {
+    let path = head_path(path);
+    open_or_create(&path).map_err(|e| with_path(&path, e))
 }
 
 /// Reads at most `bytes.len()` bytes at offset `at`, and truncates `bytes` to the number of bytes read.

@@ -251,3 +251,42 @@ fn keeping_a_changed_record_does_not_hide_the_change() {
     let kept = fs::read_to_string(kept_path(&path)).expect("text");
     assert!(kept.contains("operation=auditLost\tcount=1\twhy=damaged"), "{kept}");
 }
+
+#[test]
+fn a_removed_file_is_replaced_and_its_copy_still_fits_the_chain() {
+    for is_recreated in [false, true] {
+        let home = tempfile::tempdir().expect("a directory");
+        let config = config(home.path(), Layout::Java, 1 << 20);
+        let mut files = AuditFiles::open(config.clone()).expect("opened");
+        write(&mut files, Layout::Java, 0..3);
+        fs::copy(&config.path, numbered(&config.path, 1)).expect("copied");
+        fs::remove_file(&config.path).expect("removed");
+        fs::remove_file(head_path(&config.path)).expect("removed");
+        if is_recreated {
+            fs::write(&config.path, "").expect("created");
+        }
+        write(&mut files, Layout::Java, 3..5);
+        assert_eq!(verify_intact(home.path()).records, 5 + 2);
+        assert!(head_path(&config.path).exists() && !numbered(&config.path, 2).exists());
+    }
+}
+
+#[test]
+fn a_loss_is_marked_once_and_before_the_next_record_even_after_a_restart() {
+    for (is_restarted, mark) in [(false, "count=7\twhy=unwritable"), (true, "from=2\tto=8\twhy=cut")] {
+        let home = tempfile::tempdir().expect("a directory");
+        let config = config(home.path(), Layout::Java, 1 << 20);
+        let mut files = AuditFiles::open(config.clone()).expect("opened");
+        files.record_loss(3);
+        files.record_loss(4);
+        assert_eq!(verify(&[home.path().to_owned()]).expect("read").findings.len(), 1);
+        if is_restarted {
+            files = AuditFiles::open(config.clone()).expect("opened");
+        }
+        write(&mut files, Layout::Java, 0..1);
+        drop(AuditFiles::open(config.clone()).expect("opened"));
+        let text = fs::read_to_string(&config.path).expect("text");
+        let lines: Vec<_> = text.lines().collect();
+        assert!(lines.len() == 3 && lines[1].contains(mark), "{text}");
+    }
+}

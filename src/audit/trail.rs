@@ -3,7 +3,7 @@
 //!
 //! What happens when the files cannot be written depends on `audit.required`:
 //!
-//! * Without it, the records are counted as lost and the server continues to serve requests.
+//! * Without it, the records are counted as lost, the files show the gap, and the server continues to serve requests.
 //! * With it, a reply must wait until its record is durable. The caller gets a sequence number for each
 //!   record, and the writer thread reports up to which number the records have been synced. If a write fails,
 //!   the writer tells the server to stop serving, keeps the records and retries until it succeeds. After a
@@ -30,6 +30,7 @@ use super::queue::{AuditBacklog, AuditQueue, RecordBatch, WhenFull};
 use super::shorten::bounded;
 use super::throttle::{AuditThrottle, payer};
 use crate::config::settings;
+use crate::disk::is_full;
 use crate::error::Code;
 use crate::metrics::Metrics;
 use crate::os::clock;
@@ -214,10 +215,16 @@ impl WriterHandle {
         notices: Arc<dyn TrailListener>,
     ) -> Result<WriterHandle, String> {
         let path = config.path.clone();
-        let remedy = "create the directory and make the server's user its owner, or correct audit.file";
         let layout = config.layout;
-        let files =
-            AuditFiles::open(config).map_err(|e| format!("config: cannot open audit.file: {e}; {remedy}"))?;
+        let opened = if required { AuditFiles::open(config) } else { AuditFiles::open_even_if_full(config) };
+        let files = opened.map_err(|e| {
+            let remedy = if is_full(&e) {
+                "free up space on that disk, because audit.required=true"
+            } else {
+                "create the directory and make the server's user its owner, or correct audit.file"
+            };
+            format!("config: cannot open audit.file: {e}; {remedy}")
+        })?;
         info!(file = %path.display(), "opened the audit log; it continues from the chain value {}", files.last_link());
         let queue = Arc::new(AuditQueue::new(when_full));
         let (alive, over) = channel::<()>();
@@ -325,15 +332,23 @@ impl AuditWriter {
                 Err(e) => self.on_write_failure(&e),
             }
             if !self.required || self.sync_failed {
-                self.metrics.own.audit_lost.add(batch.records.len() as u64);
-                return;
+                return self.give_up(batch);
             }
             if batch.closed || self.queue.pause(Duration::from_millis(AUDIT_RETRY_MS)) {
                 // The server is stopping. The replies that were waiting for these records were never sent.
-                self.metrics.own.audit_lost.add(batch.records.len() as u64);
-                return;
+                return self.give_up(batch);
             }
         }
+    }
+
+    /// Counts the unwritten records of a batch as lost.
+    fn give_up(&mut self, batch: &mut RecordBatch) {
+        // The last record stands for those that the queue has dropped, which the metric already includes.
+        if batch.lost > 0 && batch.records.pop_back().is_some() {
+            self.files.record_loss(batch.lost);
+        }
+        self.files.record_loss(batch.records.len() as u64);
+        self.metrics.own.audit_lost.add(batch.records.len() as u64);
     }
 
     /// Appends `records` to the files, and syncs them if `audit.required` is set.
