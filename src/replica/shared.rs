@@ -34,8 +34,8 @@ use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The part of a node that several threads use concurrently.
 pub struct Shared {
@@ -59,6 +59,8 @@ pub struct Shared {
     pub(super) is_tree_released: AtomicBool,
     /// Whether the disk is too full for writes that add data.
     pub(super) is_disk_full: AtomicBool,
+    /// Whether a full disk still has room for the writes of a client's election. The storage updates the flag.
+    election_room: OnceLock<Arc<AtomicBool>>,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
     /// The total size of the unanswered requests that are at least `LARGE_REQUEST` bytes long.
@@ -103,6 +105,7 @@ impl Shared {
             lease: Lease::unlimited(),
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
+            election_room: OnceLock::new(),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
             observer,
@@ -134,6 +137,14 @@ impl Shared {
 
     pub(crate) fn is_disk_full(&self) -> bool {
         self.is_disk_full.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn track_election_room(&self, flag: Arc<AtomicBool>) {
+        assert!(self.election_room.set(flag).is_ok(), "a node has only one storage");
+    }
+
+    pub(super) fn has_election_room(&self) -> bool {
+        self.election_room.get().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     pub(crate) fn connectivity(&self) -> Connectivity {

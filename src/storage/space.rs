@@ -2,7 +2,7 @@
 //!
 //! When free space falls below a threshold, the disk counts as full and requests that would grow the database
 //! are refused. It counts as healthy again only above a second, higher threshold, so that the state does not
-//! flap.
+//! flap. Part of the remaining space is available to the small writes with which clients elect an active node.
 //!
 //! The reserve file holds back some space so that deletes and session closes can still be logged when the
 //! disk is completely full. It is removed only when the log cannot grow otherwise, and is recreated when
@@ -11,6 +11,8 @@
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
 /// but still accepts deletes and session closes. The remaining space is enough to log about 200,000 deletes
@@ -20,6 +22,10 @@ const DISK_FULL_BELOW: u64 = 32 << 20;
 /// Free space, in bytes, at which a full disk counts as usable again. It is higher than [`DISK_FULL_BELOW`],
 /// so that the state does not flap.
 const DISK_GOOD_FROM: u64 = 64 << 20;
+
+/// Free space for the log, in bytes and besides the reserve file, below which a full disk also refuses the writes of
+/// a client's election. It has to absorb the writes that are in flight by then, and leave room for deletes.
+const DISK_ELECTIONS_FROM: u64 = 16 << 20;
 
 /// Size of the reserve file, in bytes. The file is deleted when the log can no longer grow, so that deletes
 /// and session closes can still be logged.
@@ -72,18 +78,32 @@ pub struct SpaceMonitor<D: Disk> {
     exhausted: bool,
     /// Whether the reserve file exists.
     reserve: bool,
+    has_election_room: Arc<AtomicBool>,
 }
 
 impl<D: Disk> SpaceMonitor<D> {
     /// Creates a monitor that assumes there is enough space until the first call to [`SpaceMonitor::check`].
     pub fn new(disk: D, dirs: Dirs, room: SpaceThresholds) -> SpaceMonitor<D> {
         let reserve = disk.exists(&dirs.oxkeeper().join(names::RESERVE)).unwrap_or(false);
-        SpaceMonitor { disk, dirs, thresholds: room, full: false, exhausted: false, reserve }
+        SpaceMonitor {
+            disk,
+            dirs,
+            thresholds: room,
+            full: false,
+            exhausted: false,
+            reserve,
+            has_election_room: Arc::default(),
+        }
     }
 
     /// Returns whether writes that would grow the database should be refused.
     pub(crate) fn is_full(&self) -> bool {
         self.full
+    }
+
+    /// Returns a flag that is set while the log has [`DISK_ELECTIONS_FROM`] bytes left.
+    pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.has_election_room)
     }
 
     /// Returns whether the log itself has run out of space.
@@ -117,6 +137,8 @@ impl<D: Disk> SpaceMonitor<D> {
             self.full = free < self.thresholds.full_below;
         }
         self.exhausted &= free < self.thresholds.full_below + kept;
+        let has_election_room = log.is_none_or(|log| log.free >= DISK_ELECTIONS_FROM + kept);
+        self.has_election_room.store(has_election_room, Relaxed);
         if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
             self.reserve = self.create_reserve().is_ok();
         }
@@ -133,6 +155,7 @@ impl<D: Disk> SpaceMonitor<D> {
     /// file was removed.
     pub(crate) fn release_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
+        self.has_election_room.store(false, Relaxed);
         let had = self.reserve && self.disk.remove(&self.path()).is_ok();
         self.reserve = false;
         had
@@ -224,6 +247,23 @@ mod tests {
         disk.set_capacity(Some(250));
         space.check();
         assert_eq!((space.full, space.reserve), (false, true));
+    }
+
+    #[test]
+    fn elections_need_16_mib_besides_the_reserve_whether_or_not_its_file_exists() {
+        for first_capacity in [30 << 20, 100 << 20] {
+            let disk = MemDisk::new();
+            disk.create_dir_all(Path::new("/z/version-2")).unwrap();
+            let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
+            let mut space = SpaceMonitor::new(disk.clone(), dirs, SpaceThresholds::default());
+            for (capacity, has_room) in [(first_capacity, true), ((24 << 20) - 1, false), (24 << 20, true)] {
+                disk.set_capacity(Some(capacity));
+                space.check();
+                assert_eq!(space.election_room().load(Relaxed), has_room, "{first_capacity}, {capacity}");
+            }
+            space.release_reserve();
+            assert!(!space.election_room().load(Relaxed));
+        }
     }
 
     #[test]

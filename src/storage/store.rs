@@ -26,6 +26,8 @@ use crate::disk::{Disk, Durable, Synced};
 use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// Bytes of log after which the free disk space is checked again.
 const DISK_CHECK_BYTES: u64 = 1 << 20;
@@ -176,6 +178,11 @@ impl<D: Disk> Storage<D> {
     /// full and the database may not grow.
     pub(crate) fn has_room(&self) -> bool {
         !self.space.is_exhausted()
+    }
+
+    /// See [`SpaceMonitor::election_room`].
+    pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
+        self.space.election_room()
     }
 
     /// Atomically writes `text` to the file `name` in the `oxkeeper` directory and returns its path.

@@ -1,14 +1,16 @@
-//! Tests servers that start on a disk with little or no free space.
+//! Tests servers on a disk with little or no free space.
 
 use std::fs;
 
+use oxkeeper::error::Code;
 use oxkeeper::os::disk::RealDisk;
+use oxkeeper::proto::OpCode;
 use oxkeeper::storage::names;
 
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
-use crate::support::raw_client::Wire;
+use crate::support::raw_client::{Wire, set_record};
 use crate::support::small_disk::SmallDisk;
 use crate::support::{Spec, ox, ports, process};
 
@@ -52,4 +54,63 @@ fn a_start_that_fails_on_a_full_disk_asks_for_another_start() {
     let config = conf.write("zoo.cfg", &spec.zoo_cfg(&disk.path().join("data"), ports::block(1)));
     let (_, failure) = process::run(ox::serve_command(&spec, &config), None, SETTLE).unwrap();
     assert!(failure.contains("start the server again") && !failure.contains("resumes"), "{failure}");
+}
+
+#[test]
+fn a_lock_can_be_taken_with_20_mb_free_and_a_flood_of_such_writes_leaves_room_for_deletes() {
+    const BREADCRUMB: &str = "/ha/ActiveBreadCrumb";
+    const BATCH: usize = 2000;
+    let home = Dir::new("election");
+    let disk = need!("an election on a full disk", SmallDisk::mount(home.path(), 100));
+    let free = || rustix::fs::statvfs(disk.path()).map(|space| space.f_bavail * space.f_frsize).unwrap();
+    let server = ox::start(&Spec::new().data_dir(&disk.path().join("data"))).unwrap();
+    let mut client = Wire::connect(server.port(), 30_000).unwrap();
+    assert_eq!(client.create("/ha", b"", 0).unwrap(), 0);
+    fs::write(disk.path().join("other"), vec![7; free() as usize - 20_000_000]).unwrap();
+    server.logged("little or no space is left");
+    assert!(server.ask("hlth").contains("disk_full"));
+    assert_eq!(client.create("/ordinary", b"", 0).unwrap(), Code::SystemError.number());
+    assert_eq!(client.create("/ha/ActiveStandbyElectorLock", b"nn1", 1).unwrap(), 0);
+    assert_eq!(client.create(BREADCRUMB, b"nn1", 0).unwrap(), 0);
+
+    let mut accepted = 0;
+    for _ in 0..10 {
+        let mut batch = Vec::new();
+        for _ in 0..BATCH {
+            client.put(&mut batch, OpCode::SetData, |w| set_record(w, BREADCRUMB, &[7; 2000]));
+        }
+        client.send(&batch).unwrap();
+        accepted += (0..BATCH).filter(|_| client.reply().unwrap().err == 0).count();
+    }
+    assert!(accepted > 0 && free() > 8 << 20, "{accepted} writes have left {} bytes", free());
+    let mut other = Wire::connect(server.port(), 30_000).unwrap();
+    assert_eq!(other.get(BREADCRUMB).unwrap().unwrap().len(), 2000);
+    assert_eq!(other.delete(BREADCRUMB).unwrap(), 0);
+}
+
+#[test]
+fn a_full_audit_disk_prevents_a_start_only_if_records_are_required_and_leaves_a_gap() {
+    let home = Dir::new("full-audit");
+    let disk = need!("a start on a full audit disk", SmallDisk::mount(home.path(), 1));
+    disk.fill();
+    let file = disk.path().join("audit.log");
+    let spec = Spec::new().cfg("audit.enable=true").cfg(&format!("audit.file={}", file.display()));
+
+    let required = spec.clone().cfg("audit.required=true");
+    let conf = Dir::new("conf");
+    let config = conf.write("zoo.cfg", &required.zoo_cfg(&conf.path().join("data"), ports::block(1)));
+    let (status, failure) = process::run(ox::serve_command(&required, &config), None, SETTLE).unwrap();
+    assert!(!status.success() && failure.contains("free up space"), "{failure}");
+
+    let mut server = ox::start(&spec).unwrap();
+    let mut client = Wire::connect(server.port(), 30_000).unwrap();
+    assert_eq!(client.create("/during", b"", 0).unwrap(), 0);
+    server.logged("cannot write the audit log");
+    disk.clear();
+    server.stop();
+    let records = fs::read_to_string(&file).unwrap();
+    assert!(
+        records.lines().nth(1).unwrap().contains("why=unwritable") && records.contains("serverStop"),
+        "{records}"
+    );
 }

@@ -66,7 +66,6 @@ impl Admission<'_> {
         }
         let len = new.data.map_or(0, <[u8]>::len) as i64;
         self.check_quota(&path, len, 1)?;
-        self.check_disk_space()?;
         // The encoded fields are the data, its 4-byte length, and either the TTL or the ephemeral flag.
         let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
         self.size_budget.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
@@ -79,6 +78,7 @@ impl Admission<'_> {
         };
         let change = if ephemeral { MemoryChange::CreateEphemeral } else { MemoryChange::Create };
         let change = change(memory_of(&path, parent_path, len) + acl_bytes);
+        self.check_disk_space_for(&path, change)?;
         let growth = self.check_growth(&path, change, mark.is_some())?;
         // All checks have passed. Nothing below can fail, so a refused create records no changes.
         let cversion = parent.sequence.wrapping_add(1);

@@ -8,9 +8,10 @@
 //! therefore recognized by their shape, and always accepted: a small ephemeral under a parent with few
 //! children, and the breadcrumb that Hadoop's elector writes beside it. Other small siblings of a lock have
 //! only a reserve, because they outlive the session, and a job may take any number of locks in turn.
+//! A full disk admits the writes of an election too, as long as it has room for them.
 
 use super::pending_memory::{RequestGrowth, WritePriority};
-use super::{Admission, AdmissionError, NO_SPACE, parent_of};
+use super::{Admission, AdmissionError, DiskRoom, NO_SPACE, parent_of};
 use crate::tree::znode_bytes;
 use crate::types::capacity::DataCapacity;
 
@@ -87,6 +88,20 @@ impl Admission<'_> {
         }
         self.config.memory.count_refusal();
         Err(NO_SPACE)
+    }
+
+    /// Fails if the disk is too full for a create or a set. Unlike memory, it is checked for each part of a multi,
+    /// because a delete gives no space back to the log.
+    #[inline]
+    pub(super) fn check_disk_space_for(
+        &self,
+        path: &str,
+        change: MemoryChange,
+    ) -> Result<(), AdmissionError> {
+        if self.disk_room == DiskRoom::Elections && self.priority(path, change) == WritePriority::Election {
+            return Ok(());
+        }
+        self.check_disk_space()
     }
 
     /// Counts the growth of a request that has passed all checks, until its transaction is applied.

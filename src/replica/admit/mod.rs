@@ -78,10 +78,18 @@ pub(super) struct Admission<'a> {
     pub xid: i32,
     pub zxid: Zxid,
     pub wall_ms: i64,
-    /// Whether the write may add data. False while the disk is full.
-    pub may_add_data: bool,
+    pub disk_room: DiskRoom,
     /// The state that a reconfiguration is checked against. `None` on a standalone server.
     pub reconfig_state: Option<&'a mut ReconfigState>,
+}
+
+/// The changes to znodes for which the disk has room.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum DiskRoom {
+    AllWrites,
+    /// Deletes, and the writes with which clients elect an active node.
+    Elections,
+    OnlyDeletes,
 }
 
 /// The error with which an operation is refused.
@@ -306,7 +314,7 @@ impl Admission<'_> {
 
     /// Fails if the disk is too full for a write that adds data.
     fn check_disk_space(&self) -> Result<(), AdmissionError> {
-        if self.may_add_data { Ok(()) } else { Err(NO_SPACE) }
+        if self.disk_room == DiskRoom::AllWrites { Ok(()) } else { Err(NO_SPACE) }
     }
 }
 

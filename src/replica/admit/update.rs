@@ -105,9 +105,9 @@ impl Admission<'_> {
         // As in ZooKeeper, the quota is checked before the version.
         self.check_quota(path, added, 0)?;
         let version = next_version(node.stat.version, version)?;
-        self.check_disk_space()?;
         self.size_budget.reserve_operation(path, 4 + len as usize)?;
         let change = MemoryChange::Update { from: node.data_len as u64, to: len as u64 };
+        self.check_disk_space_for(path, change)?;
         let growth = self.check_growth(path, change, mark.is_some())?;
         let stat = StatPersisted { version, mtime: self.wall_ms, mzxid: self.zxid.0, ..node.stat };
         let digest = digest::of(path, data, &stat);

@@ -20,7 +20,7 @@ pub(crate) mod proposer;
 
 pub(crate) use inputs::Deferred;
 
-use super::admit::{Admission, Admitted, TxnSizeBudget};
+use super::admit::{Admission, Admitted, DiskRoom, TxnSizeBudget};
 use super::apply::{Applier, PipelineEntry};
 
 use super::context::Context;
@@ -290,7 +290,11 @@ impl Admitter {
             xid: requester.xid,
             zxid,
             wall_ms: cx.now.wall_ms,
-            may_add_data: cx.storage == StorageState::Good,
+            disk_room: match cx.storage {
+                StorageState::Good => DiskRoom::AllWrites,
+                StorageState::Full if shared.has_election_room() => DiskRoom::Elections,
+                StorageState::Full | StorageState::Failed => DiskRoom::OnlyDeletes,
+            },
             reconfig_state: leader.and_then(|leader| leader.membership_mut()),
             checks: &self.checks,
         });

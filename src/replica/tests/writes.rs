@@ -96,6 +96,33 @@ fn a_full_disk_refuses_growth_but_allows_deletes_and_reads() {
 }
 
 #[test]
+fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    const BREADCRUMB: &str = "/ha/ActiveBreadCrumb";
+    let refused = Code::SystemError.number();
+    let has_room = Arc::new(AtomicBool::new(true));
+    let mut w = NodeHarness::plain();
+    w.shared.track_election_room(Arc::clone(&has_room));
+    let c = w.connect();
+    w.create(&c, "/ha", 0);
+    w.node.handle_storage(StorageState::Full);
+    assert_eq!(w.create(&c, BREADCRUMB, 0), refused, "without the lock");
+    assert_eq!(w.create(&c, "/ha/lock", 1), 0);
+    assert_eq!(w.create(&c, BREADCRUMB, 0), 0);
+    assert_eq!(w.create(&c, "/ha/other", 0), refused);
+    assert_eq!(w.ask(&c, OpCode::SetData, &set(BREADCRUMB, &[7; 5000])).0.err, refused);
+    for (path, code) in [("/ha", refused), (BREADCRUMB, 0)] {
+        let parts =
+            [BREADCRUMB, path].map(|path| MultiOp { op: OpCode::SetData, request: set(path, b"nn1") });
+        let (_, results) = w.ask(&c, OpCode::Multi, &Request::Multi(parts.into()));
+        assert_eq!(w.shared.store().tree.get(BREADCRUMB).unwrap().data_len() == 3, code == 0);
+        assert!(code == 0 || result_codes(&results) == [0, code]);
+    }
+    has_room.store(false, Ordering::Relaxed);
+    assert_eq!(w.create(&c, "/ha/second", 1), refused);
+}
+
+#[test]
 fn container_and_ttl_nodes_are_reaped() {
     let mut w = NodeHarness::plain();
     let c = w.connect();

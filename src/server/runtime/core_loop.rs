@@ -117,6 +117,7 @@ pub(crate) struct CoreLoop<M, D: Disk> {
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
     pub(crate) fn new(core: Core<M, D>) -> CoreLoop<M, D> {
+        core.machine.node().shared().track_election_room(core.disk.election_room());
         let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.node().last_proposed());
         let mut first = CoreLoop {
             core,

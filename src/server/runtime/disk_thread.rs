@@ -13,6 +13,7 @@
 //!   before the next write begins.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -77,6 +78,11 @@ impl<D: Disk> DiskService<D> {
     ) -> DiskService<D> {
         let activity = LogActivity::new(metrics, settings);
         DiskService { inbox: Queue::default(), worker: Mutex::new(worker), activity }
+    }
+
+    /// See [`Storage::election_room`](crate::storage::Storage::election_room).
+    pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
+        self.worker.lock().storage().election_room()
     }
 
     /// Executes appends on the calling thread, leaving `ops` empty.
