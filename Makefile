@@ -71,9 +71,10 @@ test:       ## run the unit tests, simulator seeds, and real servers with Kerber
 test-extended: ## run all linters, and the tests that `make test` leaves out; CI runs both
 	@tests/run extended
 
-advisories: ## check the dependencies against current security advisories; fails if the database cannot be fetched
+advisories: ## check the dependencies against current security advisories, and OpenSSL against its releases; fails if either cannot be fetched
 	@packaging/setup.sh advisories
 	"$${OXKEEPER_CACHE:-$$HOME/.cache/oxkeeper}/toolchain/cargo-deny/bin/cargo-deny" --locked check --config security/deny.toml advisories
+	packaging/check-openssl.sh
 
 oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, and compare every reply
 	@packaging/setup.sh all
