@@ -303,6 +303,7 @@ other_java_peers() {
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
     # Members of mixed ensembles: the last release of each series.
+    java_set zookeeper-3.9.7 org.apache.zookeeper:zookeeper:3.9.7 $PROVIDED org.jline:jline:3.25.1
     java_set zookeeper-3.7.2 org.apache.zookeeper:zookeeper:3.7.2 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.6.4 org.apache.zookeeper:zookeeper:3.6.4 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.5.10 org.apache.zookeeper:zookeeper:3.5.10 $PROVIDED_OLD

@@ -245,7 +245,8 @@ impl ConfigLoader<'_> {
             self.configured_properties.insert(property, key.masked(&raw.text).into_owned());
         }
         let default = default_of(key).unwrap_or(ConfigValue::Text(String::new()));
-        let verdict = KeyVerdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
+        let is_default = raw.text == key.default || value.as_ref().is_none_or(|value| *value == default);
+        let verdict = KeyVerdict::of(key.status, is_default);
         if let KeyVerdict::Refused { why } = &verdict {
             let what = format!("refused: {why}");
             self.out.findings.error(location, name, what, "remove this setting");

@@ -156,7 +156,7 @@ impl ReplicaConfig {
             },
             enforce_quota: s.tree.enforce_quota,
             subtree_limits: SubtreeLimits::new(&s.fair_share),
-            memory: Arc::default(),
+            memory: Arc::new(MemoryGuard::new(s.limits.multi_read)),
             error_codes: if s.throttle.compatible_error_codes {
                 ErrorCodes::Compatible
             } else {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use parking_lot::Mutex;
 
 use super::watch_budget::WatchBudget;
+use crate::config::settings::MultiReadLimits;
 use crate::types::capacity::{DataCapacity, MemoryDivision};
 
 /// The pre-images of one snapshot may take the spare memory divided by this value, because a server can write one
@@ -27,6 +28,8 @@ pub struct MemoryGuard {
     is_critical: AtomicBool,
     refusals: AtomicU64,
     pub(crate) watches: WatchBudget,
+    /// Bounds the memory of one reply. Unlike the other limits, this one is fixed at the start.
+    pub(super) multi_read: MultiReadLimits,
 }
 
 impl Default for MemoryGuard {
@@ -41,11 +44,16 @@ impl Default for MemoryGuard {
             is_critical: AtomicBool::new(false),
             refusals: AtomicU64::new(0),
             watches: WatchBudget::unlimited(),
+            multi_read: MultiReadLimits::default(),
         }
     }
 }
 
 impl MemoryGuard {
+    pub(super) fn new(multi_read: MultiReadLimits) -> MemoryGuard {
+        MemoryGuard { multi_read, ..MemoryGuard::default() }
+    }
+
     /// Returns this server's capacity for znodes.
     pub(crate) fn own(&self) -> DataCapacity {
         DataCapacity(self.own.load(Relaxed))

@@ -23,6 +23,7 @@ pub fn start(spec: &Spec) -> Result<Server, String> {
 pub fn classpath(kind: Kind) -> Result<String, String> {
     let conf = cache::java_conf();
     let jars = match kind {
+        Kind::Java397 => cache::jars("zookeeper-3.9.7")?.join("*"),
         Kind::Java396 => cache::jars("zookeeper-3.9.6")?.join("*"),
         Kind::Java386 => cache::jars("zookeeper-3.8.6")?.join("*"),
         Kind::Java381 => cache::jars("zookeeper-3.8.1")?.join("*"),

@@ -25,6 +25,8 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 /// A server implementation and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
+    /// Apache ZooKeeper 3.9.7, the newest release.
+    Java397,
     /// Apache ZooKeeper 3.9.6, the reference implementation.
     Java396,
     /// Apache ZooKeeper 3.8.6, the last 3.8 release.

@@ -41,6 +41,12 @@ table! {
         JUTE_MAXBUFFER_EXTRASIZE: i64 =
             "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "Amount by which a transaction may exceed jute.maxbuffer. Larger writes are rejected, \
                  because ZooKeeper could not read them.";
+        MULTI_READ_MAX_OPS: i64 =
+            "multiRead.maxOps" "zookeeper.multiRead.maxOps" ANY_INT, "0" "" WORKS, "Maximum number of operations in a multi-read. 0 or less means no limit. The default of \
+                 ZooKeeper 3.9.7 is 1000.";
+        MULTI_READ_MAX_RESPONSE_BYTES: i64 =
+            "multiRead.maxResponseBytes" "zookeeper.multiRead.maxResponseBytes" long(i64::MIN), "0" "bytes" WORKS, "Maximum size of the data and names in the reply to a multi-read. 0 or less means \
+                 no limit, except that of 64 MiB which applies to every reply.";
         PREFER_IPV4_STACK: bool =
             "" "java.net.preferIPv4Stack" BOOL, "false" "" WORKS, "Listen on IPv4 addresses only. If a \
                  configured listen address resolves to no IPv4 address of this machine, the server listens \

@@ -336,6 +336,16 @@ const QUORUM_KEYS: [Key; 21] = QUORUM_TLS.entries();
 mod single {
     use super::super::row::*;
 
+    const SERVER_TRUST_STORE: KeySupport = KeySupport::Refused(
+        "Oxkeeper has no separate trust store for incoming connections, and would trust other CAs than this one \
+         has; set this store as ssl.trustStore.* for clients, or as ssl.quorum.trustStore.* for members, where it \
+         also needs the CA of their server certificates",
+    );
+    const CLIENT_KEY_STORE: KeySupport = KeySupport::Refused(
+        "Oxkeeper has no separate key store for outgoing connections; if members connect with this key, add it to \
+         ssl.quorum.keyStore.location, from which each connection takes the key with the right usage",
+    );
+
     table! {
         Area::TlsClient => {
             SECURE_CLIENT_PORT: i64 =
@@ -359,6 +369,8 @@ mod single {
                 "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "If you set this key to true, DIGEST-MD5 is disabled. If you leave it unset, \
                      DIGEST-MD5 stays available, even though the default is true. A FIPS build always \
                      disables DIGEST-MD5.";
+            "ssl.server.trustStore.<setting>" "zookeeper.ssl.server.trustStore.<setting>" SECRET, "" "" SERVER_TRUST_STORE, "Separate trust store for incoming connections, in ZooKeeper after 3.9.";
+            "ssl.client.keyStore.<setting>" "zookeeper.ssl.client.keyStore.<setting>" SECRET, "" "" CLIENT_KEY_STORE, "Separate key store for outgoing connections, in ZooKeeper after 3.9.";
         }
         Area::TlsQuorum => {
             SSL_QUORUM: bool =
@@ -368,6 +380,8 @@ mod single {
             SSL_QUORUM_RELOAD_CERT_FILES: bool =
                 "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists used between servers when their \
                      files change.";
+            "ssl.quorum.server.trustStore.<setting>" "zookeeper.ssl.quorum.server.trustStore.<setting>" SECRET, "" "" SERVER_TRUST_STORE, "Separate trust store for incoming connections, in ZooKeeper after 3.9.";
+            "ssl.quorum.client.keyStore.<setting>" "zookeeper.ssl.quorum.client.keyStore.<setting>" SECRET, "" "" CLIENT_KEY_STORE, "Separate key store for outgoing connections, in ZooKeeper after 3.9.";
         }
     }
 }

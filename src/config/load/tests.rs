@@ -57,6 +57,24 @@ fn with(lines: &str) -> String {
 }
 
 #[test]
+fn separate_stores_for_the_two_roles_of_tls_prevent_a_start() {
+    for store in
+        ["server.trustStore", "client.keyStore", "quorum.server.trustStore", "quorum.client.keyStore"]
+    {
+        for field in ["location", "password", "passwordPath", "type"] {
+            let line = format!("ssl.{store}.{field}=hunter2");
+            let as_property = load_files(&[("/c/zoo.cfg", BASE)], &[], &[&format!("-Dzookeeper.{line}")]);
+            for loaded in [load_text(&with(&line)), as_property] {
+                assert!(loaded.settings.is_none(), "{line}");
+                assert!(texts(&loaded, Severity::Error).concat().contains("has no separate"), "{line}");
+                assert!(!format!("{:?} {:?}", loaded.keys, loaded.findings).contains("hunter2"), "{line}");
+            }
+        }
+        assert_eq!(errors(&with(&format!("ssl.{store}.location="))), [""; 0]);
+    }
+}
+
+#[test]
 fn a_required_audit_record_is_never_dropped() {
     for required in [false, true] {
         let lines =

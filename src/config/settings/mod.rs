@@ -27,8 +27,8 @@ pub(crate) use operate::{AdminSettings, AuditSettings, FOUR_LETTER_WORDS, Metric
 pub(crate) use quorum::QuorumSettings;
 pub use server::Compression;
 pub(crate) use server::{
-    ClientSettings, ConnectionThrottle, IpStack, SessionSettings, SizeLimitSettings, StorageSettings,
-    ThrottleSettings, TreeSettings,
+    ClientSettings, ConnectionThrottle, IpStack, MultiReadLimits, SessionSettings, SizeLimitSettings,
+    StorageSettings, ThrottleSettings, TreeSettings,
 };
 pub use tls::StoreKind;
 pub(crate) use tls::{ClientAuth, TlsSettings, TlsSide, TlsStoreSettings};

@@ -318,12 +318,27 @@ pub struct SizeLimitSettings {
     /// `jute.maxbuffer.extrasize`: the number of bytes by which a transaction record may exceed
     /// `jute.maxbuffer`.
     pub jute_maxbuffer_extrasize: usize,
+    pub(crate) multi_read: MultiReadLimits,
+}
+
+/// The optional limits of one multi-read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct MultiReadLimits {
+    /// `multiRead.maxOps`.
+    pub(crate) max_ops: Option<usize>,
+    /// `multiRead.maxResponseBytes`.
+    pub(crate) max_response_bytes: Option<usize>,
 }
 
 impl SizeLimitSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let jute_maxbuffer = given.size(keys::JUTE_MAXBUFFER);
+        let positive = |key| usize::try_from(given.int(key)).ok().filter(|limit| *limit > 0);
         SizeLimitSettings {
+            multi_read: MultiReadLimits {
+                max_ops: positive(keys::MULTI_READ_MAX_OPS),
+                max_response_bytes: positive(keys::MULTI_READ_MAX_RESPONSE_BYTES),
+            },
             jute_maxbuffer,
             jute_maxbuffer_extrasize: match given.has(keys::JUTE_MAXBUFFER_EXTRASIZE) {
                 true => given.size(keys::JUTE_MAXBUFFER_EXTRASIZE),

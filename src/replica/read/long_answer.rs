@@ -5,7 +5,7 @@
 //!
 //! The parts of a multi-read are independent: a part that fails gets an error result, and the other parts
 //! still run. Watch flags on the parts are ignored. A multi-read whose reply grows beyond [`OUTGOING_HARD`]
-//! fails with `MarshallingError`.
+//! fails with `MarshallingError`, and one that exceeds a `multiRead.*` limit with `BadArguments`.
 
 use super::ask::{ReadRequest, readable_node, write_data};
 use crate::error::Code;
@@ -89,6 +89,9 @@ pub(crate) struct LongAnswer {
     part: MultiCursor,
     /// For a multi-read: the index of the next child, if the previous piece ended in the middle of a listing.
     child: Option<usize>,
+    /// For a multi-read: the size that ZooKeeper compares with `multiRead.maxResponseBytes`. It includes the data,
+    /// and for each child four bytes and the length of its name as a Java string.
+    payload: usize,
     /// For a multi-read: the refused parts, for the audit log.
     denied: DeniedParts,
 }
@@ -209,6 +212,7 @@ impl LongAnswer {
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
         let start = out.len();
+        let multi_read = shared.config.memory.multi_read;
         let mut size = 0;
         while size < most {
             // Decode with a copy of the cursor. If this piece ends in the middle of a listing, the next piece
@@ -218,6 +222,9 @@ impl LongAnswer {
                 write_multi_end(out);
                 return Ok(true);
             };
+            if multi_read.max_ops.is_some_and(|limit| next.count() > limit) {
+                return Err(Code::BadArguments);
+            }
             let (Request::GetData { path, .. } | Request::GetChildren { path, .. }) = &part.request else {
                 return Err(Code::MarshallingError);
             };
@@ -229,6 +236,9 @@ impl LongAnswer {
             let checked = ask.checks.cost();
             size +=
                 self.write_part(shared, store, &ReadRequest { op: part.op, ..*ask }, path, most - size, out);
+            if multi_read.max_response_bytes.is_some_and(|limit| self.payload > limit) {
+                return Err(Code::BadArguments);
+            }
             // Count the part's ACL check towards the size of the piece.
             size += READS_PER_PART * (ask.checks.cost() - checked) as usize;
             if self.child.is_none() {
@@ -286,6 +296,7 @@ impl LongAnswer {
         if ask.op == OpCode::GetData {
             write_multi_header(out, ask.op.number(), 0);
             self.write_value(shared, &node, out);
+            self.payload += node.data_len();
             return 1 + node.data_len() / BYTES_PER_UNIT;
         }
         // The header and the child count are written only at the start of a listing, not when a piece
@@ -302,6 +313,9 @@ impl LongAnswer {
                 break;
             }
             Writer::new(out).string(Some(child.name()));
+            if shared.config.memory.multi_read.max_response_bytes.is_some() {
+                self.payload += 4 + child.name().encode_utf16().count();
+            }
             names += 1;
             size += 1 + child.name().len() / BYTES_PER_UNIT;
         }

@@ -1,7 +1,7 @@
 //! The test matrix. A cell specifies a ZooKeeper version, the composition of the ensemble, the kind of
 //! leader, and the security between the servers.
 //!
-//! ZooKeeper 3.9.6 is tested in all 18 combinations. Each older release line, down to 3.4, is tested with and
+//! ZooKeeper 3.9.6 and 3.9.7 are tested in all 18 combinations. Each older release line, down to 3.4, is tested with and
 //! without security, under both kinds of leader.
 //!
 //! A cell that cannot run is reported, and makes `make mixed` fail. `OXKEEPER_CELL` selects cells by a
@@ -33,7 +33,7 @@ enum Composition {
     Observer,
 }
 
-/// How often the leader is killed in each cell, which makes 88 kills in the full matrix.
+/// How often the leader is killed in each cell, which makes 124 kills in the full matrix.
 const KILLS: usize = 2;
 /// The number of cells that CI runs.
 pub const FEW: usize = 3;
@@ -101,7 +101,8 @@ fn cells() -> Vec<Cell> {
     for made in [Composition::OneOfUs, Composition::TwoOfUs, Composition::Observer] {
         for led_by_us in [false, true] {
             for security in [Security::PLAIN, Security::KERBEROS, Security::TLS] {
-                cells.push(Cell { java: Kind::Java396, composition: made, led_by_us, security });
+                let cell = |java| Cell { java, composition: made, led_by_us, security };
+                cells.extend([Kind::Java396, Kind::Java397].map(cell));
             }
         }
     }
@@ -142,8 +143,8 @@ fn few() -> [Cell; FEW] {
 }
 
 #[test]
-fn there_are_44_cells_and_more_than_60_kills() {
-    assert_eq!(cells().len(), 18 + 5 * 4 + 6);
+fn there_are_62_cells_and_more_than_60_kills() {
+    assert_eq!(cells().len(), 2 * 18 + 5 * 4 + 6);
     assert!(cells().len() * KILLS >= 60);
     let names: std::collections::BTreeSet<String> = cells().iter().map(Cell::name).collect();
     assert_eq!(names.len(), cells().len());

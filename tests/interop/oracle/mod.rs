@@ -27,6 +27,7 @@ mod coverage;
 mod decode;
 mod differences;
 mod make;
+mod multi_read_limits;
 mod pilot;
 mod record;
 mod releases;

@@ -171,12 +171,13 @@ fn a_site_that_follows_the_report_is_migrated_and_rolled_back() {
 #[test]
 fn a_plain_site_of_the_current_release_gets_a_short_report() {
     let _turn = run_beside_others();
-    need!("mixed sites: the report for 3.9.6", java::classpath(Kind::Java396));
-    let locale = Locale::new("C").expect("a built-in locale");
-    let mut hosts =
-        Hosts::start(Kind::Java396, Security::PLAIN, locale).unwrap_or_else(|why| panic!("{why}"));
-    hosts.wait_until_ready(1).unwrap_or_else(|why| panic!("{why}"));
-    let (status, report) = process::run(hosts.report_command(1), None, SETTLE).expect("a report");
-    println!("{report}");
-    assert!(status.success() && report.lines().count() <= 10, "{status}:\n{report}");
+    for release in [Kind::Java396, Kind::Java397] {
+        need!("mixed sites: the report for 3.9", java::classpath(release));
+        let locale = Locale::new("C").expect("a built-in locale");
+        let mut hosts = Hosts::start(release, Security::PLAIN, locale).unwrap_or_else(|why| panic!("{why}"));
+        hosts.wait_until_ready(1).unwrap_or_else(|why| panic!("{why}"));
+        let (status, report) = process::run(hosts.report_command(1), None, SETTLE).expect("a report");
+        println!("{report}");
+        assert!(status.success() && report.lines().count() <= 10, "{status}:\n{report}");
+    }
 }
