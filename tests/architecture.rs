@@ -47,7 +47,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("net", &["peer", "jute", "tls", "kerberos", "os", "metrics", "auth", "zab"]),
     ("admin", &["metrics", "os", "auth", "history"]),
     ("metrics", &["os", "auth"]),
-    ("audit", &["os", "metrics"]),
+    ("audit", &["os", "metrics", "disk"]),
     ("history", &["os", "disk", "storage", "txn"]),
     (
         "server",

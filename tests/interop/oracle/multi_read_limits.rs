@@ -31,7 +31,8 @@ fn replies(kind: Kind, limits: &str) -> Vec<(i32, usize)> {
     let requests = at_limit.into_iter().flat_map(|parts| [parts.clone(), [get("/one", 1), parts].concat()]);
     let replies =
         requests.map(|parts| client.request(OpCode::MultiRead, &Request::MultiRead(parts)).expect("a reply"));
-    replies.map(|reply| (reply.err, reply.body.len())).collect()
+    // ZooKeeper appends its partial results to an error, but clients do not read them.
+    replies.map(|reply| (reply.err, if reply.err == 0 { reply.body.len() } else { 0 })).collect()
 }
 
 #[test]
