@@ -9,6 +9,7 @@
 //!   proportional to the file size, which is limited to [`KEYTAB_BYTES`].
 //! * Keys are zeroed when they are dropped, and are never printed.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
@@ -119,22 +120,13 @@ impl Keytab {
         spelled.or_else(|| self.entries.iter().find(|e| name(e).eq_ignore_ascii_case(principal)))
     }
 
-    /// Returns the keys that libkrb5 authenticates with, which are those with the highest version number.
-    /// `principal` must include its realm.
+    /// Returns the keys with which `principal` logs in: the last of each type among those with the highest version
+    /// number. `principal` must include its realm.
     pub(super) fn newest_keys(&self, principal: &str) -> impl Iterator<Item = &KeytabEntry> {
         let own = self.entries.iter().filter(move |entry| entry.principal() == principal);
         let highest = own.clone().map(|entry| entry.kvno).max();
-        own.filter(move |entry| Some(entry.kvno) == highest)
-    }
-
-    /// Returns whether two of the newest keys of `principal` have the same type, but differ. This happens if a
-    /// principal is created again, and its keys are appended to the old file.
-    pub(super) fn has_ambiguous_keys(&self, principal: &str) -> bool {
-        let Some(principal) = self.find_principal(principal).map(KeytabEntry::principal) else {
-            return false;
-        };
-        let newest: Vec<_> = self.newest_keys(&principal).collect();
-        newest.iter().any(|a| newest.iter().any(|b| a.enctype == b.enctype && a.key != b.key))
+        let mut types = BTreeSet::new();
+        own.rev().filter(move |entry| Some(entry.kvno) == highest && types.insert(entry.enctype))
     }
 
     /// Returns the distinct principals, in file order.

@@ -200,6 +200,8 @@ impl KeytabFile {
         }
         let newest = cached.keys.newest();
         let merged = cached.keys.merged();
+        let previous = cached.keys.versions()[1..].to_vec();
+        let is_rejected = cached.keys.rejection().is_some();
         let loaded_at = cached.loaded_at;
         drop(cached);
         let principal = self.own_key(&newest).principal();
@@ -210,6 +212,20 @@ impl KeytabFile {
         let mut keys = Keytab::clone(&newest);
         keys.entries.retain(|entry| highest.contains(&entry));
         if decrypts(&keys) {
+            return self.confirm(&newest);
+        }
+        if !is_recent {
+            return;
+        }
+        if !decrypts(&newest) {
+            // Only a previous version has the key, so this client could not authenticate after a restart.
+            return self.record_failure(&newest, &lockout::mismatch());
+        }
+        // The ticket is for another principal or a lower key version, and clients might never use the server's own
+        // key. A previous version is not needed if it lacks the KDC's key, or has the same key for logging in.
+        let own_key = lockout::key_id(&principal, &newest);
+        let is_superseded = |old: &Arc<Keytab>| !decrypts(old) || lockout::key_id(&principal, old) == own_key;
+        if !is_rejected && previous.iter().all(is_superseded) {
             self.confirm(&newest);
         }
     }

@@ -95,8 +95,40 @@ fn only_a_recent_ticket_retires_a_key_with_a_higher_version() {
 
 /// Encodes keys that are each written as a host and a key version, such as `a1`.
 fn encode(keys: &str) -> Vec<u8> {
-    let entry = |key: &str| key_of(&["zookeeper", &key[..1]], key[1..].parse().unwrap(), 18, None);
+    let entry = |key: &str| {
+        let mut entry = key_of(&["zookeeper", &key[..1]], key[1..].parse().unwrap(), 18, None);
+        entry.splice(entry.len() - 2.., key.bytes());
+        entry
+    };
     VERSION.into_iter().chain(keys.split(' ').flat_map(entry)).collect()
+}
+
+#[test]
+fn a_ticket_for_any_key_retires_the_keys_that_are_no_longer_needed() {
+    // The server's own host is `a`.
+    for (case, before, after, tickets, accepted) in [
+        ("clients use another principal", "a1 b1", "a2 b2", "b2", "a2 b2"),
+        ("old keys are removed in a second step", "a1 b1 a2 b2", "a2 b2", "b2", "a2 b2"),
+        ("the file has a future key", "a1", "a2 a9", "a2", "a2 a9"),
+        ("a principal is removed", "a1 b1", "a1", "", "a1"),
+        ("an unchanged key says nothing about a changed one", "a1 b1", "a2 b1", "b1", "a2 b1 a1"),
+        ("the server's own key is known to be wrong", "a1 b1", "a2 b2", "a1 b2", "a2 b2 a1 b1"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keytab");
+        std::fs::write(&path, encode(before)).unwrap();
+        let file = KeytabFile::open_for_login(&path, "zookeeper/a").unwrap();
+        // A new inode shows the change even if the size and the time are the same.
+        std::fs::write(dir.path().join("new"), encode(after)).unwrap();
+        std::fs::rename(dir.path().join("new"), &path).unwrap();
+        file.refresh().unwrap();
+        for ticket in tickets.split_whitespace() {
+            let decrypts =
+                |keys: &Keytab| keys.entries.iter().any(|entry| entry.key.ends_with(ticket.as_bytes()));
+            file.record_accepted_ticket(crate::os::clock::unix_seconds() + 1, decrypts);
+        }
+        assert_eq!(*file.current(), parse(&encode(accepted)).unwrap(), "{case}");
+    }
 }
 
 #[test]
@@ -123,12 +155,10 @@ fn previous_keys_stay_only_if_the_server_logs_in_with_the_file_or_cannot_use_it(
 }
 
 #[test]
-fn only_different_keys_with_the_highest_version_are_ambiguous() {
-    for (keys, is_ambiguous) in [("a1 a1", true), ("a1 a2", false), ("a2 a1 a1", false), ("a1 b1 b1", false)]
-    {
+fn a_login_uses_the_last_key_with_the_highest_version() {
+    for (keys, used) in [("a1 a1", 1), ("a1 a2", 1), ("a2 a1 a1", 0), ("a1 b1 b1", 0)] {
         let mut keytab = parse(&encode(keys)).unwrap();
-        assert!(!keytab.has_ambiguous_keys("zookeeper/a"), "{keys}");
         keytab.entries.last_mut().unwrap().key.fill(8);
-        assert_eq!(keytab.has_ambiguous_keys("zookeeper/a"), is_ambiguous, "{keys}");
+        assert!(keytab.newest_keys("zookeeper/a@ZK.TEST").eq([&keytab.entries[used]]), "{keys}");
     }
 }

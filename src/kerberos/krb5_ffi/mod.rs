@@ -484,29 +484,19 @@ fn find_tgt<'c>(context: &'c Krb5Context, cache: Option<&str>) -> Result<(Creds<
 /// Fails if the keytab cannot be read, or if the KDC is unreachable or rejects the key.
 pub(crate) fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
     match keytab::read(keytab) {
-        Ok(keys) if keys.has_ambiguous_keys(principal) => login_with_keys(principal, &Arc::new(keys)),
-        _ => login_with_named_keytab(principal, keytab),
+        Ok(keys) => login_with_keys(principal, &keys),
+        Err(_) => login_with_named_keytab(principal, keytab),
     }
 }
 
 /// Like [`login`], with keys that are no longer, or not only, in a file.
-///
-/// Among different keys with the same version and type, Java uses the last one, and libkrb5 the first. A site may
-/// depend on either, so the first is tried if the KDC rejects the last.
-pub(super) fn login_with_keys(principal: &str, keys: &Arc<Keytab>) -> Result<(MemoryCache, Tgt), KrbError> {
-    let attempt = |keys: &Arc<Keytab>| {
-        let keytab = memory_keytab::MemoryKeytab::new(keys)?;
-        login_with_named_keytab(principal, Path::new(keytab.name()))
-    };
-    if keys.has_ambiguous_keys(principal) {
-        let mut reversed = Keytab::clone(keys);
-        reversed.entries.reverse();
-        match attempt(&Arc::new(reversed)) {
-            Err(error) if error.is_wrong_key() => {}
-            result => return result,
-        }
-    }
-    attempt(keys)
+pub(super) fn login_with_keys(principal: &str, keys: &Keytab) -> Result<(MemoryCache, Tgt), KrbError> {
+    // Among keys with the same version and type, libkrb5 takes the first, and Java the last. That is the right one
+    // if a principal was created again, and its keys were appended. Trying both could lock the account.
+    let mut reversed = keys.clone();
+    reversed.entries.reverse();
+    let keytab = memory_keytab::MemoryKeytab::new(&Arc::new(reversed))?;
+    login_with_named_keytab(principal, Path::new(keytab.name()))
 }
 
 fn login_with_named_keytab(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {

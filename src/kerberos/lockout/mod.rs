@@ -132,7 +132,7 @@ fn is_counted(principal: &str, error: &KrbError) -> bool {
 }
 
 /// The result does not change if the same keys are exported again, or if other keys are added to the file.
-fn key_id(principal: &str, keys: &Keytab) -> KeyId {
+pub(super) fn key_id(principal: &str, keys: &Keytab) -> KeyId {
     let mut own: Vec<&[u8]> = keys.newest_keys(principal).map(|entry| entry.key.as_slice()).collect();
     own.sort_unstable();
     own.dedup();

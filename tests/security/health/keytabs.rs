@@ -109,7 +109,7 @@ fn a_server_that_never_logs_in_refuses_a_removed_key_at_once() {
 }
 
 #[test]
-fn either_of_two_keys_with_the_same_version_may_be_the_right_one() {
+fn the_last_of_two_keys_with_the_same_version_is_used() {
     let site = need!("two keys with one version", Site::new("ZK.TEST", &["alice"]));
     let former = Realm::start("ZK.TEST").unwrap();
     former.principals(&[SERVICE, "alice"]).unwrap();
@@ -117,16 +117,10 @@ fn either_of_two_keys_with_the_same_version_may_be_the_right_one() {
     let right = fs::read(site.realm.keytab(&[SERVICE, "alice"]).unwrap()).unwrap();
     assert_ne!(stale, right);
     let observed = Observed::start(&site);
-    for (first, last) in [(&stale, &right), (&right, &stale)] {
-        // The first two bytes are the file's header.
-        fs::write(site.keytab(), [first, &last[2..]].concat()).unwrap();
-        let mut shell = ox::command(&["shell", "-server", &format!("localhost:{}", observed.server.port())]);
-        shell
-            .arg("--keytab")
-            .arg(site.keytab())
-            .args(["--principal", "alice", "whoami"])
-            .envs(site.realm.env());
-        let (_, output) = run(shell);
-        assert!(output.contains("sasl: alice"), "{output}");
-    }
+    // The first two bytes are the file's header.
+    fs::write(site.keytab(), [&stale, &right[2..]].concat()).unwrap();
+    let mut shell = ox::command(&["shell", "-server", &format!("localhost:{}", observed.server.port())]);
+    shell.arg("--keytab").arg(site.keytab()).args(["--principal", "alice", "whoami"]).envs(site.realm.env());
+    let (_, output) = run(shell);
+    assert!(output.contains("sasl: alice"), "{output}");
 }
