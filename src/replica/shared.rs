@@ -34,7 +34,7 @@ use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// The part of a node that several threads use concurrently.
@@ -61,6 +61,8 @@ pub struct Shared {
     pub(super) is_disk_full: AtomicBool,
     /// Whether a full disk still has room for the writes of a client's election. The storage updates the flag.
     election_room: OnceLock<Arc<AtomicBool>>,
+    /// The size of such writes since the disk became full.
+    pub(super) election_bytes: AtomicU64,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
     /// The total size of the unanswered requests that are at least `LARGE_REQUEST` bytes long.
@@ -106,6 +108,7 @@ impl Shared {
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
             election_room: OnceLock::new(),
+            election_bytes: AtomicU64::new(0),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
             observer,

@@ -10,6 +10,8 @@
 //! only a reserve, because they outlive the session, and a job may take any number of locks in turn.
 //! A full disk admits the writes of an election too, as long as it has room for them.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::pending_memory::{RequestGrowth, WritePriority};
 use super::{Admission, AdmissionError, DiskRoom, NO_SPACE, parent_of};
 use crate::tree::znode_bytes;
@@ -30,6 +32,13 @@ const ELECTION_ZNODES: usize = 16;
 
 /// The znode that Hadoop's `ActiveStandbyElector` must write before it becomes active.
 const BREADCRUMB: &str = "/ActiveBreadCrumb";
+
+/// The bytes of log that a leader with a full disk admits for elections, which is enough for thousands of them. It
+/// cannot see its followers' disks, so this is half of the reserve file that each of them has.
+const LEADER_ELECTION_BYTES: u64 = 4 << 20;
+
+/// The approximate size of a log record without its path and data.
+const RECORD_OVERHEAD_BYTES: u64 = 100;
 
 /// What an operation does to the memory of its znode, in bytes.
 #[derive(Clone, Copy)]
@@ -98,10 +107,19 @@ impl Admission<'_> {
         path: &str,
         change: MemoryChange,
     ) -> Result<(), AdmissionError> {
-        if self.disk_room == DiskRoom::Elections && self.priority(path, change) == WritePriority::Election {
-            return Ok(());
+        let DiskRoom::Elections(used) = self.disk_room else { return self.check_disk_space() };
+        let is_used_up = self.is_leader && used.load(Relaxed) >= LEADER_ELECTION_BYTES;
+        if is_used_up || self.priority(path, change) != WritePriority::Election {
+            return Err(NO_SPACE);
         }
-        self.check_disk_space()
+        let data = match change {
+            MemoryChange::CreateEphemeral(bytes) | MemoryChange::Create(bytes) => bytes,
+            MemoryChange::Update { to, .. } => to,
+            MemoryChange::Delete(_) => 0,
+        };
+        // Releasing a lock takes a second record.
+        used.fetch_add(data + 2 * (RECORD_OVERHEAD_BYTES + path.len() as u64), Relaxed);
+        Ok(())
     }
 
     /// Counts the growth of a request that has passed all checks, until its transaction is applied.

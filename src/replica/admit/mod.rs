@@ -51,6 +51,7 @@ use crate::types::{Acl, Id, SessionId, Zxid, mutant, path};
 use bytes::Bytes;
 use changes::Savepoint;
 use std::cell::OnceCell;
+use std::sync::atomic::AtomicU64;
 
 /// Everything that is needed to admit one request: the state to check it against, and the request's session,
 /// xid and zxid.
@@ -78,17 +79,17 @@ pub(super) struct Admission<'a> {
     pub xid: i32,
     pub zxid: Zxid,
     pub wall_ms: i64,
-    pub disk_room: DiskRoom,
+    pub disk_room: DiskRoom<'a>,
     /// The state that a reconfiguration is checked against. `None` on a standalone server.
     pub reconfig_state: Option<&'a mut ReconfigState>,
 }
 
 /// The changes to znodes for which the disk has room.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum DiskRoom {
+#[derive(Clone, Copy, Debug)]
+pub(super) enum DiskRoom<'a> {
     AllWrites,
-    /// Deletes, and the writes with which clients elect an active node.
-    Elections,
+    /// Deletes, and the writes with which clients elect an active node. Counts the bytes that those have taken.
+    Elections(&'a AtomicU64),
     OnlyDeletes,
 }
 
@@ -314,7 +315,7 @@ impl Admission<'_> {
 
     /// Fails if the disk is too full for a write that adds data.
     fn check_disk_space(&self) -> Result<(), AdmissionError> {
-        if self.disk_room == DiskRoom::AllWrites { Ok(()) } else { Err(NO_SPACE) }
+        if matches!(self.disk_room, DiskRoom::AllWrites) { Ok(()) } else { Err(NO_SPACE) }
     }
 }
 

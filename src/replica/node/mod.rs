@@ -198,6 +198,9 @@ impl Node {
     /// Notifies the node of the condition of the disk, which determines whether writes are admitted.
     pub fn handle_storage(&mut self, state: StorageState) {
         self.storage = state;
+        if state == StorageState::Good {
+            self.shared.election_bytes.store(0, std::sync::atomic::Ordering::Relaxed);
+        }
         self.shared.is_disk_full.store(state != StorageState::Good, std::sync::atomic::Ordering::Relaxed);
     }
 

@@ -292,7 +292,9 @@ impl Admitter {
             wall_ms: cx.now.wall_ms,
             disk_room: match cx.storage {
                 StorageState::Good => DiskRoom::AllWrites,
-                StorageState::Full if shared.has_election_room() => DiskRoom::Elections,
+                StorageState::Full if shared.has_election_room() => {
+                    DiskRoom::Elections(&shared.election_bytes)
+                }
                 StorageState::Full | StorageState::Failed => DiskRoom::OnlyDeletes,
             },
             reconfig_state: leader.and_then(|leader| leader.membership_mut()),

@@ -123,6 +123,23 @@ fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room(
 }
 
 #[test]
+fn a_leader_with_a_full_disk_admits_less_than_the_reserve_of_its_followers() {
+    const BREADCRUMB: &str = "/ActiveBreadCrumb";
+    let mut e = super::ensemble::TestEnsemble::plain(2);
+    e.leader().shared.track_election_room(Arc::new(true.into()));
+    let c = e.connect(1);
+    assert_eq!(e.ask(1, &c, OpCode::Create, &create("/lock", 1)), 0);
+    assert_eq!(e.ask(1, &c, OpCode::Create, &create(BREADCRUMB, 0)), 0);
+    for _ in 0..2 {
+        e.leader().node.handle_storage(StorageState::Full);
+        let write = set(BREADCRUMB, &[7; 2048]);
+        let admitted = (0..3000).take_while(|_| e.ask(1, &c, OpCode::SetData, &write) == 0).count();
+        assert!((1500..2048).contains(&admitted), "{admitted}");
+        e.leader().node.handle_storage(StorageState::Good);
+    }
+}
+
+#[test]
 fn container_and_ttl_nodes_are_reaped() {
     let mut w = NodeHarness::plain();
     let c = w.connect();
