@@ -69,6 +69,12 @@ impl<V: Service> DirectWriter<V> {
         }
     }
 
+    /// Lets the socket take as much output as the system's settings allow.
+    pub(super) fn lift_unsent_limit(&self) {
+        let socket: &TcpStream = (*self.socket).as_ref();
+        let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(0);
+    }
+
     /// Locks the write state for the connection's task. No direct write happens until the guard is dropped.
     pub(crate) fn lock_state(&self) -> MutexGuard<'_, WriteState> {
         self.state.lock()

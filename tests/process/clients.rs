@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::OpCode;
+use oxkeeper::proto::{OpCode, Request};
 
 use crate::support::raw_client::{Wire, create_record};
 use crate::support::server::{Server, Spec};
@@ -239,4 +239,25 @@ fn a_paused_reader_holds_little_memory_in_the_kernel_and_loses_no_reply() {
     let queued = longest_send_queue(server.port());
     assert!(queued < 512 << 10, "{queued}");
     assert!((0..READS).all(|_| client.reply().expect("a reply").body.len() > 50_000));
+}
+
+#[test]
+fn a_long_answer_to_a_word_survives_a_pause_of_its_reader() {
+    const WATCHES: usize = 600;
+    let server = start(&Spec::new().cfg("nio.sessionlessCnxnTimeout=3000"));
+    let mut watcher = Wire::connect(server.port(), 40_000).expect("a session");
+    for n in 0..WATCHES {
+        let exists = Request::Exists { path: format!("/{n:01000}").into(), watch: true };
+        watcher.request(OpCode::Exists, &exists).expect("a reply");
+    }
+    let mut pager = raw(&server);
+    pager.write_all(b"wchp").expect("sent");
+    pager.peek(&mut [0]).expect("the start of the answer");
+    // Silent connections show that the timeout has passed twice.
+    for _ in 0..2 {
+        assert_eq!(raw(&server).read(&mut [0]).expect("closed"), 0);
+    }
+    let mut answer = String::new();
+    pager.read_to_string(&mut answer).expect("the answer");
+    assert_eq!(answer.matches('/').count(), WATCHES);
 }

@@ -48,6 +48,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         if let ConnectionStage::Word(answer) = &mut self.stage {
             // If the blocking task panicked or was canceled, the connection closes with an empty answer.
             let answer = ready!(Pin::new(answer).poll(cx)).unwrap_or_default();
+            // A reader such as a pager sends no pings, so only the kernel can keep the answer through a long pause.
+            if let Some(direct) = &self.direct_writer {
+                direct.lift_unsent_limit();
+            }
             self.writer.append(answer.bytes);
             self.stage = ConnectionStage::Closing { reason: CloseReason::Word, _guard: answer.guard };
         }
