@@ -112,14 +112,16 @@ impl AuditFiles {
     ///
     /// # Errors
     ///
-    /// Fails if a file cannot be read or written. The error message includes the path.
+    /// Fails if a file cannot be read, opened or created. The error message includes the path.
     pub(crate) fn open(config: FilesConfig) -> io::Result<AuditFiles> {
         let mut files = AuditFiles::open_even_if_full(config)?;
-        files.prepare().map_err(|e| with_path(&files.config.path, e))?;
+        if files.file.is_none() {
+            files.prepare().map_err(|e| with_path(&files.config.path, e))?;
+        }
         Ok(files)
     }
 
-    /// Like [`AuditFiles::open`], but leaves what a full disk prevents to the next [`AuditFiles::append`].
+    /// Like [`AuditFiles::open`], but on a full disk it leaves creating the file to [`AuditFiles::append`].
     pub(super) fn open_even_if_full(config: FilesConfig) -> io::Result<AuditFiles> {
         AuditFiles::open_with(config, Retention::Fair { usage: UsageByCause::default(), kept: None })
     }
@@ -215,6 +217,12 @@ impl AuditFiles {
                 "the current audit file was removed; a new one continues from the chain value {}", self.last
             );
             self.file = None;
+            // A rotated file shows the gap, because the new header does not continue it. Without one, the removal
+            // would look like an ordinary rotation.
+            if !numbered(&self.config.path, 1).exists() && self.last.number > 0 {
+                let to = self.unmarked.missing_records.map_or(self.last.number, |(_, to)| to);
+                self.unmarked.missing_records = Some((1, to));
+            }
         }
         if self.file.is_none() {
             self.start_new_file()?;

@@ -290,3 +290,14 @@ fn a_loss_is_marked_once_and_before_the_next_record_even_after_a_restart() {
         assert!(lines.len() == 3 && lines[1].contains(mark), "{text}");
     }
 }
+
+#[test]
+fn the_removal_of_the_only_file_is_recorded() {
+    let home = tempfile::tempdir().expect("a directory");
+    let config = config(home.path(), Layout::Java, 1 << 20);
+    let mut files = AuditFiles::open(config.clone()).expect("opened");
+    write(&mut files, Layout::Java, 0..3);
+    fs::remove_file(&config.path).expect("removed");
+    write(&mut files, Layout::Java, 3..4);
+    assert!(fs::read_to_string(&config.path).expect("text").contains("from=1\tto=4\twhy=cut"));
+}

@@ -376,7 +376,7 @@ impl AuditWriter {
             let remedy = if self.sync_failed {
                 "check the disk, then restart the server"
             } else {
-                "free up disk space or correct the file's permissions"
+                "free up disk space, or make sure that its directory exists and is writable"
             };
             error!(
                 "disk: cannot write the audit log: {why}; because audit.required=true, the server does \
