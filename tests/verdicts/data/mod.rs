@@ -1,0 +1,1 @@
+//! The verdicts on stored data: backups, restores, `fsck` and the audit log.

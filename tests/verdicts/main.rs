@@ -1,0 +1,9 @@
+//! Compares the verdicts of the commands with what then happens. `make verdicts` runs the full form.
+//!
+//! Each test puts servers or files into a state, asks the commands that apply, performs the action that they
+//! have judged, and enters both results in a [`table`].
+
+mod data;
+#[path = "../support/mod.rs"]
+mod support;
+mod table;
