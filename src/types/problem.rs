@@ -53,10 +53,13 @@ impl Impact {
 
 /// Whether a server with a problem can be expected to work as well after a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RestartRisk {
+pub(crate) enum RestartRisk {
     Restartable,
     /// The server works only with the files or tickets that it has in memory.
     MayNotReturn,
+    /// The member depends on the connections to its peers that it already has. If it is not serving, it has
+    /// nothing to lose.
+    MayNotRejoin,
 }
 
 macro_rules! kinds {
@@ -82,8 +85,8 @@ macro_rules! kinds {
                 match self { $(ProblemKind::$kind => Impact::$impact,)* }
             }
 
-            pub(crate) fn endangers_restart(self) -> bool {
-                RestartRisk::MayNotReturn == match self { $(ProblemKind::$kind => RestartRisk::$risk,)* }
+            pub(crate) fn restart_risk(self) -> RestartRisk {
+                match self { $(ProblemKind::$kind => RestartRisk::$risk,)* }
             }
 
             pub(crate) fn description(self) -> &'static str {
@@ -110,15 +113,21 @@ kinds! {
     DiskStalled "disk_stalled" Critical Unreliable Restartable
         "the disk is not responding",
         "check the devices that hold dataDir and dataLogDir";
+    DataUnwritable "data_unwritable" Critical Unreliable MayNotReturn
+        "this server can no longer create files in dataDir or dataLogDir, and will stop when it needs one",
+        "run oxkeeper check on its host, and correct the permissions or the mount";
+    DataMissing "data_missing" Critical Unreliable Restartable
+        "the files in dataDir or dataLogDir have disappeared while this server was running",
+        "put them back, or restart it if a majority of the members still has its files; otherwise first save its tree with the admin server's snapshot command";
     LeaderRefused "leader_refused" Critical Unreliable Restartable
         "the leader lacks committed transactions that this member has",
         "run oxkeeper resolve on its host to see both histories and choose one";
     SiteUnconfirmed "site_unconfirmed" Critical Unreliable Restartable
         "the other site does not respond and may have been promoted",
         "restore the connection between the sites, or run oxkeeper promote --dry-run to assess the situation";
-    MemberCertificateInvalid "member_certificate_invalid" Critical Unreliable Restartable
+    MemberCertificateInvalid "member_certificate_invalid" Critical Unreliable MayNotRejoin
         "the other members will refuse this member's certificate at the next election",
-        "run oxkeeper doctor tls, and renew the certificate or the revocation list that it names";
+        "run oxkeeper doctor tls, renew the certificate or the revocation list that it names, and reload; a systemd credential needs systemctl restart oxkeeper instead";
     PeerTicketsMissing "peer_tickets_missing" Critical Unreliable Restartable
         "this member has no Kerberos tickets for the other members, so it cannot join a new leader",
         "its log has the KDC's answer; after a rejected key it waits up to 31 minutes, and a reload or a restart ends the wait";
@@ -134,9 +143,9 @@ kinds! {
     CrlExpired "crl_expired" Critical Degraded Restartable
         "a revocation list has expired, so the certificates that it covers are refused",
         "put the CA's current list in crlPath, or remove the list if the CA is retired";
-    KeytabOutdated "keytab_outdated" Critical Degraded Restartable
+    KeytabOutdated "keytab_outdated" Critical Degraded MayNotRejoin
         "the KDC issues tickets for a key that is not in the keytab",
-        "export the keytab again, which needs no restart; if the KDC was out of date, a reload or a restart tries the key again";
+        "export the keytab again, unless the KDC was out of date, and reload; a systemd credential needs systemctl restart oxkeeper instead";
     ReplayCacheFull "replay_cache_full" Critical Degraded Restartable
         "the Kerberos replay cache is full, so no further client can authenticate with Kerberos",
         "find the client that authenticates in a loop; the cache has room again after twice the allowed clock skew";
@@ -157,7 +166,7 @@ kinds! {
         "run oxkeeper doctor kerberos, correct the file, and reload";
     PeerTicketsFailing "peer_tickets_failing" Warning Degraded MayNotReturn
         "this member can no longer obtain Kerberos tickets for the other members",
-        "run oxkeeper doctor jaas, correct the cause, and reload; restart it only if that command finds no error";
+        "run oxkeeper doctor jaas, correct the cause, and reload; restart it only if that command obtains those tickets";
     Lagging "lagging" Warning Degraded Restartable
         "this member applies transactions more slowly than the leader commits them",
         "check its CPU and the watches of its clients";
@@ -183,7 +192,7 @@ kinds! {
         "a revoked CA is still trusted, because it is in a trust store",
         "remove its certificate from the trust store";
     StartupFileUnusable "startup_file_unusable" Warning Advisory MayNotReturn
-        "the JAAS file or the session secret file is no longer fit for the next start",
+        "the JAAS file, myid or the session secret file is no longer fit for the next start",
         "run oxkeeper check, and correct the file before the next restart; its previous contents are still in use";
     RestartPending "restart_pending" Warning Advisory Restartable
         "changed settings take effect only after a restart",

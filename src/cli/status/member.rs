@@ -15,6 +15,7 @@ use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
 use crate::types::problem::Impact;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -142,7 +143,14 @@ fn find_client_endpoint(
     let port = |key: &str| text(key).and_then(|v| v.parse::<u16>().ok());
     let address = |key: &str| text(key).unwrap_or("localhost").to_owned();
     if let Some(port) = port("clientPort") {
-        return Some(MemberEndpoint { address: address("clientPortAddress"), port, tls: false });
+        // The script would ask localhost, although the server binds only the address in its own line.
+        let is_specific =
+            |own: &MemberEndpoint| !own.address.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let own =
+            text("clientPortAddress").is_none().then(|| endpoint_from_server_line(config, read, &mut |_| ()));
+        let address =
+            own.flatten().filter(is_specific).map_or_else(|| address("clientPortAddress"), |own| own.address);
+        return Some(MemberEndpoint { address, port, tls: false });
     }
     if let Some(target) = endpoint_from_server_line(config, read, say) {
         return Some(target);
@@ -286,6 +294,10 @@ mod tests {
             found(&format!("{data}\nserver.2=a:1:2;10.0.0.2:2182"), "").0,
             at("10.0.0.2", 2182, false)
         );
+        for (bound, asked) in [("10.0.0.2", "10.0.0.2"), ("0.0.0.0", "localhost")] {
+            let config = format!("{data}\nclientPort=2182\nserver.2=a:1:2;{bound}:2182");
+            assert_eq!(found(&config, "").0, at(asked, 2182, false));
+        }
         let (target, said) = found(&format!("{data}\ndynamicConfigFile=x"), "server.2=a:1:2:observer;2183");
         assert_eq!(target, at("localhost", 2183, false));
         assert_eq!(said, ["Client port not found in static config file. Looking in dynamic config file."]);

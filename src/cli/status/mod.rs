@@ -6,6 +6,7 @@
 mod leases;
 mod member;
 mod problems;
+mod rejoin;
 mod report;
 mod secrets;
 pub(super) mod survey;

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::rejoin::Rejoin;
 use super::survey::{CATCH_UP, EnsembleSurvey, SiteMembers, lag};
 use super::takeover::Takeover;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
@@ -19,7 +20,7 @@ use crate::cli::exit::ExitStatus;
 use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
-use crate::types::problem::{Impact, ProblemKind};
+use crate::types::problem::Impact;
 use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
 
@@ -118,6 +119,8 @@ pub(crate) struct EnsembleHealth {
     pub can_stop: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_to_stop: Option<StopVerdict>,
+    /// What the members' reports cannot show, with the command that tests it.
+    pub not_checked: Vec<String>,
 }
 
 impl EnsembleHealth {
@@ -147,6 +150,7 @@ impl EnsembleHealth {
             problems,
             can_stop: ids.filter(|id| assessment.stop_verdict(*id).safe).collect(),
             safe_to_stop: to_stop.map(|id| assessment.stop_verdict(id)),
+            not_checked: not_checked(survey, to_stop),
             members: assessment.members,
         })
     }
@@ -346,19 +350,16 @@ impl<'a> Assessment<'a> {
         if !verdict.safe {
             return verdict;
         }
-        let mut problems = self.survey.reported.get(&id).into_iter().flat_map(|report| &report.problems);
-        if let Some(problem) =
-            problems.find(|problem| problem.kind.is_some_and(ProblemKind::endangers_restart))
-        {
-            return StopVerdict {
-                id,
-                safe: false,
-                reason: format!("it may not start again: {}", problem.text),
-            };
-        }
         let mut remaining = self.in_sync();
+        let is_in_sync = remaining.remove(&id);
+        let is_quorum = &|ids: &BTreeSet<u64>| self.is_quorum(ids);
+        let rejoin =
+            Rejoin { survey: self.survey, id, leader: self.leader, remaining: &remaining, is_quorum };
+        if let Some(reason) = rejoin.obstacle() {
+            return StopVerdict { id, safe: false, reason };
+        }
         // The other members already do the work of one that is not in sync.
-        if !remaining.remove(&id) {
+        if !is_in_sync {
             return verdict;
         }
         let takeover = Takeover {
@@ -366,7 +367,7 @@ impl<'a> Assessment<'a> {
             stopping: id,
             remaining: &remaining,
             voters: &self.ensemble.participants().collect(),
-            is_quorum: &|ids| self.is_quorum(ids),
+            is_quorum,
         };
         if let Some(reason) = takeover.shortfall() {
             return StopVerdict { id, safe: false, reason };
@@ -421,6 +422,16 @@ impl<'a> Assessment<'a> {
         let handover = if self.leader == Some(id) { "; one of them will become the leader" } else { "" };
         verdict(true, format!("the other voters that are in sync ({rest}) are a quorum{handover}"))
     }
+}
+
+fn not_checked(survey: &EnsembleSurvey, to_stop: Option<u64>) -> Vec<String> {
+    let kerberos = survey.kerberos;
+    let logins =
+        kerberos.for_clients.then(|| "Kerberos logins of new clients (oxkeeper doctor client)".to_owned());
+    let doctor = if kerberos.between_members { " and doctor jaas" } else { "" };
+    let start =
+        to_stop.map(|id| format!("the next start of member {id} (oxkeeper check{doctor}, on its host)"));
+    logins.into_iter().chain(start).collect()
 }
 
 fn with_role(survey: &EnsembleSurvey, role: MemberRole) -> Vec<u64> {

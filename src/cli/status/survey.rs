@@ -10,6 +10,7 @@ use crate::cli::connection::probe::{ProbeResult, Prober};
 pub(crate) use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::survey::{self, MemberSource, MemberSurvey, SurveyError};
 use crate::client::HostPort;
+use crate::config::Settings;
 use crate::config::quorum::Ensemble;
 use crate::types::Zxid;
 
@@ -23,6 +24,28 @@ const POLL: Duration = Duration::from_millis(100);
 pub(crate) struct SiteMembers {
     pub first: BTreeSet<u64>,
     pub second: BTreeSet<u64>,
+}
+
+/// Where the ensemble may depend on Kerberos. Without a `zoo.cfg`, nothing can be ruled out.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct KerberosUse {
+    pub for_clients: bool,
+    pub between_members: bool,
+}
+
+impl KerberosUse {
+    pub(super) fn of(settings: Option<&Settings>) -> KerberosUse {
+        // Another member may be one stage ahead, and already log in while the local one only accepts logins.
+        let accepts_members = |settings: &Settings| {
+            let sasl = &settings.quorum.sasl;
+            let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&sasl.server_login_context));
+            sasl.enable && section.is_none_or(|section| section.kerberos().is_some())
+        };
+        KerberosUse {
+            for_clients: settings.is_none_or(Settings::accepts_kerberos),
+            between_members: settings.is_none_or(accepts_members),
+        }
+    }
 }
 
 /// The membership of an ensemble and the responses of its members.
@@ -39,6 +62,7 @@ pub(crate) struct EnsembleSurvey {
     pub(super) reported: BTreeMap<u64, SelfReport>,
     /// Why the session that exposes cut-off followers could not be opened, if one was needed.
     pub failed_session: Option<String>,
+    pub(super) kerberos: KerberosUse,
 }
 
 /// Determines the members of the ensemble, queries each of them, and measures their lag.
@@ -58,7 +82,15 @@ pub(crate) fn run(
     measure_lag(&prober, &addresses, &mut probes);
     let servers: Vec<_> = probes.iter().map(|(id, probe)| (&addresses[id], probe)).collect();
     let reported = probes.keys().copied().zip(problems::query(&prober, &servers, rules)).collect();
-    Ok(EnsembleSurvey { ensemble, source, sites, probes, reported, failed_session })
+    Ok(EnsembleSurvey {
+        ensemble,
+        source,
+        sites,
+        probes,
+        reported,
+        failed_session,
+        kerberos: KerberosUse::of(settings),
+    })
 }
 
 /// Returns the number of transactions by which `member` is behind `leader`. If their epochs differ, the

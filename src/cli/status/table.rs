@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use super::report::{EnsembleHealth, ReportedHealth, SiteRole, format_ids};
+use super::report::{EnsembleHealth, MemberRole, ReportedHealth, SiteRole};
 
 const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
 
@@ -28,14 +28,34 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
     for problem in &report.problems {
         writeln!(out, "problem: {problem}")?;
     }
+    for subject in &report.not_checked {
+        writeln!(out, "not checked: {subject}")?;
+    }
     writeln!(out, "The ensemble is {}.", if report.healthy { "healthy" } else { "NOT healthy" })?;
     match &report.safe_to_stop {
         Some(verdict) => {
             let safe = if verdict.safe { "safe" } else { "NOT safe" };
             writeln!(out, "It is {safe} to stop member {}: {}.", verdict.id, verdict.reason)
         }
-        None => writeln!(out, "Safe to stop, one at a time: {}.", format_ids(&report.can_stop)),
+        None => print_stoppable(report, out),
     }
+}
+
+fn print_stoppable(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<()> {
+    let name = |member: &ReportedHealth| match member.role {
+        MemberRole::Unreachable => format!("member {} (already down)", member.id),
+        MemberRole::NotServing => format!("member {} (not serving)", member.id),
+        _ => format!("member {}", member.id),
+    };
+    let stoppable = || report.members.iter().filter(|member| report.can_stop.contains(&member.id));
+    let names: Vec<String> = stoppable().map(name).collect();
+    let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    writeln!(out, "Safe to stop, one at a time: {names}.")?;
+    let has_voter = |in_sync| report.members.iter().any(|member| member.voter && member.in_sync == in_sync);
+    if has_voter(false) && has_voter(true) && !stoppable().any(|member| member.voter && member.in_sync) {
+        writeln!(out, "Do not stop another voter until the missing ones are back.")?;
+    }
+    Ok(())
 }
 
 fn cells(member: &ReportedHealth) -> [String; 7] {

@@ -2,13 +2,13 @@
 
 use super::problems;
 use super::report::{EnsembleHealth, SiteRole};
-use super::survey::{EnsembleSurvey, SiteMembers};
+use super::survey::{EnsembleSurvey, KerberosUse, SiteMembers};
 use super::table;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, parse_members};
 use crate::cli::connection::survey::MemberSource;
 use crate::client::parse_pairs;
 use crate::types::headroom::{Headroom, Load};
-use crate::types::problem::{Impact, ProblemKind};
+use crate::types::problem::{Impact, ProblemKind, RestartRisk};
 
 const LEADER_ZXID: &str = "0x200000009";
 
@@ -44,6 +44,7 @@ fn survey(members: &str, more: &str) -> EnsembleSurvey {
         probes,
         reported: std::collections::BTreeMap::new(),
         failed_session: None,
+        kerberos: KerberosUse::of(None),
     }
 }
 
@@ -202,6 +203,7 @@ fn a_member_is_needed_for_whatever_the_others_could_not_do() {
 #[test]
 fn the_last_member_that_accepts_every_client_is_needed() {
     let mut survey = survey("LFF", "");
+    survey.kerberos.between_members = false;
     let kind = Some(ProblemKind::KeytabOutdated);
     let outdated = problems::MemberProblem { impact: Impact::Degraded, text: String::new(), kind };
     for (id, can_stop) in [(1, &[1, 2, 3][..]), (2, &[1, 2]), (3, &[1, 2, 3])] {
@@ -228,5 +230,51 @@ fn a_member_that_could_not_authenticate_after_a_restart_is_not_safe_to_stop() {
             problems::MemberProblem { impact: kind.impact(), text: String::new(), kind: Some(kind) };
         survey.reported.entry(2).or_default().problems.push(problem);
         assert_eq!(report(&survey).can_stop, [1, 3]);
+    }
+}
+
+#[test]
+fn outdated_credentials_endanger_a_serving_member_and_those_that_must_connect_to_it() {
+    for kind in [ProblemKind::KeytabOutdated, ProblemKind::MemberCertificateInvalid] {
+        let can_stop = |members: &str, id: u64, trouble: Option<ProbeFailure>| {
+            let mut survey = survey(members, "");
+            let problem =
+                problems::MemberProblem { impact: kind.impact(), text: String::new(), kind: Some(kind) };
+            survey.reported.entry(id).or_default().problems.push(problem);
+            survey.probes.get_mut(&id).unwrap().trouble = trouble;
+            report(&survey).can_stop
+        };
+        assert!(can_stop("LFF", 2, None).is_empty());
+        assert_eq!(can_stop("LFF", 2, Some(ProbeFailure::NotServing)), [2]);
+        assert_eq!(can_stop("LFFO", 4, None), [1, 2, 3]);
+        assert!(can_stop("LFFFF", 1, None).is_empty());
+        assert!(can_stop("LFFFF", 2, None).ends_with(&[3, 4, 5]));
+    }
+}
+
+#[test]
+fn the_playbooks_know_the_same_restart_risks() {
+    let script = include_str!("../../../packaging/ansible/playbooks/files/member/service.sh");
+    for (variable, risk) in
+        [("MAY_NOT_RETURN", RestartRisk::MayNotReturn), ("MAY_NOT_REJOIN", RestartRisk::MayNotRejoin)]
+    {
+        let kinds = ProblemKind::ALL.iter().filter(|kind| kind.restart_risk() == risk);
+        let line = format!("{variable}='{}'", kinds.map(|kind| kind.name()).collect::<Vec<_>>().join("|"));
+        assert!(script.contains(&line), "{line}");
+    }
+}
+
+#[test]
+fn the_last_lines_cannot_be_read_as_a_count() {
+    for (members, end) in [
+        ("LFF", "time: member 1, member 2, member 3.\n"),
+        (
+            "LxF",
+            "time: member 2 (already down).\nDo not stop another voter until the missing ones are back.\n",
+        ),
+        ("LFFFx", "member 4, member 5 (already down).\n"),
+    ] {
+        let text = super::describe(&survey(members, "")).unwrap();
+        assert!(text.ends_with(end), "{text}");
     }
 }

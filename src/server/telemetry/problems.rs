@@ -1,10 +1,17 @@
 //! Detects the problems of this server, for `oxkeeper status`, `/readyz`, the console and the metrics.
 
+use std::path::Path;
+
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+
 use super::monitor::ServerMonitor;
 use crate::admin::console::units;
 use crate::disk::Disk as _;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
+use crate::storage::names::CURRENT_EPOCH;
+use crate::types::ServerRole;
 use crate::types::problem::{Problem, ProblemKind};
 use crate::types::usage::is_near_max_buffer;
 
@@ -20,6 +27,7 @@ pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
     let mut all = recorded(monitor);
     all.extend(monitor.keys().expiry_problems());
     all.extend(of_disks(monitor));
+    all.extend(of_data_files(monitor));
     all.extend(of_load(monitor));
     all.sort_by_key(|problem| problem.kind);
     all.dedup();
@@ -72,6 +80,41 @@ fn of_disks(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {
             Problem::new(ProblemKind::DiskLow, what)
         })
     })
+}
+
+/// The server keeps writing to its open log, so it would notice these only at the next snapshot, log or start.
+fn of_data_files(monitor: &ServerMonitor) -> Vec<Problem> {
+    // A server that is starting or synchronizing may not have its files yet.
+    if monitor.state().serving().is_none() {
+        return Vec::new();
+    }
+    let facts = monitor.facts();
+    let defect = |path: &Path, needed: Access, if_missing: ProblemKind| {
+        let kind = match access(path, needed).err()? {
+            Errno::NOENT => if_missing,
+            Errno::ACCESS | Errno::ROFS => ProblemKind::DataUnwritable,
+            _ => return None,
+        };
+        Some(Problem::caused_by(kind, path.display()))
+    };
+    let of_directories =
+        [&facts.snapshots, &facts.logs].map(|path| defect(path, Access::WRITE_OK, ProblemKind::DataMissing));
+    let mut found: Vec<Problem> = of_directories.into_iter().flatten().collect();
+    if !matches!(monitor.state().mode(), ServerRole::Standalone | ServerRole::ReadOnly) {
+        if found.is_empty() {
+            found.extend(defect(
+                &facts.snapshots.join(CURRENT_EPOCH),
+                Access::EXISTS,
+                ProblemKind::DataMissing,
+            ));
+        }
+        found.extend(defect(
+            &facts.snapshots.with_file_name("myid"),
+            Access::EXISTS,
+            ProblemKind::StartupFileUnusable,
+        ));
+    }
+    found
 }
 
 fn of_load(monitor: &ServerMonitor) -> Vec<Problem> {

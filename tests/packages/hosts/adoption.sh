@@ -120,7 +120,7 @@ replace_dead_member() {
     holds 'once it is dead, apply asks before it interrupts the service' stops_no_server is_refused oxkeeper_allow_outage install
     MEMBERS+=(zk4)
     requires 'it replaces the member' survives_outage || return
-    holds 'the new member votes' on zk4 'oxkeeper status --ensemble | grep "Safe to stop.*: 11, 12, 14"'
+    holds 'the new member votes' on zk4 'oxkeeper status --ensemble | grep "Safe to stop.*: member 11, member 12, member 14"'
 }
 
 stage() { step admin securing "$1" && keeps_the_site play apply; }

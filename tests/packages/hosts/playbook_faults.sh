@@ -83,6 +83,21 @@ repairs_rejected_file() {
         set_site 'snapCount=55000' && play apply "$@" && each on "grep -x snapCount=55000 $CONFIG && ! grep typo $CONFIG"
 }
 
+renews_outdated_keytabs() {
+    local host
+    for host in zk2 zk3; do
+        on admin "kadmin.local ktadd -k ensemble/hosts/$host.example.com/zookeeper.keytab zookeeper/$host.example.com" &&
+            eventually reports_outdated_keytab $host || return 1
+    done
+    set_site 'snapCount=58000' && play apply && said 'reloaded the renewed' && each on "grep -x snapCount=58000 $CONFIG"
+}
+
+# A client's new ticket shows a member that the KDC has another key.
+reports_outdated_keytab() {
+    on zk1 "timeout 10 oxkeeper shell --config $CONFIG --server $1.example.com:2281 ls /" > /dev/null 2>&1
+    on "$1" "oxkeeper status --config $CONFIG 2>&1 | grep keytab_outdated"
+}
+
 scenario_playbook_faults() {
     need_managed_ensemble || return
     holds 'a bad keytab is not installed' undisturbed refuses_bad_keytab
@@ -103,6 +118,7 @@ scenario_playbook_faults() {
     holds 'a login that the KDC rejects is not repeated' presents_old_key_once
     set_site 'snapCount=57000'
     holds 'the new keytab is installed together with a setting' undisturbed play apply
+    holds 'keytabs that members report as outdated are renewed before a restart' undisturbed renews_outdated_keytabs
     lose_a_member
     holds 'an ensemble without a quorum is started, with a setting that needs a restart' revives_ensemble
 }

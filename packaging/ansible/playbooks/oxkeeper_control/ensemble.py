@@ -76,6 +76,8 @@ class Ensemble:
         self.newcomers: set[str] = set()
         self._directory = directory
         self._claimed: list[str] = []
+        # The members of the latest plan that serve with an outdated keytab or certificate.
+        self._renewing: list[str] = []
         self._playbook = os.getppid()
         package = site.option("oxkeeper_package")
         self._inputs: dict[str, object] = {
@@ -103,7 +105,7 @@ class Ensemble:
         # Ansible's worker survives if the playbook is killed, and must not go on to the next member.
         if os.getppid() != self._playbook:
             os._exit(1)
-        if self._directory and action in ("plan", "change", "start"):
+        if self._directory and action in ("plan", "renew", "change", "start"):
             files = self._directory.files_of(host)
         data = bundle(action, {**self._inputs_of(host), **(inputs or {})}, files or {})
         is_secret = action == "describe"
@@ -157,8 +159,12 @@ class Ensemble:
         """Shows the plan, and returns the members that need a change, in their order."""
         replies = sorted((self.call("plan", host, inputs) for host in hosts), key=lambda reply: reply.get("rank"))
         self.show(replies)
+        self._renewing = [reply.host for reply in replies if reply.has("renews")]
         return [reply.host for reply in replies if reply.get("need") != "nothing"]
 
     def change(self, order: list[str], inputs: dict[str, object] | None = None) -> None:
-        for host in [] if self.site.is_dry_run else order:
+        if self.site.is_dry_run:
+            return
+        self.call_each("renew", self._renewing, inputs)
+        for host in order:
             self.call_each("change", [host], inputs)

@@ -2,6 +2,7 @@
 # Installs the files in this directory. Run it as root on {{host}}, after the package is installed.
 #   --certificates  installs only the TLS key and certificates, which the server loads without a restart
 #   --keytabs       installs only keytabs
+#   --credentials   installs only keytabs, TLS stores and revocation lists
 #   --force         replaces files that were edited or written on this host, and accepts certificates that fail verification
 #   --dry-run       prints what would change, and changes nothing
 #   --save DIR      also copies the files that it replaces to DIR, unless DIR has them from an earlier run
@@ -49,6 +50,8 @@ each_file() {
 
 visit() {
     case $scope:$2 in all:* | certificates:ca.pem | certificates:server.pem | keytabs:*.keytab) "$@" ;; esac
+    [ "$scope" = credentials ] || return 0
+    case $2:$4 in session.secret:*) ;; *.pem:* | *.keytab:* | *:site-credentials) "$@" ;; esac
 }
 
 # behind_link PATH TARGET: root follows a link only to the file that it led to when the site was adopted.
@@ -224,6 +227,8 @@ put() {
     (umask 022 && as "$3" mkdir -p "${2%/*}")
     prepare "$@"
     is_same "$1" "$2" || [ ! -f "$2" ] || as "$3" cp -p --force --backup=numbered "$2" "$2"
+    # After a power loss, a file that was renamed before its contents reached the disk is empty.
+    as "$3" dd if=/dev/null of="$2.installing" oflag=nofollow conv=nocreat,notrunc,fsync 2> /dev/null || sync
     as "$3" mv -f "$2.installing" "$2"
     [ "${3#site-}" != public ] || systemctl daemon-reload
 }
@@ -388,12 +393,13 @@ while [ $# -gt 0 ]; do
     case $1 in
         --certificates) scope=certificates ;;
         --keytabs) scope=keytabs ;;
+        --credentials) scope=credentials ;;
         --adopt) adopting=true ;;
         --force) force=--force ;;
         --dry-run) dry_run=true changed='would change' ;;
         --save) save=$(realpath -m "${2:?--save needs a directory}") && shift ;;
         --undo) undo=$(realpath -e "${2:?--undo needs a directory}") || exit 1; shift ;;
-        *) fail "unknown option $1: the options are --certificates, --keytabs, --force, --dry-run, --save, --undo and --adopt" ;;
+        *) fail "unknown option $1: the options are --certificates, --keytabs, --credentials, --force, --dry-run, --save, --undo and --adopt" ;;
     esac
     shift
 done

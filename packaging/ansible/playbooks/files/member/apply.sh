@@ -116,6 +116,7 @@ plan() {
     find_need
     grep '^kept: ' "$folder/installed" >&2
     test_keytab
+    if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
     names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
     reply_plan "$need" "$need${names:+ (${names//$'\n'/, })}"
 }
@@ -164,10 +165,11 @@ can_rejoin() {
     absent=$(wanted_servers | grep -v :observer | sed 's/^server\.//; s/=.*//' | grep -vxFf <(ids_without_lag) | paste -sd' ' -)
     # A member does not serve under a new leader that it still lists as an observer. Its restart then costs nothing.
     [ -z "$absent" ] || ! is_serving || { echo "These voters are not in sync: $absent"; return 1; }
-    ! own_status | problem_kinds | grep -E '_rejected|startup_file_unusable|peer_tickets' || return 1
+    ! restart_risks || return 1
     [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || return 0
     with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1
-    ! grep -E '^error |no KDC answers|\(-17653[0-9]+\)' "$folder/doctor"
+    # The principal of the member that is being replaced may be gone.
+    ! grep -v '^warning .* ticket for server\.' "$folder/doctor" | grep -E '^error |no KDC answers|\(-17653[0-9]+\)'
 } > "$folder/verdict"
 
 ids_without_lag() {
@@ -180,6 +182,27 @@ reload_first() {
     begin_installation
     { install_files "$@" && reload; } || give_up restore_files
 }
+
+# While one member has an outdated keytab or certificate, the others may not be safe to stop either. This action
+# therefore precedes the change of any member.
+renew() {
+    local need interrupted
+    run_installer --dry-run --credentials || exit 1
+    grep -q '^would change' "$folder/installed" || return 0
+    interrupted=$(cat "$PENDING/need" 2> /dev/null)
+    need=${interrupted:-reload}
+    reload_first --credentials
+    # A later failure must not bring the outdated files back. The member is still verified in its turn.
+    [ -n "$interrupted" ] || rm -rf "$PENDING/files" "$PENDING/need"
+    if retry "$GUARD_SECONDS" has_current_credentials; then
+        say "reloaded the renewed credentials"
+    else
+        outdated_credentials >&2
+        advise_manual_restart
+    fi
+}
+
+has_current_credentials() { ! outdated_credentials > /dev/null; }
 
 change() {
     local need

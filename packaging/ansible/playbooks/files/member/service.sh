@@ -12,6 +12,10 @@ REJECTED_LOGIN=$folder/rejected-login
 # libkrb5's codes, which no locale changes, for an unknown, locked or expired account and for a wrong key.
 KDC_REFUSALS='\(-17653283(83|78|66|61|60|53)\)'
 
+# The problems for which `status --safe-to-stop` refuses any member, and those for which it refuses one that serves.
+MAY_NOT_RETURN='data_unwritable|config_rejected|certificate_rejected|keytab_rejected|krb5_conf_rejected|peer_tickets_failing|startup_file_unusable'
+MAY_NOT_REJOIN='member_certificate_invalid|keytab_outdated'
+
 # with_login COMMAND...: runs a command that may log in with the member's keytab. A few rejected logins lock the account,
 # which all members may share, so none follows the first.
 with_login() {
@@ -76,8 +80,25 @@ problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | gre
 
 # If the rejected file is zoo.cfg, `status --json` cannot read it either.
 has_rejected_file() {
-    [[ $(own_status | problem_kinds) =~ _rejected|startup_file_unusable ]] ||
+    [[ $(own_status) =~ (_rejected|startup_file_unusable)\) ]] ||
         [[ $(with_login oxkeeper status --json --config "$CONFIG" 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
+}
+
+# Unlike own_status, this never logs in.
+outdated_credentials() { grep -E "\(($MAY_NOT_REJOIN)\);" <<< "$(oxkeeper status --config "$CONFIG" 2>&1)"; }
+
+# Prints the problems with which the member may not come back from a restart. Fails if there are none.
+restart_risks() {
+    local harmless='^$'
+    [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || harmless=keytab_outdated
+    { is_serving && outdated_credentials | grep -v "$harmless"; } || grep -E "\(($MAY_NOT_RETURN)\);" <<< "$(own_status)"
+}
+
+# systemd copies a credential only at a start, so no reload can make such a member safe to stop.
+advise_manual_restart() {
+    grep -q '^ *LoadCredential' <<< "$(systemctl cat "$UNIT" 2> /dev/null)" || return 0
+    say "If the keytab or key of $HOST is a systemd credential, renew its source, and run this there: systemctl restart $UNIT" \
+        "Wait until that member serves before you restart another, and then run the playbook again."
 }
 
 is_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
@@ -91,8 +112,9 @@ may_stop() {
 
 require_safe_stop() {
     may_stop && return
+    if [ -s "$REJECTED_LOGIN" ] || outdated_credentials > /dev/null; then advise_manual_restart; fi
     [ ! -s "$REJECTED_LOGIN" ] || fail "The KDC rejects the login of $HOST, so it was not changed. Give it a current keytab first."
-    fail "It is not safe to stop $HOST, so it was not changed. Repair the other members first."
+    fail "It is not safe to stop $HOST, so it was not changed. Repair the problems above first."
 }
 
 # authenticate ADDRESS: `sync` needs no permission, and its reply comes through the leader. As in
