@@ -114,7 +114,7 @@ impl ServerIdentity {
 
 /// Returns whether all members appear to share `principal`, as they do on Huawei MRS. This is assumed if the
 /// principal is not named after any member's host.
-pub(super) fn is_shared(principal: &str, settings: &Settings) -> bool {
+pub(crate) fn is_shared(principal: &str, settings: &Settings) -> bool {
     let name = principal.split('@').next().unwrap_or_default();
     let Some((_, instance)) = name.split_once('/') else { return true };
     let is_named_after = |host: &str| {

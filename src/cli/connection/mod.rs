@@ -38,7 +38,8 @@ use crate::config::{Secret, Settings, load};
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 pub(crate) use addresses::{Transport, identify, member_addresses};
-pub(crate) use own_name::with_own_name;
+pub(crate) use credentials::is_shared;
+pub(crate) use own_name::{is_local, with_own_name};
 pub(crate) use tls::TlsArgs;
 
 /// The heading of these options in `--help`.

@@ -23,7 +23,7 @@ pub(crate) fn with_own_name(mut settings: Settings) -> Settings {
     settings
 }
 
-fn is_local(host: &str) -> bool {
+pub(crate) fn is_local(host: &str) -> bool {
     // Connecting a UDP socket sends nothing. It selects a source address, which equals a local destination.
     let source_for = |to: SocketAddr| {
         let socket = match to {

@@ -14,11 +14,12 @@ use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::keytab_principal::KeytabPrincipal;
-use super::principals::{creation_remedy, refused_ticket};
+use super::principals::{creation_remedy, forbidden_type, refused_ticket};
 use super::report::{DoctorReport, Finding};
 use super::tickets::{self, DoctorTickets, LoginOutcome};
 use super::{kdcs, login_details};
 use crate::auth::reason::Reason;
+use crate::cli::connection::{identify, is_local, is_shared};
 use crate::client::{ConnectString, HostPort};
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::kdc::{addresses, code};
@@ -62,9 +63,22 @@ pub(crate) fn run(
     let tickets = granting_ticket(keytab, here, report);
     let rule = java_service_rule(properties);
     for server in report.limit_items(&servers, MAX_SERVERS, "servers") {
-        ServiceNameCheck { server, realm, keytab, tickets: &tickets, rule: &rule, here }.run(report);
+        let owns_keytab = args.keytab.is_some() && servers.len() == 1 || is_this_server(server, here);
+        ServiceNameCheck { server, realm, keytab, owns_keytab, tickets: &tickets, rule: &rule, here }
+            .run(report);
     }
     Ok(())
+}
+
+fn is_this_server(server: &HostPort, here: &DoctorContext) -> bool {
+    let quorum = &here.settings.quorum;
+    match identify(&quorum.ensemble, server).zip(quorum.my_id) {
+        Some((id, own)) => id == own,
+        None => {
+            let host = server.host.clone();
+            resolver::within(TIMEOUT, move || is_local(&host)).unwrap_or(false)
+        }
+    }
 }
 
 /// Takes the user's ticket, or else authenticates with the first principal in the keytab that can.
@@ -121,6 +135,8 @@ struct ServiceNameCheck<'a> {
     realm: &'a str,
     /// The server's keytab, if it could be read.
     keytab: Option<(&'a Path, &'a Keytab)>,
+    /// Whether the keytab is this server's. Another member may have a principal of its own.
+    owns_keytab: bool,
     tickets: &'a DoctorTickets,
     rule: &'a ServiceRule,
     here: &'a DoctorContext,
@@ -179,12 +195,15 @@ impl ServiceNameCheck<'_> {
         });
         let label = format!("ticket for {clients} at {}", self.server);
         match (ticket, held) {
-            (Some(Ok(key)), _) if key.is_held => report.add_fact(label, "issued, and the keytab decrypts it"),
-            (_, None) if self.keytab.is_some() => {
+            (Some(Ok(key)), _) if key.is_held => {
+                report.add_fact(label, "issued, and the keytab decrypts it");
+                report.add_findings(forbidden_type(name, key, self.here));
+            }
+            (_, None) if self.keytab.is_some() && self.owns_keytab => {
                 self.report_wrong_service(clients, name, "is not in the keytab", report)
             }
             (Some(Ok(key)), Some(held)) => report.add_finding(held.undecryptable(key)),
-            (Some(Ok(_)), None) => report.add_fact(label, "issued"),
+            (Some(Ok(_)), None) => report.add_skipped(label, "issued; that server's keytab was not checked"),
             (Some(Err(error)), None) if error.kdc_code() == Some(code::SERVICE_UNKNOWN) => {
                 self.report_wrong_service(clients, name, &format!("the KDC does not know: {error}"), report);
             }
@@ -218,7 +237,8 @@ impl ServiceNameCheck<'_> {
     fn likely_server_principal(&self) -> Option<String> {
         let mut names =
             self.keytab.iter().flat_map(|(_, keytab)| &keytab.entries).map(KeytabEntry::principal);
-        names.find(|name| name.starts_with("zookeeper/")).or_else(|| {
+        let may_be_its_own = |name: &str| self.owns_keytab || is_shared(name, &self.here.settings);
+        names.find(|name| name.starts_with("zookeeper/") && may_be_its_own(name)).or_else(|| {
             let mrs = format!("zookeeper/hadoop.{}@{}", self.realm.to_lowercase(), self.realm);
             (!kdcs::are_down(self.here, self.realm) && self.tickets.request(&mrs, &[])?.is_ok())
                 .then_some(mrs)

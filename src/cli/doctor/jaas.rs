@@ -111,6 +111,7 @@ fn keytab_principal(
     let name = entry.principal();
     if kdcs::are_down(here, realm_of(&name)) {
         report.add_skipped(format!("{name} at the KDC"), "not checked: no KDC answers");
+        report.add_finding(kdcs::not_checked(&name, realm_of(&name)));
         return None;
     }
     Some(KeytabPrincipal::new(&name, &keytab, &file))

@@ -25,6 +25,7 @@ mod keytab_principal;
 mod link;
 mod login_details;
 mod map;
+mod member_tickets;
 mod principals;
 mod report;
 mod sessions;

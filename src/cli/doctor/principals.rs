@@ -6,9 +6,9 @@
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::keytab_principal::{KeytabPrincipal, Usage};
-use super::login_details;
 use super::report::{DoctorReport, Finding};
 use super::tickets::{DoctorTickets, LoginOutcome};
+use super::{enctypes, login_details, member_tickets};
 use crate::auth::reason::Reason;
 use crate::kerberos::TicketKey;
 use crate::kerberos::kdc::code;
@@ -20,10 +20,12 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
     let mut tickets = DoctorTickets::of_user();
     // All logins come first, because an SPN can be tested only with another principal's ticket.
     let mut logins = Vec::new();
+    let mut accepted = Vec::new();
     for principal in principals {
         let login = tickets.log_in(&principal.name, &principal.file);
         if matches!(login, LoginOutcome::Accepted { .. }) {
             report.add_findings(login_details::key_expiry(principal, here, &mut tickets));
+            accepted.push(principal);
         }
         logins.push(login);
     }
@@ -45,12 +47,26 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
             Some(Ok(key)) if key.is_held => {
                 let value = format!("the keytab decrypts them ({})", enctype_name(key.enctype));
                 report.add_fact(format!("{} tickets", principal.name), value);
+                let is_service = principal.usages.contains(&Usage::Service);
+                report.add_findings(forbidden_type(&principal.name, key, here).filter(|_| is_service));
             }
             Some(Ok(key)) => report.add_finding(principal.undecryptable(key)),
             Some(Err(error)) => report_refused_ticket(principal, &error, report),
             None => {}
         }
     }
+    member_tickets::check(if tickets.has_rejection() { &[] } else { &accepted }, here, report);
+}
+
+/// The KDC chooses a ticket's type without knowing the server's `krb5.conf`, which may forbid it.
+pub(super) fn forbidden_type(service: &str, key: TicketKey, here: &DoctorContext) -> Option<Finding> {
+    let (permitted, is_explicit) = enctypes::permitted(&here.krb5);
+    (here.config.is_some() && is_explicit && !permitted.contains(&key.enctype)).then(|| {
+        let name = enctype_name(key.enctype);
+        let what = format!("{service}: the KDC encrypts its tickets with {name}, which krb5.conf does not permit");
+        let remedy = "give the principal only keys of the types in permitted_enctypes, or add that type there and restart the server";
+        Finding::error(Reason::KrbEnctype, what).with_remedy(remedy)
+    })
 }
 
 fn is_decrypted(ticket: Option<&Result<TicketKey, KrbError>>) -> bool {

@@ -41,6 +41,10 @@ impl DoctorTickets {
         self.granting.is_empty()
     }
 
+    pub(super) fn has_rejection(&self) -> bool {
+        self.has_rejection
+    }
+
     pub(super) fn log_in(&mut self, principal: &str, keytab: &Path) -> LoginOutcome {
         if self.has_rejection {
             return LoginOutcome::NotTried;
