@@ -139,6 +139,10 @@ fn wrong_credentials_are_refused_but_harmless_changes_are_not() {
     }
     for (line, reason) in [
         ("quorum.auth.kerberos.servicePrincipal=unknown/_HOST", "unknown/127.0.0.2"),
+        (
+            "quorum.auth.kerberos.servicePrincipal=unknown/_HOST",
+            "; make quorum.auth.kerberos.servicePrincipal",
+        ),
         ("quorum.auth.allowedPrincipals=other@ZK.TEST", "connect to this one"),
     ] {
         assert_check(site, 1, &with_line(site.files(1, 2), line), 1, reason);
@@ -150,7 +154,9 @@ fn wrong_credentials_are_refused_but_harmless_changes_are_not() {
     site.wait_until_serving();
     assert_check(site, 1, &with_line(untrusted, "sslQuorum=true"), 1, "connect to server.2");
     assert_check(site, 2, &site.files(2, 2), 1, "connect to server.1: TLS_");
-    change(site, 1, 1);
+    assert_check(site, 1, &site.files(1, 1), 0, "not checked: the new contents of");
+    site.restart_with(1, &site.files(1, 1));
+    site.wait_until_serving();
 
     change(site, 1, 2);
     site.credentials.rotate_keytab("127.0.0.2").unwrap();

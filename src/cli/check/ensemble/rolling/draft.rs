@@ -36,6 +36,16 @@ impl Draft {
         found.map(|(_, new)| new.as_path())
     }
 
+    /// Returns whether the new version of `path` differs from the installed one.
+    pub(super) fn changes(&self, path: &Path) -> bool {
+        self.replacement(path).is_some_and(|new| std::fs::read(new).ok() != std::fs::read(path).ok())
+    }
+
+    /// Returns whether any new file has the same name as `path`, in whatever directory.
+    pub(super) fn has_namesake(&self, path: &Path) -> bool {
+        self.files.iter().any(|(target, _)| target.file_name() == path.file_name())
+    }
+
     /// Makes `settings` name the new versions of the files that connections between members need.
     pub(super) fn redirect(&self, settings: &mut Settings) {
         let tls = &mut settings.tls.quorum;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::admin::console::report::ReportRequest;
+use crate::admin::console::report::{ConsoleResponse, ReportRequest};
+use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::quorum::{ConfiguredMember, Ensemble};
@@ -14,6 +15,7 @@ use crate::net::election::{Inquiries, InquiryError};
 use crate::net::peering::PeerAuth;
 use crate::net::peering::auth::PeerAuthError;
 use crate::types::ServerId;
+use crate::types::problem::ProblemKind;
 use crate::types::text::escape;
 
 /// An inquiry has a short timeout, which a slow KDC can exceed until the tickets have arrived.
@@ -25,12 +27,23 @@ const FIRST_MESSAGE: [u8; 32] = [0; 32];
 /// Why a connection between members failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HandshakeError {
-    #[error("{}: {}; {}", .0.reason, escape(&.0.detail), .0.reason.remedy())]
+    #[error("{}: {}; {}", .0.reason, escape(&.0.detail), remedy(.0.reason))]
     Refused(AuthRefusal),
     #[error("it closed the connection, and its log gives the reason")]
     Closed,
     #[error(transparent)]
     Other(InquiryError),
+}
+
+/// The general remedy for an unknown service names a client's setting.
+fn remedy(reason: Reason) -> &'static str {
+    match reason {
+        Reason::KrbWrongService => {
+            "make quorum.auth.kerberos.servicePrincipal name the principal in that member's keytab; if the server \
+            lines have addresses or aliases, set kerberos.canonicalizeHostNames=true"
+        }
+        _ => reason.remedy(),
+    }
 }
 
 impl HandshakeError {
@@ -79,13 +92,26 @@ impl Endpoint {
     /// Asks a running member for its status, as the console does. Such an inquiry passes the same checks as an
     /// election connection, but does not replace the one that the local server has open.
     pub(super) async fn reach(&self, member: &ConfiguredMember) -> Result<(), HandshakeError> {
+        self.ask_status(member).await.map(drop)
+    }
+
+    /// Returns the keys that a running member has reloaded, but cannot apply without a restart.
+    pub(super) async fn pending_keys(&self, member: &ConfiguredMember) -> Vec<String> {
+        let answer = self.ask_status(member).await.unwrap_or_default();
+        let Ok(ConsoleResponse::Status(report)) = serde_json::from_slice(&answer) else { return Vec::new() };
+        let prefix = format!("{}: ", ProblemKind::RestartPending.description());
+        let lists = report.problems.iter().filter_map(|problem| problem.what.strip_prefix(&prefix));
+        lists.flat_map(|keys| keys.split(", ")).map(str::to_owned).collect()
+    }
+
+    async fn ask_status(&self, member: &ConfiguredMember) -> Result<Vec<u8>, HandshakeError> {
         let inquiries = Inquiries::default();
         inquiries.identify_as(self.id, &self.auth);
         let question = serde_json::to_vec(&ReportRequest::Status).map_err(io::Error::from)?;
         for _ in 0..INQUIRY_ATTEMPTS {
             match inquiries.ask(member, &question).await {
                 Err(InquiryError::TimedOut) => {}
-                answer => return Ok(answer.map(drop)?),
+                answer => return Ok(answer?),
             }
         }
         Err(InquiryError::TimedOut.into())

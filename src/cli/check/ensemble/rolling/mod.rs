@@ -13,16 +13,22 @@
 
 mod draft;
 mod handshake;
+mod principals;
 pub(crate) mod stage;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use super::PROBE_TIMEOUT;
 use super::judge::{ComparisonOutcome, EnsembleFinding};
 use crate::cli::configuration::OnDisk;
-use crate::cli::connection::with_own_name;
+use crate::cli::connection::probe::Prober;
+use crate::cli::connection::{ConnectionArgs, with_own_name};
 use crate::cli::exit::ExitStatus;
 use crate::cli::output;
+use crate::cli::service::paths::{self, Need};
+use crate::client::{ClientError, ConnectString};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::config::{Invocation, LoadRequest, Settings, load};
 use crate::kerberos::configure_library;
@@ -39,6 +45,8 @@ const REFUSAL: &str = "a rolling restart with the new files would split the quor
 enum DraftError {
     #[error("cannot read the directory {}: {}", .0.display(), .1)]
     Directory(PathBuf, io::Error),
+    #[error("nothing was checked; put each new file below the directory under its full path, such as {}", .0.display())]
+    Misplaced(PathBuf),
     #[error("a server cannot start with the new files: {0}")]
     Config(String),
     #[error("a server cannot start with the new files: {0}")]
@@ -65,20 +73,33 @@ pub(crate) fn run(request: &LoadRequest, root: &Path) -> ExitStatus {
 
 fn examine(request: &LoadRequest, root: &Path) -> Result<Vec<EnsembleFinding>, DraftError> {
     let draft = Draft::open(root).map_err(|error| DraftError::Directory(root.to_owned(), error))?;
+    let loaded = load(request, &draft);
+    let errors: Vec<String> = loaded.findings.errors().map(ToString::to_string).collect();
+    let mut new = loaded.settings.ok_or_else(|| DraftError::Config(errors.join("; ")))?;
+    let used = paths::needed(&new);
     let mut findings = Vec::new();
     if let Invocation::File(file) = &request.invocation
         && draft.replacement(file).is_none()
     {
+        let environment = file.with_file_name("java.env");
+        let secrets = new.secret_files.iter().map(|secret| &secret.path);
+        let mut others = used.iter().map(|(path, _)| path).chain(secrets).chain([&environment]);
+        if draft.has_namesake(file) || others.all(|path| draft.replacement(path).is_none()) {
+            let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
+            return Err(DraftError::Misplaced(root.join(file.strip_prefix("/").unwrap_or(&file))));
+        }
         findings.push(EnsembleFinding::note(format!("{} has no new {}", root.display(), file.display())));
     }
-    let loaded = load(request, &draft);
-    let errors: Vec<String> = loaded.findings.errors().map(ToString::to_string).collect();
-    let mut new = loaded.settings.ok_or_else(|| DraftError::Config(errors.join("; ")))?;
     match load(request, &OnDisk).settings {
         None => findings.push(unchecked("the installed configuration has errors")),
         Some(installed) if peer_settings(&installed) == peer_settings(&new) => {
             findings
                 .push(EnsembleFinding::agrees("TLS and SASL between the members stay the same".to_owned()));
+            let renewed =
+                used.iter().filter(|(path, need)| *need == Need::Credentials && draft.changes(path));
+            let names: BTreeSet<_> =
+                renewed.map(|(path, _)| format!("the new contents of {}", path.display())).collect();
+            findings.extend(names.into_iter().map(EnsembleFinding::unchecked));
         }
         Some(installed) => {
             draft.redirect(&mut new);
@@ -110,21 +131,32 @@ fn compare(installed: &Settings, mut new: Settings) -> Result<Vec<EnsembleFindin
     let Some(id) = installed.quorum.my_id.filter(is_member) else {
         return Ok(vec![unchecked("this server is not a member of an ensemble")]);
     };
+    let of_list = principals::judge_list(installed, &new);
     // A change of the members is a matter for `--against`.
     new.quorum.ensemble = ensemble.clone();
     configure_library(&new.auth).map_err(PeerAuthError::from)?;
-    let conflict = StageConflict::between(installed, &new);
-    let new = Endpoint::new(id, new)?;
+    let endpoint = Endpoint::new(id, new.clone())?;
+    // ZooKeeper answers no inquiry, but a member that serves is connected to the others.
+    let serves = StageConflict::between(installed, &new).is_some() && is_serving(installed).unwrap_or(false);
     let trial = match Endpoint::new(id, installed.clone()) {
-        Ok(installed) => Trial { id, ensemble, installed, new, conflict },
+        Ok(installed) => Trial { id, ensemble, installed, new: endpoint, serves },
         Err(error) => return Ok(vec![unchecked(&format!("the installed files are unusable: {error}"))]),
     };
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(DraftError::Runtime)?;
-    let findings = runtime.block_on(trial.run());
+    let mut findings = runtime.block_on(trial.run(installed, &new));
+    findings.extend(of_list);
     // A thread may still be waiting for DNS or the KDC.
     runtime.shutdown_background();
     Ok(findings)
+}
+
+fn is_serving(settings: &Settings) -> Result<bool, ClientError> {
+    let connection = ConnectionArgs::default().with_settings(Some(settings.clone()), &[]);
+    let mut own = ConnectString::parse(&connection.connect_string())?.servers;
+    own.truncate(1);
+    let prober = Prober::new(connection.connector(connection.transport(&own))?, PROBE_TIMEOUT);
+    Ok(prober.roles(&own).iter().any(|probe| matches!(probe.mode(), "leader" | "follower" | "observer")))
 }
 
 /// The local member before and after the change.
@@ -133,16 +165,15 @@ struct Trial<'a> {
     ensemble: &'a Ensemble,
     installed: Endpoint,
     new: Endpoint,
-    conflict: Option<StageConflict>,
+    /// Whether the member is known to serve clients.
+    serves: bool,
 }
 
 impl Trial<'_> {
     /// Stops at the first refusal, because repeated attempts with a wrong key can lock its account.
-    async fn run(&self) -> Vec<EnsembleFinding> {
-        let is_connected = self.is_connected().await;
-        if let Some(conflict) = self.conflict.filter(|_| is_connected) {
-            let text =
-                format!("the installed and the new settings are more than one stage apart: {conflict}");
+    async fn run(&self, installed: &Settings, new: &Settings) -> Vec<EnsembleFinding> {
+        let is_connected = self.serves || self.is_connected().await;
+        if is_connected && let Some(text) = self.skipped_stage(installed, new).await {
             return vec![EnsembleFinding::differs(text)];
         }
         let mut findings = Vec::new();
@@ -161,6 +192,19 @@ impl Trial<'_> {
             )
         });
         findings
+    }
+
+    async fn skipped_stage(&self, installed: &Settings, new: &Settings) -> Option<String> {
+        let pending = self.installed.pending_keys(&self.ensemble.members[&self.id]).await;
+        let running = stage::in_effect(installed, &pending);
+        let conflict =
+            StageConflict::between(installed, new).or_else(|| StageConflict::between(&running, new))?;
+        let hint = if pending.is_empty() {
+            ""
+        } else {
+            "; this member has yet to be restarted with its installed files"
+        };
+        Some(format!("the present and the new settings are more than one stage apart: {conflict}{hint}"))
     }
 
     fn others(&self) -> impl Iterator<Item = (&u64, &ConfiguredMember)> {

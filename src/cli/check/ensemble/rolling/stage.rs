@@ -1,6 +1,6 @@
 //! Decides from their switches for TLS and SASL whether two members can connect to each other.
 
-use crate::config::Settings;
+use crate::config::{Settings, keys};
 
 /// Why one member would refuse the connections of another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -34,6 +34,22 @@ impl StageConflict {
             None
         }
     }
+}
+
+/// Returns the switches that a member still runs with, if the keys `pending` have changed since its start.
+pub(super) fn in_effect(installed: &Settings, pending: &[String]) -> Settings {
+    let mut running = installed.clone();
+    let quorum = &mut running.quorum;
+    for (key, switch) in [
+        (keys::SSL_QUORUM, &mut quorum.ssl_quorum),
+        (keys::QUORUM_PORT_UNIFICATION, &mut quorum.port_unification),
+        (keys::QUORUM_AUTH_ENABLE_SASL, &mut quorum.sasl.enable),
+        (keys::QUORUM_AUTH_LEARNER_REQUIRE_SASL, &mut quorum.sasl.learner_require),
+        (keys::QUORUM_AUTH_SERVER_REQUIRE_SASL, &mut quorum.sasl.server_require),
+    ] {
+        *switch ^= pending.iter().any(|name| name == key.id());
+    }
+    running
 }
 
 #[cfg(test)]
