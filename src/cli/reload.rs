@@ -100,6 +100,6 @@ fn print(verdict: &ReloadVerdict, is_json: bool) {
     verdict.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     verdict.failures.iter().for_each(|failure| eprintln!("error: {failure}"));
     if *verdict == ReloadVerdict::default() {
-        println!("reloaded; no key has changed");
+        println!("reloaded, including any keytab and certificates; no setting has changed");
     }
 }

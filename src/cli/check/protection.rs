@@ -66,9 +66,23 @@ pub(super) fn check(loaded: &mut LoadedConfig) {
             }
             if let Some(Mismatch { reason, remedy }) = unmatched(settings, &names, &selector) {
                 warn_about_key(loaded, key, format!("{selector} matches no client: {reason}"), remedy);
+            } else if key.starts_with("access.deny.")
+                && let Some(what) = renamed_service(&names, &selector)
+            {
+                let location = ConfigLocation { source: report.source.clone(), line: report.line };
+                loaded.findings.warn(&location, key, what, "deny that name, or each full principal");
             }
         }
     }
+}
+
+/// A short name is compared with the result of the mapping rules, which often rename Hadoop's services.
+fn renamed_service(names: &NamePolicy, selector: &Selector) -> Option<String> {
+    let text = selector.to_string();
+    let name = text.strip_prefix("sasl:").filter(|name| !name.contains(['/', '@', '*']))?;
+    let id = names.id_of(&format!("{name}/host@{}", names.own_realm().or(names.default_realm())?)).ok()?;
+    let mapped = id.split(['/', '@']).next().filter(|mapped| !mapped.eq_ignore_ascii_case(name))?;
+    Some(format!("{selector} does not match {name}/HOST, which security.auth_to_local maps to {mapped}"))
 }
 
 fn with_upper_case_realm(selector: &Selector) -> Option<Selector> {
@@ -196,6 +210,14 @@ mod tests {
         let loaded = checked(lines);
         let (key, _) = lines.lines().next_back().unwrap().split_once('=').unwrap();
         loaded.findings.iter().map(ToString::to_string).filter(|text| text.contains(key)).collect()
+    }
+
+    #[test]
+    fn a_denied_service_that_the_rules_rename_is_pointed_out() {
+        let settings = checked("security.auth_to_local=RULE:[2:$1](nn)s/.*/hdfs/ DEFAULT").settings.unwrap();
+        let names = NamePolicy::new(&settings.auth, Some("R")).unwrap();
+        let is_renamed = |client| renamed_service(&names, &parse_clients(client).unwrap()[0]).is_some();
+        assert_eq!(["sasl:nn", "sasl:hdfs", "sasl:nn/h@R"].map(is_renamed), [true, false, false]);
     }
 
     #[test]

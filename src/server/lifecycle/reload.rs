@@ -143,6 +143,7 @@ impl Reloader {
         verdict.need_restart =
             fresh.changed_since_start.iter().filter(|key| awaits_restart(key, settings)).cloned().collect();
         self.groups.before_reload(settings);
+        self.check_groups(settings, verdict);
         self.apply_settings(settings);
         self.groups.after_reload(settings);
         self.reload_session_secrets(settings, mode, verdict);
@@ -154,6 +155,22 @@ impl Reloader {
             warn!("reload: these changes take effect only after a restart: {pending}");
         }
         pending
+    }
+
+    /// Fails the reload that introduces a rule which denies an unknown group, because it takes nobody's access away.
+    fn check_groups(&self, settings: &Settings, verdict: &mut ReloadVerdict) {
+        for (key, clients) in settings.access.keys() {
+            if !key.starts_with("access.deny.") || !verdict.applied.contains(&key) {
+                continue;
+            }
+            let groups = clients.iter().filter_map(|client| client.strip_prefix("group:"));
+            for name in groups.filter(|name| self.groups.is_unknown(name)) {
+                reject(
+                    verdict,
+                    format!("{key}: this host knows no group {name}; check the name with getent group"),
+                );
+            }
+        }
     }
 
     /// Rereads the key stores, the trust stores and the keytab, which happens even if the configuration has errors.

@@ -138,6 +138,13 @@ impl SystemGroups {
         }
     }
 
+    /// Returns whether the lookup of a named group has finished, and no lookup has ever found it.
+    pub(crate) fn is_unknown(&self, name: &str) -> bool {
+        let cache = self.cache.lock();
+        cache.unknown_groups().any(|unknown| unknown == name)
+            && cache.pending_since(&Subject::Group(name.to_owned())).is_none()
+    }
+
     /// Forgets the groups that are no longer named, and starts refreshing the others.
     pub(crate) fn after_reload(self: &Arc<Self>, settings: &Settings) {
         let named = named_groups(settings);
