@@ -6,13 +6,14 @@
 //! what would stop working if Oxkeeper replaced the ZooKeeper on this host.
 //!
 //! The exit status is 0 if a server would start, 2 if it would not, and 1 if the configuration does not match
-//! the running ensemble.
+//! the running ensemble or the other members would refuse its certificate.
 //!
 //! # Invariants
 //!
 //! * The command changes nothing and never prints a secret.
 
 mod addresses;
+mod admission;
 pub(crate) mod ensemble;
 pub(crate) mod garbled;
 mod kerberos;
@@ -36,10 +37,11 @@ use crate::cli::output;
 use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
-use crate::config::{ConfigLocation, Findings, LoadedConfig, Severity};
+use crate::config::{ConfigLocation, Findings, LoadedConfig, Settings, Severity};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::{keytab_of, name_policy};
 use crate::server::lifecycle::private_tmp;
+use admission::Admission;
 use ensemble::{AgainstArgs, EnsembleComparison};
 use readiness::Readiness;
 use summary::Summary;
@@ -61,8 +63,9 @@ use crate::cli::systemd::host::memory_directive;
 /// With --against, it prints the verdict and only what needs action. If ZooKeeper is running, that includes
 /// what a migration would change because of its version, its launcher and its data.
 ///
-/// Exits with status 0 if a server would start, 2 if it would not, and 1 if --against finds that the
-/// configuration does not match the running ensemble, or that the migration requires an action.
+/// Exits with status 0 if a server would start, and 2 if it would not. Exits with status 1 if the other
+/// members would refuse its certificate, or if --against finds that the configuration does not match the
+/// running ensemble, or that the migration requires an action.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper check --config /etc/oxkeeper/zoo.cfg
@@ -119,6 +122,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     // Relative paths start at the service's directory in the configuration, but at the caller's in options.
     let directory = resources.enter_directory();
     examine(&mut loaded, defects);
+    let admission = loaded.settings.as_ref().and_then(Admission::predict);
     drop(directory);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let readiness = against.as_ref().map(|against| match &settings {
@@ -128,7 +132,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     if let Some(readiness) = &readiness {
         readiness.downgrade_covered(&mut loaded.findings);
     }
-    let report = CheckReport { against, readiness, ..CheckReport::new(loaded, checked_as) };
+    let report = CheckReport { admission, against, readiness, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
     let written = match args.json {
         true => serde_json::to_writer_pretty(&mut *out, &report)
@@ -186,6 +190,11 @@ fn print_directories(loaded: &LoadedConfig) -> ExitStatus {
 struct CheckReport {
     /// Whether a server would start.
     starts: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    admission: Option<Admission>,
+    /// What else the server depends on, with the command that tests it.
+    #[serde(skip)]
+    not_checked: Vec<&'static str>,
     checked_as: String,
     findings: Findings,
     keys: Vec<KeyReport>,
@@ -215,6 +224,8 @@ impl CheckReport {
     fn new(loaded: LoadedConfig, checked_as: String) -> Self {
         CheckReport {
             starts: loaded.settings.is_some(),
+            admission: None,
+            not_checked: loaded.settings.as_ref().map(not_checked).unwrap_or_default(),
             checked_as,
             findings: loaded.findings,
             keys: loaded.keys,
@@ -226,7 +237,8 @@ impl CheckReport {
     }
 
     fn exit_code(&self) -> ExitStatus {
-        let fits = self.against.as_ref().is_none_or(EnsembleComparison::agrees)
+        let fits = self.admission != Some(Admission::Refused)
+            && self.against.as_ref().is_none_or(EnsembleComparison::agrees)
             && self.readiness.as_ref().is_none_or(|readiness| readiness.ready);
         if self.findings.has_errors() { ExitStatus::Usage } else { ExitStatus::success_if(fits) }
     }
@@ -236,7 +248,8 @@ impl CheckReport {
             return self.print_configuration(out);
         };
         let starts = self.starts && !self.findings.has_errors();
-        Summary { starts, findings: &self.findings, against, readiness }.print(out)?;
+        let is_refused = self.admission == Some(Admission::Refused);
+        Summary { starts, is_refused, findings: &self.findings, against, readiness }.print(out)?;
         if is_verbose {
             writeln!(out)?;
             self.print_configuration(out)?;
@@ -284,6 +297,9 @@ impl CheckReport {
             writeln!(out, "       {}  ({}){hint}", flag.flag, flag.source)?;
         }
         writeln!(out, "checked as {}", self.checked_as)?;
+        if !self.not_checked.is_empty() {
+            writeln!(out, "not checked: {}", self.not_checked.join(", "))?;
+        }
         self.print_findings(out)
     }
 
@@ -299,12 +315,27 @@ impl CheckReport {
         let errors = of(Severity::Error).count();
         let warnings = of(Severity::Warning).count();
         let verdict = match (errors, self.starts) {
-            (0, true) => "a server can start with this configuration",
+            (0, true) => match self.admission {
+                Some(Admission::Refused) => "this member can start, but cannot join with its certificate",
+                Some(Admission::Doubtful) => {
+                    "a server can start with this configuration, but the other members may refuse it"
+                }
+                Some(Admission::Expected) | None => "a server can start with this configuration",
+            },
             (0, false) => "this configuration has no errors, but a server cannot start with it",
             _ => "a server cannot start with this configuration",
         };
         writeln!(out, "{verdict} (errors: {errors}, warnings: {warnings})")
     }
+}
+
+fn not_checked(settings: &Settings) -> Vec<&'static str> {
+    let subjects = [
+        (true, "the data (fsck)"),
+        (settings.quorum.is_distributed(), "the other members (check --against)"),
+        (settings.accepts_kerberos(), "the KDC (doctor keytab)"),
+    ];
+    subjects.into_iter().filter_map(|(applies, subject)| applies.then_some(subject)).collect()
 }
 
 /// Adds a finding for each defect, at the key that names its path. Discards the settings after an error.

@@ -10,6 +10,8 @@ use crate::config::{Findings, Severity};
 pub(super) struct Summary<'a> {
     /// Whether a server would start.
     pub starts: bool,
+    /// Whether the other members would refuse its certificate.
+    pub is_refused: bool,
     pub findings: &'a Findings,
     pub against: &'a EnsembleComparison,
     pub readiness: &'a Readiness,
@@ -17,7 +19,7 @@ pub(super) struct Summary<'a> {
 
 impl Summary<'_> {
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        let verdict = match (self.starts, self.against.agrees() && self.readiness.ready) {
+        let verdict = match (self.starts, !self.is_refused && self.against.agrees() && self.readiness.ready) {
             (true, true) => "this configuration fits the running ensemble",
             (true, false) => "this configuration does NOT fit the running ensemble",
             (false, _) => "a server CANNOT start with this configuration",
