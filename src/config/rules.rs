@@ -280,6 +280,14 @@ fn check_leases(given: &ParsedValues, settings: &Settings, findings: &mut Findin
             "first set peerSilenceMs=0 on all members and restart them, then set sessionLeases=false";
         findings.error_for(given, keys::SESSION_LEASES, what, remedy);
     }
+    let quorum = &settings.quorum;
+    if quorum.session_leases && quorum.peer_silence.is_none() && quorum.is_distributed() {
+        let what = "with 0, a silent leader is replaced only after syncLimit, but the other members stop answering \
+                    much earlier, so their clients can lose their locks";
+        let remedy =
+            "once all members run with this value, also set sessionLeases=false; otherwise remove this key";
+        findings.warn_for(given, keys::PEER_SILENCE_MS, what, remedy);
+    }
 }
 
 /// Checks the member list, like ZooKeeper's `parseDynamicConfig` and `checkValidity`.

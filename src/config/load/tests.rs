@@ -93,6 +93,21 @@ fn leases_can_be_turned_off_only_without_fast_failover() {
 }
 
 #[test]
+fn slow_failover_with_leases_is_only_a_step() {
+    let warns = |lines: &str| {
+        let members = "initLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2";
+        let loaded =
+            load_files(&[("/c/zoo.cfg", &with(&format!("{members}\n{lines}"))), ("/d/myid", "1")], &[], &[]);
+        assert!(loaded.settings.is_some());
+        loaded.findings.iter().any(|finding| finding.to_string().contains("sessionLeases=false"))
+    };
+    assert_eq!(
+        ["", "peerSilenceMs=0", "peerSilenceMs=0\nsessionLeases=false"].map(warns),
+        [false, true, false]
+    );
+}
+
+#[test]
 fn a_second_site_is_made_of_observers() {
     let site = |lines: &str| {
         let members = "initLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2\nserver.4=d:1:2:observer\nserver.5=e:1:2:observer";
