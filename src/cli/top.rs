@@ -23,6 +23,7 @@ use crate::types::load::{LOAD_REPORT_PATH, Load, LoadMeasure, LoadReport, LoadTa
 use crate::types::{Stat, text};
 
 const POLL: Duration = Duration::from_millis(50);
+const LINE_WIDTH: usize = 80;
 
 /// Show which clients and subtrees cause the current load
 ///
@@ -218,16 +219,44 @@ impl EnsembleLoad {
     }
 }
 
-/// The name comes last, so that a long one does not displace the figures.
+/// As in `df`, a name that would push the figures beyond the line has a line of its own.
 fn print_table(out: &mut dyn Write, title: &str, rows: &[LoadRow], columns: usize) -> io::Result<()> {
     if rows.is_empty() {
         return Ok(());
     }
     writeln!(out)?;
-    let lines = rows.iter().map(|row| (load_figures(&row.load), row.name.as_str()));
-    for (cells, name) in std::iter::once((LOAD_HEADINGS.map(str::to_uppercase), title)).chain(lines) {
-        cells.iter().take(columns).try_for_each(|cell| write!(out, "{cell:>11} "))?;
-        writeln!(out, " {}", text::escape(name))?;
+    let mut lines = vec![(title.to_owned(), LOAD_HEADINGS.map(str::to_uppercase))];
+    lines.extend(rows.iter().map(|row| (text::escape(&row.name).to_string(), load_figures(&row.load))));
+    let width_of = |column: usize| lines.iter().map(|(_, cells)| cells[column].len() + 1).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..columns).map(width_of).collect();
+    let room = LINE_WIDTH.saturating_sub(widths.iter().sum());
+    for (name, cells) in &lines {
+        // The width of other characters depends on the terminal.
+        if name.len() <= room && name.is_ascii() {
+            write!(out, "{name:room$}")?;
+        } else {
+            write!(out, "{name}\n{:room$}", "")?;
+        }
+        cells.iter().zip(&widths).try_for_each(|(cell, width)| write!(out, "{cell:>width$}"))?;
+        writeln!(out)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_figures_fit_a_terminal() {
+        let load = Load { requests: 9_000_000, reply_bytes: 1 << 34, watches: 5_000_000, ..Load::default() };
+        let names = ["192.168.100.200", "sasl:hbase/regionserver-17.hadoop.example.com@HADOOP.EXAMPLE.COM"];
+        let rows = names.map(|name| LoadRow { name: name.to_owned(), load });
+        let mut out = Vec::new();
+        print_table(&mut out, "PRINCIPAL", &rows, LOAD_HEADINGS.len()).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+        assert!(text.contains(&format!("\n{} ", names[0])) && text.contains(names[1]), "{text}");
+        assert_eq!(text.matches(" 5,000,000 ").count(), 2, "{text}");
+    }
 }
