@@ -12,11 +12,11 @@ PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, realms, runbooks)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, realms, runbooks, verdicts)"
 
 # What `quick` installs before it compiles.
 SETUP = build
@@ -115,6 +115,10 @@ runbooks:   ## empty, copy, restore and prune data files in 360 drawn sequences,
 	@packaging/setup.sh all
 	env OXKEEPER_RUNBOOKS=$${OXKEEPER_RUNBOOKS:-named,seed-0-299,five-0-29,rollback-0-29} OXKEEPER_RUNBOOKS_CONTROLS=$${OXKEEPER_RUNBOOKS_CONTROLS:-all} $(ARGS) \
 	    $(PLAIN) --test runbooks -- --nocapture
+
+verdicts:   ## compare the verdicts of status, check, doctor and the data tools with what then happens (needs root; 20 minutes)
+	@packaging/setup.sh all
+	OXKEEPER_FULL=1 $(PLAIN) --test verdicts -- --nocapture --test-threads=1 $(ARGS)
 
 mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
 	@packaging/setup.sh all

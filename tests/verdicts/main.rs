@@ -4,6 +4,7 @@
 //! have judged, and enters both results in a [`table`].
 
 mod data;
+mod members;
 #[path = "../support/mod.rs"]
 mod support;
 mod table;

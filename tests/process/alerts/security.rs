@@ -13,25 +13,13 @@ use crate::support::ensemble::Security;
 use crate::support::ensemble::site::{REALM, USER};
 use crate::support::kdc::shift_clock;
 use crate::support::pki::Pki;
-use crate::support::{Spec, ox, platform};
+use crate::support::secrets::{install, make_private};
+use crate::support::{Spec, ox};
 
 const EXPIRY: &str = "oxkeeper_certificate_expiry_seconds";
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 /// Long enough for a busy server to load a certificate before it expires.
 const MOMENTS: Duration = Duration::from_secs(8);
-
-fn make_private(path: &Path) {
-    platform::give_to_server(path);
-    fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
-}
-
-/// Replaces a file atomically with one that only the server can read.
-fn install(path: &Path, contents: impl AsRef<[u8]>) {
-    let new = path.with_extension("new");
-    fs::write(&new, contents).unwrap();
-    make_private(&new);
-    fs::rename(new, path).unwrap();
-}
 
 #[allow(clippy::disallowed_methods)] // certificates expire by the wall clock
 fn renew(pki: &Pki, file: &str, lifetime: Duration) {

@@ -6,11 +6,11 @@ use oxkeeper::proto::OpCode;
 
 use super::lab::{Lab, Recording, group};
 use crate::backup::{back_up, wait_for_sync_note};
-use crate::ensemble::faults::SlowDisk;
 use crate::ensemble::quarantine::alter_last_create;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::Security;
 use crate::support::raw_client::{Wire, set_record};
+use crate::support::slow_disk::SlowDisk;
 use crate::support::small_disk::SmallDisk;
 
 fn send_writes(client: &mut Wire, count: usize) {

@@ -14,13 +14,13 @@ use oxkeeper::client::{Client, Events, KeeperState};
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LONG_HOLD, LONG_SESSION, RETRY, connect, ensure, must, others, retry, runtime, summary};
-use crate::ensemble::faults::SlowDisk;
 use crate::need;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::network::Network;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::size;
+use crate::support::slow_disk::SlowDisk;
 use crate::support::turns::run_exclusively;
 
 const NAMESPACES: &str = "ensemble: silent hosts in network namespaces";
