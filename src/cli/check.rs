@@ -38,8 +38,10 @@ use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
 use crate::config::{ConfigLocation, Findings, LoadedConfig, Settings, Severity};
+use crate::disk::Disk as _;
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::{keytab_of, name_policy};
+use crate::os::disk::RealDisk;
 use crate::server::lifecycle::private_tmp;
 use admission::Admission;
 use ensemble::{AgainstArgs, EnsembleComparison};
@@ -52,6 +54,9 @@ use super::exit::ExitStatus;
 use super::service::inspection::{Defect, DefectKind};
 use super::service::{Assessment, ServiceArgs};
 use crate::cli::systemd::host::memory_directive;
+
+/// With less free space, a server treats its disk as full.
+const FULL_DISK_BYTES: u64 = 32 << 20;
 
 /// Check a configuration, and compare it with the running ensemble
 ///
@@ -123,6 +128,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     let directory = resources.enter_directory();
     examine(&mut loaded, defects);
     let admission = loaded.settings.as_ref().and_then(Admission::predict);
+    let is_disk_full = loaded.settings.as_ref().is_some_and(has_full_disk);
     drop(directory);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let readiness = against.as_ref().map(|against| match &settings {
@@ -132,7 +138,8 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     if let Some(readiness) = &readiness {
         readiness.downgrade_covered(&mut loaded.findings);
     }
-    let report = CheckReport { admission, against, readiness, ..CheckReport::new(loaded, checked_as) };
+    let report =
+        CheckReport { admission, is_disk_full, against, readiness, ..CheckReport::new(loaded, checked_as) };
     let out = &mut output::stdout();
     let written = match args.json {
         true => serde_json::to_writer_pretty(&mut *out, &report)
@@ -195,6 +202,8 @@ struct CheckReport {
     /// What else the server depends on, with the command that tests it.
     #[serde(skip)]
     not_checked: Vec<&'static str>,
+    #[serde(skip)]
+    is_disk_full: bool,
     checked_as: String,
     findings: Findings,
     keys: Vec<KeyReport>,
@@ -225,6 +234,7 @@ impl CheckReport {
         CheckReport {
             starts: loaded.settings.is_some(),
             admission: None,
+            is_disk_full: false,
             not_checked: loaded.settings.as_ref().map(not_checked).unwrap_or_default(),
             checked_as,
             findings: loaded.findings,
@@ -317,6 +327,9 @@ impl CheckReport {
         let verdict = match (errors, self.starts) {
             (0, true) => match self.admission {
                 Some(Admission::Refused) => "this member can start, but cannot join with its certificate",
+                _ if self.is_disk_full => {
+                    "this configuration has no errors, but the server may fail until its full disk has space"
+                }
                 Some(Admission::Doubtful) => {
                     "a server can start with this configuration, but the other members may refuse it"
                 }
@@ -327,6 +340,12 @@ impl CheckReport {
         };
         writeln!(out, "{verdict} (errors: {errors}, warnings: {warnings})")
     }
+}
+
+fn has_full_disk(settings: &Settings) -> bool {
+    let directories = [&settings.storage.data_dir, &settings.storage.data_log_dir];
+    let mut spaces = directories.into_iter().filter_map(|path| RealDisk::new().space(path).ok()?);
+    spaces.any(|space| space.free < FULL_DISK_BYTES)
 }
 
 fn not_checked(settings: &Settings) -> Vec<&'static str> {

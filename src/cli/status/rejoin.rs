@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::problems::MemberProblem;
 use super::survey::EnsembleSurvey;
+use crate::cli::connection::probe::ProbeFailure;
 use crate::types::problem::{ProblemKind, RestartRisk};
 
 /// A member that is to be restarted, and the ensemble that it has to join.
@@ -29,6 +30,17 @@ impl Rejoin<'_> {
             return Some(format!("it may not join again: {}", problem.text));
         }
         self.unreachable_peer()
+    }
+
+    /// Returns a doubt that must not prevent the stop, which may be a part of the repair.
+    pub(super) fn unchecked(&self) -> Option<&'static str> {
+        let probe = self.survey.probes.get(&self.id);
+        if probe.is_none_or(|probe| matches!(probe.trouble, Some(ProbeFailure::Unreachable(_)))) {
+            return Some("whether it can return, because it does not answer");
+        }
+        let problems = &self.survey.reported.get(&self.id)?.problems;
+        let is_full = problems.iter().any(|problem| problem.kind == Some(ProblemKind::DiskFull));
+        is_full.then_some("whether it can return with a full disk")
     }
 
     /// A restarted member needs new tickets and handshakes, both for the leader and for a quorum that names it.

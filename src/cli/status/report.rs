@@ -81,6 +81,9 @@ pub(crate) struct ReportedHealth {
     pub id: u64,
     pub address: Option<String>,
     pub role: MemberRole,
+    /// Whether nothing listens on its port. A member that merely does not answer may still be serving.
+    #[serde(skip)]
+    pub is_down: bool,
     pub voter: bool,
     pub site: Option<SiteRole>,
     pub zxid: Option<String>,
@@ -202,6 +205,7 @@ impl<'a> Assessment<'a> {
                 id,
                 address: None,
                 role: MemberRole::Unknown,
+                is_down: false,
                 voter,
                 site,
                 zxid: None,
@@ -223,6 +227,7 @@ impl<'a> Assessment<'a> {
             id,
             address: Some(probe.server.clone()),
             role: MemberRole::of(probe),
+            is_down: probe.is_port_closed,
             voter,
             site,
             zxid: probe.zxid().map(|zxid| zxid.to_string()),
@@ -358,6 +363,7 @@ impl<'a> Assessment<'a> {
         if let Some(reason) = rejoin.obstacle() {
             return StopVerdict { id, safe: false, reason };
         }
+        verdict.reason.extend(rejoin.unchecked().map(|subject| format!("; not checked: {subject}")));
         // The other members already do the work of one that is not in sync.
         if !is_in_sync {
             return verdict;

@@ -43,7 +43,8 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
 
 fn print_stoppable(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<()> {
     let name = |member: &ReportedHealth| match member.role {
-        MemberRole::Unreachable => format!("member {} (already down)", member.id),
+        MemberRole::Unreachable if member.is_down => format!("member {} (already down)", member.id),
+        MemberRole::Unreachable => format!("member {} (does not answer)", member.id),
         MemberRole::NotServing => format!("member {} (not serving)", member.id),
         _ => format!("member {}", member.id),
     };

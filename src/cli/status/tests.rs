@@ -30,6 +30,7 @@ fn survey(members: &str, more: &str) -> EnsembleSurvey {
         let zxid = if letter.is_uppercase() { LEADER_ZXID } else { "0x200000002" };
         if "xy".contains(letter) {
             probe.trouble = Some(ProbeFailure::Unreachable("timed out".to_owned()));
+            probe.is_port_closed = letter == 'x';
         } else {
             let version = "3.9.5-oxkeeper-0.1.0-abc, built on 2026-11-20";
             probe.srvr =
@@ -272,6 +273,7 @@ fn the_last_lines_cannot_be_read_as_a_count() {
             "LxF",
             "time: member 2 (already down).\nDo not stop another voter until the missing ones are back.\n",
         ),
+        ("LFFy", "member 4 (does not answer).\n"),
         ("LFFFx", "member 4, member 5 (already down).\n"),
     ] {
         let text = super::describe(&survey(members, "")).unwrap();

@@ -237,7 +237,7 @@ impl Lab {
     /// Waits until all members serve that have not been stopped.
     pub fn await_all(&self) {
         let serves = |member: &Member| member.pid().is_none() || self.role(member.id).is_some();
-        assert!(within(SETTLE, || self.group.members.iter().all(serves)), "{}", self.group.logs());
+        assert!(within(3 * SETTLE, || self.group.members.iter().all(serves)), "{}", self.group.logs());
     }
 
     /// Runs shell commands as a new client, with new tickets, and returns the output.

@@ -47,7 +47,7 @@ fn try_all<Row: Sync>(title: &str, rows: &[Row], name: fn(&Row) -> &str, try_row
     let next = || pending.lock().next();
     let broken = Mutex::new(Vec::new());
     thread::scope(|scope| {
-        for _ in 0..size::count("OXKEEPER_STATES_JOBS", 3, 4) {
+        for _ in 0..size::count("OXKEEPER_STATES_JOBS", 2, 4) {
             scope.spawn(|| {
                 while let Some(row) = next() {
                     if catch_unwind(AssertUnwindSafe(|| try_row(row, &table))).is_err() {

@@ -24,6 +24,12 @@ pub type BlindSpot = (Question, &'static str);
 
 pub const LOGINS: BlindSpot = (Question::Status, "not checked: Kerberos logins");
 pub const NEXT_START: BlindSpot = (Question::SafeToStop, "not checked: the next start");
+pub const SILENT_MEMBER: BlindSpot =
+    (Question::SafeToStop, "whether it can return, because it does not answer");
+pub const FULL_DISK: [BlindSpot; 2] = [
+    (Question::SafeToStop, "whether it can return with a full disk"),
+    (Question::Check, "may fail until its full disk"),
+];
 pub const KDC: BlindSpot = (Question::Check, "the KDC (doctor");
 pub const OTHER_MEMBERS: BlindSpot = (Question::Check, "the other members (check");
 pub const OTHER_SETTINGS: BlindSpot = (Question::Check, "the other members may refuse it");

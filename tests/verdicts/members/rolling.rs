@@ -18,6 +18,8 @@ struct Change {
     name: &'static str,
     is_in_short_form: bool,
     voters: [Kind; 3],
+    /// A change that should work gets all the time it needs, so that a busy machine cannot excuse a refusal.
+    is_sound: bool,
     /// The stages of securing.md before and after the change.
     stages: [u8; 2],
     more_lines: &'static str,
@@ -31,6 +33,7 @@ fn change(name: &'static str, from: u8, to: u8) -> Change {
         name,
         is_in_short_form: false,
         voters: [Kind::Oxkeeper; 3],
+        is_sound: from.abs_diff(to) <= 1,
         stages: [from, to],
         more_lines: "",
         prepare: |_| (),
@@ -56,10 +59,12 @@ fn changes() -> Vec<Change> {
         Change { more_lines: LISTS_ALL, ..short("each member allows all", 3, 3) },
         Change {
             more_lines: "quorum.auth.allowedPrincipals=zkquorum/{host}@ZK.TEST",
+            is_sound: false,
             ..short("each member allows only itself", 3, 3)
         },
         Change {
             more_lines: "quorum.auth.kerberos.servicePrincipal=unknown/_HOST",
+            is_sound: false,
             ..change("a wrong service principal", 1, 2)
         },
     ]
@@ -103,7 +108,7 @@ fn try_change(change: &Change, table: &Table) {
     let ours: Vec<u64> = VOTERS.into_iter().filter(|id| lab.member(*id).kind == Kind::Oxkeeper).collect();
     let answers: Vec<_> = ours.iter().map(|id| check(&lab, *id, change)).collect();
     let is_approved = answers.iter().all(|answer| answer.is_success);
-    let limit = if is_approved { PATIENCE } else { 2 * GLANCE };
+    let limit = if is_approved || change.is_sound { PATIENCE } else { 2 * GLANCE };
     let works = ours.iter().all(|id| {
         lab.stop(*id);
         lab.write_config(*id);

@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, 
 use super::{corrupt, edit, put_back};
 use crate::members::lab::{LEADER, Lab, SUBJECT, VOTERS};
 use crate::members::question::Question::CanRejoin;
-use crate::members::question::{OTHER_MEMBERS, OTHER_SETTINGS};
+use crate::members::question::{OTHER_MEMBERS, OTHER_SETTINGS, SILENT_MEMBER};
 use crate::members::state::{State, fault, healthy, warning};
 use crate::support::pki::Authority;
 use crate::support::ports;
@@ -17,7 +17,7 @@ use crate::support::secrets::{install, make_private};
 
 const DAY: i64 = 86_400;
 /// Long enough for a busy server to load a file before it expires, in seconds.
-const MOMENTS: i64 = 12;
+const MOMENTS: i64 = 20;
 /// How long a list is used after its `nextUpdate`, in seconds.
 const LIST_GRACE: i64 = 15 * 60;
 const REVOKED_SERIAL: u64 = 99;
@@ -68,7 +68,8 @@ fn of_client_ports() -> Vec<State> {
             renew,
         )
         .before_start(|lab| lab.only_tls_port = Some(open_tls_port(lab)))
-        .reports("authentication_unavailable"),
+        .reports("authentication_unavailable")
+        .unknown(&[SILENT_MEMBER]),
         warning("a client port's certificate has other hosts", rename_client_port, |lab| {
             lab.restart(SUBJECT)
         })

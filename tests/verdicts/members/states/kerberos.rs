@@ -103,7 +103,9 @@ fn of_the_kdc() -> Vec<State> {
 fn of_krb5_conf() -> Vec<State> {
     let break_syntax = |lab: &mut Lab| edit_krb5_conf(lab, "[realms]", "[realms");
     vec![
-        fault("a syntax error in krb5.conf", break_syntax, restore_krb5_conf).reports("krb5_conf_rejected"),
+        fault("a syntax error in krb5.conf", break_syntax, restore_krb5_conf)
+            .reports("krb5_conf_rejected")
+            .unknown(&[KDC]),
         fault("krb5.conf maps the members to another realm", map_to_other_realm, restore_krb5_conf)
             .reports("restart_pending")
             .unknown(&[NEXT_START, KDC])
@@ -141,7 +143,7 @@ fn require_preauth(lab: &Lab, ids: &[u64]) {
 fn change_keys(lab: &Lab, id: u64) {
     modify(lab, id, "cpw -randkey");
     eventually("a refused ticket", || {
-        !lab.accepts_client(id, Duration::ZERO) && lab.member(id).log().contains("reason=KRB_")
+        !lab.accepts_client(id, Duration::ZERO) && lab.member(id).log().contains("KRB_NO_KEY")
     });
 }
 

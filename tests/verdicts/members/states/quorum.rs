@@ -60,7 +60,7 @@ fn of_slow_members() -> Vec<State> {
             .reported_by(WITNESS, "disk_stalled")
             .unknown(&[OTHER_MEMBERS]),
         fault("requests pile up before stalled disks", pile_up_requests, |lab| lab.held.clear())
-            .settings("peerSilenceMs=4000\nsessionRequireClientSASLAuth=false")
+            .settings("peerSilenceMs=4000\nglobalOutstandingLimit=5000\nsessionRequireClientSASLAuth=false")
             .reported_by(WITNESS, "requests_queued")
             .reported_by(WITNESS, "disk_stalled")
             .unknown(&[OTHER_MEMBERS]),

@@ -8,15 +8,15 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use super::quorum::{kill, start_missing};
 use crate::members::lab::{Lab, PATIENCE, SUBJECT, VOTERS, WITNESS, answer_of};
-use crate::members::question::OTHER_MEMBERS;
 use crate::members::question::Question::CanRejoin;
+use crate::members::question::{FULL_DISK, OTHER_MEMBERS, SILENT_MEMBER};
 use crate::members::state::{State, fault, healthy, warning};
 use crate::support::ox;
 use crate::support::small_disk::SmallDisk;
 use crate::support::wait::eventually;
 
 const AUDIT: &str =
-    "audit.enable=true\naudit.file={home}/audit/log\naudit.file.maxSizeMB=1\naudit.file.maxCount=2";
+    "audit.enable=true\naudit.file={home}/audit/log\naudit.file.maxSizeMB=1\naudit.file.maxCount=1";
 
 pub fn rows() -> Vec<State> {
     [of_disks(), of_files(), of_the_audit_log(), of_the_tree()].into_iter().flatten().collect()
@@ -33,13 +33,19 @@ fn of_disks() -> Vec<State> {
             .short(),
         fault("a disk without a free byte", |lab| lab.disks[0].fill(), free_space)
             .before_start(|lab| mount(lab, &[SUBJECT], "data", 100))
-            .reports("disk_full"),
+            .reports("disk_full")
+            .unknown(&FULL_DISK)
+            .unknown(&[SILENT_MEMBER]),
         fault("another member's disk has no free byte", |lab| lab.disks[0].fill(), free_space)
             .before_start(|lab| mount(lab, &[WITNESS], "data", 100))
             .reported_by(WITNESS, "disk_full"),
-        fault("an unwritable data directory", |lab| set_mode(lab, 0o500), |lab| set_mode(lab, 0o700))
-            .reports("data_unwritable")
-            .short(),
+        fault(
+            "an unwritable data directory",
+            |lab| set_mode(with_open_log(lab), 0o500),
+            |lab| set_mode(lab, 0o700),
+        )
+        .reports("data_unwritable")
+        .short(),
     ]
 }
 
@@ -49,13 +55,13 @@ fn of_files() -> Vec<State> {
         healthy("purged logs, and a gap from a snapshot", purge_while_away).settings("snapCount=10"),
         fault(
             "a lost data directory",
-            |lab| fs::remove_dir_all(lab.file(SUBJECT, "data")).unwrap(),
+            |lab| fs::remove_dir_all(with_open_log(lab).file(SUBJECT, "data")).unwrap(),
             start_empty,
         )
         .reports("data_missing")
         .reports("startup_file_unusable")
         .short(),
-        fault("an emptied version-2", |lab| remove_files(lab, SUBJECT, ""), start_empty)
+        fault("an emptied version-2", |lab| remove_files(with_open_log(lab), SUBJECT, ""), start_empty)
             .reports("data_missing"),
         fault("a lost myid", remove_id, |lab| lab.write_config(SUBJECT))
             .reports("startup_file_unusable")
@@ -109,6 +115,15 @@ fn leave_free(lab: &Lab, mebibytes: u64) {
 
 fn free_space(lab: &mut Lab) {
     lab.disks.iter().for_each(SmallDisk::clear);
+    // systemd starts a member again that has stopped meanwhile.
+    start_missing(lab);
+}
+
+/// A member creates its log with the first write, and would stop at once if it could not.
+fn with_open_log(lab: &Lab) -> &Lab {
+    assert!(lab.accepts_client(SUBJECT, PATIENCE));
+    eventually("a log", || !data_files(lab, SUBJECT, "log.").is_empty());
+    lab
 }
 
 fn set_mode(lab: &Lab, mode: u32) {
@@ -181,7 +196,10 @@ fn use_audit_disk(lab: &mut Lab) {
 
 fn write_records_until(lab: &Lab, code: &str) {
     let script = format!("create -e -s /{}\n", "x".repeat(5000)).repeat(50);
-    eventually(code, || !lab.shell(SUBJECT, &script, PATIENCE).is_empty() && lab.reports(SUBJECT, code));
+    assert!(
+        (0..200).any(|_| !lab.shell(SUBJECT, &script, PATIENCE).is_empty() && lab.reports(SUBJECT, code)),
+        "{code}"
+    );
 }
 
 fn fill_audit_disk(lab: &mut Lab) {
