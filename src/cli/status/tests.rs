@@ -166,6 +166,8 @@ ID  ADDRESS   ROLE         SITE  ZXID         LAG  VERSION
 3   zk3:2281  unreachable  -     -            -    -
 
 problem: member 3: does not answer: timed out
+not checked: Kerberos logins of new clients (oxkeeper doctor client)
+not checked: the next start of member 2 (oxkeeper check and doctor jaas, on its host)
 The ensemble is NOT healthy.
 It is NOT safe to stop member 2: the other voters that are in sync (1) are not a quorum.
 ";

@@ -62,6 +62,7 @@ fn run_check(
 fn summary(against: &EnsembleComparison, starts: bool, out: &mut Vec<u8>) {
     let summary = crate::cli::check::Summary {
         starts,
+        is_refused: false,
         findings: &Default::default(),
         against,
         readiness: &Default::default(),
