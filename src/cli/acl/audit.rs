@@ -5,8 +5,7 @@
 use super::plan::AclChange;
 use super::policies::{grants_of_any_user, is_protected};
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
-use crate::cli::doctor::context::DoctorContext;
-use crate::cli::doctor::keytab::qualified;
+use crate::cli::doctor::context::{DoctorContext, qualified};
 use crate::cli::error::CommandError;
 use crate::cli::output;
 use crate::cli::output::counted;

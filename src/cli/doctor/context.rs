@@ -164,3 +164,11 @@ fn choose_krb5_conf(flag: Option<PathBuf>, java: Option<PathBuf>) -> (Vec<PathBu
         None => (vec![PathBuf::from(DEFAULT_PATH)], "the default location".to_owned()),
     }
 }
+
+/// Appends the default realm to `name` if it has no realm.
+pub(crate) fn qualified(name: &str, here: &DoctorContext) -> String {
+    match (name.contains('@'), here.krb5.default_realm()) {
+        (false, Some(realm)) => format!("{name}@{realm}"),
+        _ => name.to_owned(),
+    }
+}

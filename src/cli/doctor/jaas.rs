@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 
 use super::DoctorUsageError;
 use super::codes::Doc;
-use super::context::DoctorContext;
+use super::context::{DoctorContext, qualified};
 use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
@@ -99,7 +99,7 @@ fn keytab_principal(
 ) -> Option<KeytabPrincipal> {
     let kerberos = section.kerberos()?;
     let file = keytab_of(&kerberos)?;
-    let name = keytab::qualified(&kerberos.principal?, here);
+    let name = qualified(&kerberos.principal?, here);
     // `open` adds a finding if the keytab is unreadable. In that case, Java itself only reports "Unable
     // to obtain password from user".
     let keytab = keytab::open(&file, report)?;

@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::DoctorUsageError;
 use super::codes::Doc;
-use super::context::DoctorContext;
+use super::context::{DoctorContext, qualified};
 use super::enctypes::{WEAK, format_types};
 use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
@@ -161,12 +161,4 @@ pub(crate) fn report_missing_principal(name: &str, keytab: &Keytab, file: &Path,
         None => KeytabPrincipal::new(name, keytab, file).export_remedy(),
     };
     report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(remedy));
-}
-
-/// Appends the default realm to `name` if it has no realm.
-pub(crate) fn qualified(name: &str, here: &DoctorContext) -> String {
-    match (name.contains('@'), here.krb5.default_realm()) {
-        (false, Some(realm)) => format!("{name}@{realm}"),
-        _ => name.to_owned(),
-    }
 }

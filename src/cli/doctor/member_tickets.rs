@@ -2,8 +2,7 @@
 //!
 //! A member that can log in may still get none of them, for example if `krb5.conf` maps their hosts to another realm.
 
-use super::context::DoctorContext;
-use super::keytab::qualified;
+use super::context::{DoctorContext, qualified};
 use super::keytab_principal::KeytabPrincipal;
 use super::report::{DoctorReport, Finding};
 use crate::kerberos::keytab_of;

@@ -20,7 +20,7 @@ mod jaas;
 mod kdc;
 mod kdcs;
 mod kerberos;
-pub(in crate::cli) mod keytab;
+mod keytab;
 mod keytab_principal;
 mod link;
 mod login_details;
