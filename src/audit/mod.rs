@@ -15,7 +15,7 @@
 //! | [`files`] | appends to the files, rotates them and repairs them after a crash |
 //! | `retention` | selects the records to preserve when one client fills the files |
 //! | [`throttle`] | limits the share of the files that one client can fill |
-//! | [`scan`], [`verify`] | check the files for `oxkeeper audit verify` |
+//! | `opened`, [`scan`], [`verify`] | check the files for `oxkeeper audit verify` |
 //! | [`records`] | finds the records of one znode |
 //!
 //! # Invariants
@@ -29,6 +29,7 @@ mod fields;
 pub(crate) mod files;
 mod json;
 pub mod layout;
+mod opened;
 pub(crate) mod queue;
 pub(crate) mod records;
 mod retention;

@@ -35,7 +35,7 @@ pub enum ChainProblem {
     OutOfOrder(u64),
     /// The file ends in the middle of this line.
     IncompleteLine,
-    /// The records after this line, up to the given number, were written but are missing.
+    /// The records after this line, up to the given number, were removed or could not be written.
     MissingAfter(u64),
 }
 
@@ -58,10 +58,9 @@ impl fmt::Display for ChainProblem {
                 )
             }
             ChainProblem::IncompleteLine => f.write_str("cut: the file ends in the middle of this line"),
-            ChainProblem::MissingAfter(upto) => write!(
-                f,
-                "cut: the records after this line, up to record {upto}, were written but are missing"
-            ),
+            ChainProblem::MissingAfter(upto) => {
+                write!(f, "cut: the records after this line, up to record {upto}, are missing")
+            }
         }
     }
 }
@@ -107,6 +106,8 @@ pub(crate) struct Scan {
     pub tail_hash: Option<[u8; 32]>,
     /// The numbers of the lines that a crash left incomplete and that an `auditRepair` record accounts for.
     pub marked: Vec<u64>,
+    /// The `auditLost` records, each with its line number and the number of records that it reports.
+    pub losses: Vec<(u64, u64)>,
     /// The problems found, each with its line number (starting at 1). At most [`AUDIT_PROBLEMS`] are kept.
     pub problems: Vec<(u64, ChainProblem)>,
 }
@@ -167,6 +168,7 @@ impl ChainScanner {
             Some(line) => {
                 self.resolve_unparsed_lines(&line);
                 self.check_record(number, &line);
+                self.scan.losses.extend(lost_records(&line).map(|count| (number, count)));
                 self.scan.records_end = self.scan.bytes;
             }
             // A repair record accounts for exactly one line, so two unparsed lines are enough to show that no
@@ -266,6 +268,17 @@ impl ChainScanner {
         }
         self.scan
     }
+}
+
+/// Returns the number of records that `line` reports as lost, if it is an `auditLost` record.
+fn lost_records(line: &ChainedLine<'_>) -> Option<u64> {
+    let name = Operation::AuditLost.record_name();
+    // The search is much faster than parsing the fields of every record.
+    if !line.record.contains(name) || line.value("operation") != Some(name) {
+        return None;
+    }
+    let number = |key| line.value(key)?.parse::<u64>().ok();
+    number("count").or_else(|| number("to")?.checked_sub(number("from")?)?.checked_add(1))
 }
 
 /// Returns the value with which an `auditRepair` record identifies a partial line: `<length>:<SHA-256>`.

@@ -5,15 +5,14 @@
 //! Within a chain, files are ordered by their record numbers and not by their suffixes. The files are only
 //! read, never modified.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::File;
-use std::io::{self, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::chain::ChainLink;
-use super::files::head_path;
-use super::scan::{ChainProblem, Period, Scan, scan};
+use super::opened::{OpenedFiles, Selection, chain_path};
+use super::scan::{ChainProblem, Period, Scan};
 
 /// A problem and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,28 +73,53 @@ impl fmt::Display for Coverage {
     }
 }
 
+/// A place at which the server has noted that it lost records. The chain itself is intact there.
+#[derive(Debug)]
+pub(crate) struct Loss {
+    pub file: PathBuf,
+    pub line: u64,
+    pub records: u64,
+}
+
 /// Verifies the given files. For a directory, it verifies all audit files in that directory.
 ///
 /// # Errors
 ///
 /// Fails if a file cannot be read. The error message includes the path.
 pub fn verify(paths: &[PathBuf]) -> io::Result<VerificationReport> {
+    verify_with_losses(paths).map(|(report, _)| report)
+}
+
+/// Like [`verify`], but also returns the losses that the files record.
+pub(crate) fn verify_with_losses(paths: &[PathBuf]) -> io::Result<(VerificationReport, Vec<Loss>)> {
+    let OpenedFiles { files, heads } = OpenedFiles::open(paths)?;
     let mut chains: BTreeMap<PathBuf, Vec<(PathBuf, Scan)>> = BTreeMap::new();
-    for path in paths {
-        for file in list_files(path)? {
-            let scanned = scan_file(&file)?;
-            let all_of_directory = path.is_dir();
-            // A directory may contain unrelated files, so skip those without any record. A file that was
-            // named explicitly is verified unless it is empty.
-            if scanned.first.is_some() || (!all_of_directory && scanned.bytes > 0) {
-                chains.entry(chain_path(&file)).or_default().push((file, scanned));
-            }
+    // The head file describes the end of the current file, so it does not apply if only rotated files were named.
+    let mut whole_chains = BTreeSet::new();
+    for mut file in files {
+        let scanned = file.scan(heads.contains_key(&file.path))?;
+        let base = chain_path(&file.path);
+        if file.selection == Selection::InDirectory || file.path == base {
+            whole_chains.insert(base.clone());
+        }
+        // A directory may contain unrelated files, so skip those without any record. A file that was
+        // named explicitly is verified unless it is empty.
+        if scanned.first.is_some() || (file.selection == Selection::Named && scanned.bytes > 0) {
+            chains.entry(base).or_default().push((file.path, scanned));
         }
     }
     let mut report = VerificationReport::default();
+    let mut losses = Vec::new();
     for (base, mut files) in chains {
         files.sort_by_key(|(_, scan)| scan.first.unwrap_or(0));
-        verify_chain(&base, &files, &mut report);
+        verify_chain(heads.get(&base).filter(|_| whole_chains.contains(&base)), &files, &mut report);
+        for (file, scan) in &files {
+            losses.extend(scan.losses.iter().map(|&(line, records)| Loss {
+                file: file.clone(),
+                line,
+                records,
+            }));
+        }
         let periods = files.iter().filter_map(|(_, scan)| scan.period.clone());
         let first = files.iter().find_map(|(_, scan)| scan.first).unwrap_or(0);
         report.coverage.push(Coverage {
@@ -104,16 +128,11 @@ pub fn verify(paths: &[PathBuf]) -> io::Result<VerificationReport> {
             earlier_records: first.saturating_sub(1),
         });
     }
-    Ok(report)
-}
-
-fn scan_file(path: &Path) -> io::Result<Scan> {
-    let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
-    scan(BufReader::with_capacity(1 << 18, File::open(path).map_err(named)?)).map_err(named)
+    Ok((report, losses))
 }
 
 /// Verifies one chain and adds the results to `report`. `files` must be ordered from oldest to newest.
-fn verify_chain(base: &Path, files: &[(PathBuf, Scan)], report: &mut VerificationReport) {
+fn verify_chain(head: Option<&ChainLink>, files: &[(PathBuf, Scan)], report: &mut VerificationReport) {
     let mut last: Option<(&Path, u64, ChainLink)> = None;
     for (path, scan) in files {
         report.files += 1;
@@ -134,10 +153,7 @@ fn verify_chain(base: &Path, files: &[(PathBuf, Scan)], report: &mut Verificatio
     }
     let Some((path, lines, end)) = last else { return };
     report.ends.push((path.to_owned(), end));
-    // The head file describes the end of the current file, so it does not apply if only rotated files were
-    // given.
-    if path == base
-        && let Some(head) = read_head_link(base)
+    if let Some(head) = head
         && head.number > end.number
     {
         report.findings.push(ChainFinding {
@@ -169,34 +185,6 @@ fn discontinuity(
             problem: ChainProblem::OutOfOrder(previous.number + 1),
         }
     }
-}
-
-/// Reads the link in a chain's head file. Returns `None` if that file is missing or invalid.
-fn read_head_link(base: &Path) -> Option<ChainLink> {
-    ChainLink::parse(std::fs::read_to_string(head_path(base)).ok()?.trim_end())
-}
-
-/// Returns `path` itself if it is not a directory. For a directory, returns all files in it except head
-/// files.
-fn list_files(path: &Path) -> io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(path)? {
-        let file = entry?.path();
-        if file.is_file() && file.extension().is_none_or(|e| e != "head") {
-            files.push(file);
-        }
-    }
-    files.sort();
-    Ok(files)
-}
-
-/// Returns the path of the chain that a file belongs to, for example `audit.log` for `audit.log.3`.
-fn chain_path(file: &Path) -> PathBuf {
-    let numbered = file.extension().is_some_and(|e| e.to_string_lossy().bytes().all(|b| b.is_ascii_digit()));
-    if numbered { file.with_extension("") } else { file.to_owned() }
 }
 
 #[cfg(test)]

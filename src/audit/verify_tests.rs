@@ -2,6 +2,7 @@
 
 use super::super::files::{AuditFiles, FilesConfig};
 use super::super::layout::Layout;
+use super::super::opened::list_files;
 use super::*;
 use proptest::prelude::*;
 use std::fs;
@@ -96,6 +97,29 @@ fn a_missing_file_is_reported_at_the_end_of_the_preceding_file() {
         matches!(found.as_slice(), [(file, _, ChainProblem::MissingAfter(_))] if file == "audit.log.3"),
         "{found:?}"
     );
+}
+
+#[test]
+fn a_missing_current_file_is_reported_unless_only_rotated_files_are_named() {
+    let home = tempfile::tempdir().expect("a directory");
+    fs::remove_file(chain(home.path(), Layout::Json)).expect("removed");
+    assert!(matches!(findings(home.path()).as_slice(), [(_, _, ChainProblem::MissingAfter(_))]));
+    assert_eq!(verify(&[home.path().join("audit.log.1")]).expect("read").findings, []);
+}
+
+#[test]
+fn opened_files_stay_one_chain_when_the_server_rotates_them() {
+    let home = tempfile::tempdir().expect("a directory");
+    let path = chain(home.path(), Layout::Json);
+    let OpenedFiles { files, heads } = OpenedFiles::open(&[home.path().to_owned()]).expect("opened");
+    chain(home.path(), Layout::Json);
+    let scan =
+        |mut file: super::super::opened::OpenedFile| (file.path.clone(), file.scan(true).expect("read"));
+    let mut scans: Vec<_> = files.into_iter().map(scan).collect();
+    scans.sort_by_key(|(_, scan)| scan.first);
+    let mut report = VerificationReport::default();
+    verify_chain(Some(&heads[&path]), &scans, &mut report);
+    assert!(report.findings.is_empty() && report.records > 120, "{report:?}");
 }
 
 proptest! {

@@ -1,8 +1,8 @@
 //! `oxkeeper audit`: commands that read audit files. They never modify the files.
 //!
 //! `audit verify` checks that the files still contain exactly what the server wrote. It exits with status 0
-//! if the hash chain is intact, with 1 if it finds a problem, and with 2 if there is no audit file or a file
-//! cannot be read.
+//! if the hash chain is intact, with 1 if it finds a problem or the server has lost records, and with 2 if there is
+//! no audit file or a file cannot be read.
 //!
 //! `audit znode` lists the records of one znode.
 
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
-use crate::audit::verify::{VerificationReport, verify};
+use crate::audit::verify::{Loss, VerificationReport, verify_with_losses};
 use crate::cli::exit::ExitStatus;
 use crate::cli::output::counted;
 pub(crate) use znode::ZnodeArgs;
@@ -53,8 +53,8 @@ pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
         AuditCommand::Verify(args) => args,
         AuditCommand::Znode(args) => return znode::run(args),
     };
-    let report = match verify(&args.paths) {
-        Ok(report) if report.files > 0 => report,
+    let (report, losses) = match verify_with_losses(&args.paths) {
+        Ok((report, losses)) if report.files > 0 => (report, losses),
         Ok(_) => {
             eprintln!(
                 "oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
@@ -68,8 +68,11 @@ pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
         }
     };
     let out = &mut io::stdout().lock();
-    super::output::report_write_error("audit verify", print(&report, out).and_then(|()| out.flush()));
-    ExitStatus::success_if(report.findings.is_empty())
+    super::output::report_write_error(
+        "audit verify",
+        print(&report, &losses, out).and_then(|()| out.flush()),
+    );
+    ExitStatus::success_if(report.findings.is_empty() && losses.is_empty())
 }
 
 /// Escapes text for printing. The names and contents of the files are untrusted, because they may have been
@@ -78,7 +81,7 @@ fn printable(text: &impl std::fmt::Display) -> String {
     escaped(&text.to_string(), '\t')
 }
 
-fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
+fn print(report: &VerificationReport, losses: &[Loss], out: &mut dyn Write) -> io::Result<()> {
     for (file, line) in &report.marked {
         writeln!(
             out,
@@ -89,6 +92,14 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
     for finding in &report.findings {
         writeln!(out, "{}", printable(finding))?;
     }
+    for Loss { file, line, records } in losses {
+        let file = printable(&file.display());
+        let records = counted(*records, "record");
+        writeln!(
+            out,
+            "{file}:{line}: lost: the server lost {records} before this line; its log has the cause"
+        )?;
+    }
     for coverage in &report.coverage {
         writeln!(out, "{}", printable(coverage))?;
     }
@@ -98,6 +109,13 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
     let files = counted(report.files, "file");
     let records = counted(report.records, "record");
     match report.findings.len() {
+        0 if !losses.is_empty() => {
+            let lost = counted(losses.iter().map(|loss| loss.records).fold(0, u64::saturating_add), "record");
+            writeln!(
+                out,
+                "verified {records} in {files}, but the server lost {lost}: the log is NOT complete"
+            )
+        }
         0 => writeln!(out, "{records} in {files}: the chain is intact"),
         n => writeln!(
             out,
