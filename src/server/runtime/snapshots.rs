@@ -16,7 +16,7 @@ use tracing::{debug, error, info, warn};
 
 use super::queue::{Queue, TakeOutcome};
 use super::snapshot_service::{SnapshotCause, SnapshotError, SnapshotWaiters, WrittenSnapshot};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile as _};
 use crate::driver::{HistoryLock, SnapshotJob};
 use crate::limits::SNAPSHOT_STEP;
 use crate::metrics::Metrics;
@@ -186,8 +186,9 @@ impl<D: Disk> SnapshotThread<D> {
             }
         }
         let zxid = job.zxid();
-        let bytes = job.written();
+        let flushed = job.written();
         let path = job.finish()?.get().path.clone();
+        let bytes = self.disk.open_read(&path).and_then(|file| file.len()).unwrap_or(flushed);
         Ok(Some((WrittenSnapshot { path, zxid }, bytes)))
     }
 
