@@ -6,6 +6,7 @@
 //! | [`create`] | one run of a manual or scheduled backup |
 //! | [`choice`], [`point`] | choose the archive and the transaction for a requested point |
 //! | [`point_in_time`] | rebuilds znodes as they were at a transaction |
+//! | [`digest`], [`coverage`] | compare a tree with its log, and find the points that cannot be restored |
 //! | [`deletions`] | finds recursive deletes in the log |
 //! | [`offline`] | replaces the data of a stopped server |
 //! | [`live`] | brings znodes back into a running ensemble |
@@ -15,8 +16,10 @@
 
 pub mod archive;
 pub(crate) mod choice;
+pub(crate) mod coverage;
 pub(crate) mod create;
 pub(crate) mod deletions;
+pub(crate) mod digest;
 pub(crate) mod live;
 pub(crate) mod offline;
 pub(crate) mod point;

@@ -10,13 +10,14 @@
 
 use crate::backup::archive::Archive;
 use crate::backup::archive::manifest::{LogMember, Manifest, SnapshotMember, parse_zxid};
-use crate::backup::archive::verify::log_file;
+use crate::backup::archive::verify::{log_file, snapshot_file};
+use crate::backup::point_in_time::ReplayRange;
 use crate::disk::Disk;
 use crate::storage::StorageError;
 use crate::storage::log::follows;
 use crate::storage::log::walk::walk;
 use crate::tool::error::{CommandError, sanitize};
-use crate::txn::{self, TxnDigest};
+use crate::txn::{self, Record, TxnDigest};
 use crate::types::java::rfc3339;
 use crate::types::{Zxid, calendar};
 use std::ops::ControlFlow;
@@ -131,6 +132,17 @@ pub(crate) struct RestorePoint<'a> {
     pub last_log_len: u64,
     /// A reason why writes from before the requested time may be missing.
     pub note: Option<String>,
+    /// The first transaction of the next epoch, if the requested point lies between `zxid` and it. Only its digest
+    /// shows that nothing happened in between.
+    pub successor: Option<Record>,
+}
+
+impl RestorePoint<'_> {
+    /// Returns the files on the archive's disk that lead to this point.
+    pub(crate) fn range(&self) -> ReplayRange {
+        let logs = self.logs.iter().map(|log| log_file(log)).collect();
+        ReplayRange { snapshot: snapshot_file(self.snapshot), logs, until: Some(self.zxid) }
+    }
 }
 
 /// Resolves `at` to a restore point, or refuses it if the archive cannot reproduce that state exactly.
@@ -147,26 +159,7 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
         PointSpec::Zxid(zxid) => (zxid, None),
         PointSpec::Time(time) => last_before(archive, time)?,
     };
-    // Use the newest suitable snapshot, which leaves the fewest transactions to replay.
-    let Some(snapshot) = m.snapshots.iter().rev().find(|s| can_start_from(s, target, m.last())) else {
-        return Err(no_snapshot_error(&m.snapshots, target));
-    };
-    let behind = m.logs.iter().filter(|l| l.last > snapshot.zxid);
-    let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
-    // Check that each log continues where the snapshot or the previous log ended.
-    let mut last = snapshot.zxid.0;
-    for l in &logs {
-        if l.first.0 > last && !l.continues(last) {
-            return Err(gap_error(last, l.first.0, target));
-        }
-        last = l.last.0;
-    }
-    // The target may lie after the end of the selected logs, for example at the start of a new epoch. That is
-    // acceptable only if the next log proves that no transaction is missing in between.
-    let next = m.logs.iter().find(|l| l.first.0 > target);
-    if last < target && !next.is_some_and(|next| next.continues(last)) {
-        return Err(gap_error(last, next.map_or(m.last(), |next| next.first.0), target));
-    }
+    let (snapshot, logs) = select_members(m, target)?;
     let mut point = RestorePoint {
         snapshot,
         logs,
@@ -175,6 +168,7 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
         digest: None,
         last_log_len: 0,
         note,
+        successor: None,
     };
     // Scan the last log to find the transaction at the target and the offset at which to truncate the log.
     if let Some(newest) = point.logs.last() {
@@ -203,7 +197,53 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
              restore has discarded that transaction, use an archive from before that restore"
         ));
     }
+    if point.zxid < target || matches!(at, PointSpec::Time(_)) {
+        point.successor = next_epoch_start(archive, point.zxid)?;
+    }
     Ok(point)
+}
+
+/// Returns the snapshot and the logs that lead to `target`, or refuses it if the manifest shows that none do.
+pub(crate) fn select_members(
+    m: &Manifest,
+    target: Zxid,
+) -> Result<(&SnapshotMember, Vec<&LogMember>), CommandError> {
+    // Use the newest suitable snapshot, which leaves the fewest transactions to replay.
+    let Some(snapshot) = m.snapshots.iter().rev().find(|s| can_start_from(s, target, m.last())) else {
+        return Err(no_snapshot_error(&m.snapshots, target));
+    };
+    let behind = m.logs.iter().filter(|l| l.last > snapshot.zxid);
+    let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
+    // Check that each log continues where the snapshot or the previous log ended.
+    let mut last = snapshot.zxid.0;
+    for l in &logs {
+        if l.first.0 > last && !l.continues(last) {
+            return Err(gap_error(last, l.first.0, target));
+        }
+        last = l.last.0;
+    }
+    // The target may lie after the end of the selected logs, for example at the start of a new epoch. That is
+    // acceptable only if the next log proves that no transaction is missing in between.
+    let next = m.logs.iter().find(|l| l.first.0 > target);
+    if last < target && !next.is_some_and(|next| next.continues(last)) {
+        return Err(gap_error(last, next.map_or(m.last(), |next| next.first.0), target));
+    }
+    Ok((snapshot, logs))
+}
+
+/// Returns the transaction after `zxid` if it begins an epoch.
+fn next_epoch_start<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<Record>, CommandError> {
+    let log = archive.manifest.logs.iter().find(|log| log.last.0 > zxid);
+    let Some(log) = log.filter(|log| log.last.0.epoch() > zxid.epoch()) else { return Ok(None) };
+    let mut next = None;
+    walk(&archive.disk, &[log_file(log)], zxid, &mut |step| {
+        if step.entry.zxid <= zxid {
+            return Ok(ControlFlow::Continue(()));
+        }
+        next = Some(step.decode(Path::new(&log.file.name))?);
+        Ok(ControlFlow::Break(()))
+    })?;
+    Ok(next.filter(|record| record.header.zxid.epoch() > zxid.epoch()))
 }
 
 fn time_of<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<i64>, CommandError> {
@@ -362,7 +402,7 @@ fn visit_times<D: Disk>(
     log: &LogMember,
     mut visit: impl FnMut(Position) -> ControlFlow<()>,
 ) -> Result<(), CommandError> {
-    walk(&archive.disk, &[log_file(log)], Zxid::ZERO, &mut |step| {
+    walk(&archive.disk, &[log_file(log)], archive.manifest.first(), &mut |step| {
         let entry = &step.entry;
         let record = txn::decode(entry.bytes).map_err(|why| {
             StorageError::damage(Path::new(&log.file.name), entry.offset, Some(entry.zxid), why.to_string())

@@ -38,6 +38,11 @@ pub(crate) struct ReplayRange {
 }
 
 impl ReplayRange {
+    /// Returns whether the range may include the start of an epoch, before which the zxids would not reveal a gap.
+    pub(crate) fn may_hide_gap(&self) -> bool {
+        self.until.is_none_or(|until| until.epoch() > self.snapshot.zxid.epoch())
+    }
+
     /// Returns the range that leads to the newest state of a data directory. The server may be running.
     ///
     /// # Errors

@@ -225,6 +225,12 @@ pub(crate) fn logs_after(logs: &[SegmentFile], zxid: Zxid) -> &[SegmentFile] {
     logs.get(older.saturating_sub(1)..).unwrap_or(&[])
 }
 
+/// Lists the paths of all snapshots and logs.
+pub(crate) fn history_files<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>> {
+    let snapshots = snapshots(disk, &dirs.snap())?.into_iter().map(|snapshot| snapshot.path);
+    Ok(snapshots.chain(logs(disk, &dirs.log())?.into_iter().map(|log| log.path)).collect())
+}
+
 /// Lists the names of the files in `dir`, without subdirectories.
 pub(crate) fn file_names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
     let entries = disk.list(dir).map_err(|e| StorageError::io("cannot list", dir, &e))?;

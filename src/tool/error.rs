@@ -49,7 +49,17 @@ impl CommandError {
 
     /// Creates the error for a failed file operation. `doing` starts the message, as in "cannot read".
     pub(crate) fn io(doing: &str, path: &Path, e: &io::Error) -> CommandError {
-        CommandError::Storage(StorageError::io(doing, path, e))
+        let error = StorageError::io(doing, path, e);
+        // The server's remedies for these two do not fit a command.
+        CommandError::Storage(match e.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                error.with_remedy("free some disk space, and run the command again")
+            }
+            io::ErrorKind::ReadOnlyFilesystem => error.with_remedy(
+                "make the file system writable (see mount and dmesg), and run the command again",
+            ),
+            _ => error,
+        })
     }
 
     /// Creates the error for a file named on the command line that could not be opened or created.

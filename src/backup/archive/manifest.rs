@@ -190,6 +190,11 @@ impl Manifest {
         self.snapshots.iter().map(|s| &s.file).chain(self.logs.iter().map(|l| &l.file))
     }
 
+    /// Returns the zxid of the oldest snapshot. A log may have gaps up to there.
+    pub(crate) fn first(&self) -> Zxid {
+        self.snapshots.first().map(|s| s.zxid.0).unwrap_or_default()
+    }
+
     /// Returns the zxid of the last transaction or of the newest snapshot, whichever is higher.
     pub(crate) fn last(&self) -> Zxid {
         let logged = self.logs.last().map(|l| l.last.0);

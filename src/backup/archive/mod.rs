@@ -18,6 +18,7 @@
 pub(crate) mod checksum;
 pub(crate) mod daily;
 pub(crate) mod disk;
+mod empty;
 pub(crate) mod folder;
 pub(crate) mod manifest;
 pub mod open;

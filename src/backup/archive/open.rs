@@ -38,6 +38,13 @@ pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, CommandError> 
             let members = locate_in_directory(disk, path, &manifest)?;
             (manifest, members)
         }
+        Ok(None) if disk.list(path).is_ok() => {
+            return Err(CommandError::Refused(format!(
+                "{} holds no finished backup, because it has no manifest.json; run oxkeeper backup again, or \
+                 pass another directory",
+                path.display()
+            )));
+        }
         // If `path` is a tar file, looking for a manifest inside it either finds nothing or fails with an I/O
         // error. This arm and the next one handle the two cases.
         Ok(None) => locate_in_tar(disk, path)?,

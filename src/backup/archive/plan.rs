@@ -12,6 +12,7 @@
 
 use super::checksum::{CopyThrottle, MemberHasher, copy};
 use super::disk::MemberLocation;
+use super::empty::empty_snapshot;
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
@@ -23,6 +24,7 @@ use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, find_valid, read_s
 use crate::storage::{StorageError, StorageErrorKind};
 use crate::tool::error::CommandError;
 use crate::tool::progress::Progress;
+use crate::tree::CONFIG_PATH;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
@@ -30,13 +32,14 @@ use std::convert::Infallible;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
+use std::rc::Rc;
 
 /// The source of one archive member: an open file, and the byte ranges to copy from it.
 pub(crate) struct PlannedMember<D: Disk> {
-    file: D::File,
+    file: Rc<D::File>,
     path: PathBuf,
-    /// Bytes to write before those from the file. This is the file header for a log, and empty for a
-    /// snapshot.
+    /// Bytes to write before those from the file. This is the file header for a log, and all of a
+    /// snapshot that the server does not have.
     head: Vec<u8>,
     /// The ranges of the file to copy, as offset and length.
     extents: Vec<(u64, u64)>,
@@ -71,7 +74,7 @@ impl<D: Disk> PlannedMember<D> {
             to(&self.head)?;
         }
         for (at, len) in &self.extents {
-            copy(&self.file, &self.path, *at, *len, pace, &mut |bytes| {
+            copy(&*self.file, &self.path, *at, *len, pace, &mut |bytes| {
                 sums.update(bytes);
                 to(bytes)
             })?;
@@ -104,6 +107,25 @@ pub(crate) struct BackupPlan<D: Disk> {
     overlaps: bool,
 }
 
+impl<D: Disk> BackupPlan<D> {
+    /// Returns the zxids on either side of each gap in the logs after `reached`.
+    fn gaps(&self, mut reached: Zxid) -> Vec<(Zxid, Zxid)> {
+        let mut gaps = Vec::new();
+        for (log, _) in &self.logs {
+            if log.first.0 > reached && !log.continues(reached) {
+                gaps.push((reached, log.first.0));
+            }
+            reached = reached.max(log.last.0);
+        }
+        gaps
+    }
+}
+
+/// Returns the oldest snapshot from which a restore can start after the gap between `from` and `to`.
+fn first_after_gap<T>(snapshots: &[(SnapshotMember, T)], from: Zxid, to: Zxid) -> Option<Zxid> {
+    snapshots.iter().map(|(s, _)| s.zxid.0).find(|zxid| *zxid > from && (*zxid >= to || follows(*zxid, to)))
+}
+
 /// The point at which the previous backup ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PreviousBackup {
@@ -114,6 +136,16 @@ pub(crate) struct PreviousBackup {
     pub checksum: Option<u32>,
 }
 
+/// How the planned members will be read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// They are copied, so a segment can be split at a gap that a snapshot covers. A ZooKeeper learner has such a gap
+    /// after it has received a snapshot from its leader.
+    Copy,
+    /// Each member is the beginning of one of the server's files.
+    InPlace,
+}
+
 /// Plans a full backup: the newest snapshot and the log after it or, with `all`, every snapshot and the log
 /// after the oldest one.
 pub(crate) fn full<D: Disk>(
@@ -122,16 +154,15 @@ pub(crate) fn full<D: Disk>(
     all: bool,
     pace: &mut CopyThrottle,
 ) -> Result<BackupPlan<D>, CommandError> {
-    let mut notices = Vec::new();
-    let snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
-    let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
-    let mut taken = plan_logs(disk, dirs, oldest, None, pace, &mut Progress::silent())?;
-    taken.notices.splice(0..0, notices);
-    let plan = BackupPlan { snapshots, ..taken };
+    if let Some(plan) = without_snapshot(disk, dirs, pace)? {
+        return Ok(plan);
+    }
+    let plan = longest_history(disk, dirs, all, Access::Copy, pace, &mut Progress::silent())?;
     // A snapshot is fuzzy: it may contain effects of transactions after its own zxid. It can only be restored
     // to a consistent state if the log includes all of them.
     let reach = plan.snapshots.iter().filter_map(|(s, _)| Some(s.reach?.0)).max();
-    let last = plan.logs.last().map_or(oldest, |(l, _)| l.last.0);
+    let newest = plan.snapshots.last().map(|(s, _)| s.zxid.0).unwrap_or_default();
+    let last = plan.logs.last().map_or(newest, |(l, _)| newest.max(l.last.0));
     match reach {
         Some(reach) if reach > last && !plan.logs.is_empty() => Err(CommandError::Refused(format!(
             "a snapshot contains changes up to {reach}, but the logs end at {last}, because the \
@@ -141,22 +172,65 @@ pub(crate) fn full<D: Disk>(
     }
 }
 
-/// Plans every snapshot from which the log continues intact to its end, and that log.
-///
-/// A member that has received a snapshot from its leader has a gap in its older logs, which must not make the
-/// recent history unusable.
+/// Plans the backup of a ZooKeeper 3.4 server that has not written a snapshot yet, by adding an empty one. Returns
+/// `None` for any other directory.
+fn without_snapshot<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    pace: &mut CopyThrottle,
+) -> Result<Option<BackupPlan<D>>, CommandError> {
+    if !names::snapshots(disk, &dirs.snap())?.is_empty()
+        || !names::logs(disk, &dirs.log())?.first().is_some_and(SegmentFile::begins_history)
+    {
+        return Ok(None);
+    }
+    let mut plan = plan_logs(disk, dirs, Zxid::ZERO, None, Access::Copy, pace, &mut Progress::silent())?;
+    // A server that records digests writes a snapshot before its first log, so that snapshot has been lost.
+    let Some((_, log)) = plan.logs.first().filter(|_| plan.digest.is_none()) else { return Ok(None) };
+    let (member, head) = empty_snapshot();
+    let name = member.file.name.clone();
+    let source = PlannedMember {
+        file: log.file.clone(),
+        path: log.path.clone(),
+        head,
+        extents: Vec::new(),
+        expected: None,
+        name,
+    };
+    plan.snapshots.push((member, source));
+    plan.notices.push(
+        "there is no snapshot, as is usual for ZooKeeper 3.4, so the backup starts from an empty tree"
+            .to_owned(),
+    );
+    Ok(Some(plan))
+}
+
+/// Plans the newest snapshot or, with `all`, every snapshot from which the log can be read to its end, and that log.
+/// A fault in the older logs must not make the recent history unusable.
 pub(super) fn longest_history<D: Disk>(
     disk: &D,
     dirs: &Dirs,
+    all: bool,
+    access: Access,
+    pace: &mut CopyThrottle,
     progress: &mut Progress,
 ) -> Result<BackupPlan<D>, CommandError> {
-    let mut pace = CopyThrottle::new(None);
     let mut notices = Vec::new();
-    let mut snapshots = plan_snapshots(disk, dirs, true, &mut pace, &mut notices)?;
+    let mut snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
     loop {
         let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
-        match plan_logs(disk, dirs, oldest, None, &mut pace, progress) {
+        match plan_logs(disk, dirs, oldest, None, access, pace, progress) {
             Ok(mut plan) => {
+                let start = plan.logs.first().map_or(oldest, |(first, _)| first.first.0);
+                if let Some((from, to)) =
+                    plan.gaps(start).into_iter().rfind(|(from, to)| !follows(*from, *to))
+                    && first_after_gap(&snapshots, from, to).is_none()
+                {
+                    return Err(CommandError::Refused(format!(
+                        "the transactions between {from} and {to} are missing, and no intact snapshot covers \
+                         them; use another member, and check this one with oxkeeper fsck"
+                    )));
+                }
                 plan.notices.extend(notices);
                 return Ok(BackupPlan { snapshots, ..plan });
             }
@@ -176,62 +250,74 @@ pub(super) fn longest_history<D: Disk>(
 /// `have`.
 ///
 /// The plan contains the log after `known` and, if `from_scratch` is set, the server's newest snapshot. If the
-/// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
-/// start after the gap.
+/// server's log has a gap after `known`, the newest snapshot is always included, so that a restore can start after
+/// the gap. With `all`, so are the other snapshots after `known`.
 pub(crate) fn incremental<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     known: PreviousBackup,
     have: Zxid,
     from_scratch: bool,
+    all: bool,
     pace: &mut CopyThrottle,
 ) -> Result<BackupPlan<D>, CommandError> {
     // Read snapshots before the log. The log then extends at least as far as the snapshots do, with no gap in
     // between.
     let mut notices = Vec::new();
+    let newest_on_server = names::snapshots(disk, &dirs.snap())?.first().map(|s| s.zxid).unwrap_or_default();
     let mut newest =
         if from_scratch { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
-    let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
-    // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
-    // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
-    // in its log or as the zxid of a snapshot.
-    let is_anchored =
-        plan.overlaps || names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == known.last);
-    let next = plan.logs.first().map(|(first, _)| first.first.0);
-    let hidden_gap = next
-        .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
-    let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
+    let mut plan = plan_continuation(disk, dirs, known, pace)?;
     // A server that received a snapshot from the leader may have data after `known`, but no log that contains
     // those transactions.
-    let newer = || {
-        Ok::<_, CommandError>(
-            names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last),
-        )
-    };
-    if !from_scratch && (gap || plan.logs.is_empty() && newer()?) {
-        newest = plan_snapshots(disk, dirs, false, pace, &mut notices)?;
+    let logged = plan.logs.last().map_or(known.last, |(log, _)| log.last.0);
+    let is_ahead = newest_on_server > logged && (plan.logs.is_empty() || newest_on_server.counter() != 0);
+    let has_gap = is_ahead || !plan.gaps(known.last).is_empty();
+    if has_gap && (all || !from_scratch) {
+        notices.clear();
+        newest = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
         // Plan the log again, because it must be read after the snapshot.
-        plan = plan_logs(disk, dirs, known.last, Some(known), pace, &mut Progress::silent())?;
+        plan = plan_continuation(disk, dirs, known, pace)?;
     }
-    plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
+    let after = if has_gap { known.last } else { have };
+    plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > after).collect();
     plan.notices.extend(notices);
-    if let Some((first, _)) = plan.logs.first_mut().filter(|_| gap) {
-        first.gap_after = hidden_gap.then_some(HexZxid(known.last));
-        let from = known.last;
-        let to = first.first.0;
-        let snapshot = plan.snapshots.last().map(|(s, _)| s.zxid.0);
-        let Some(snapshot) = snapshot.filter(|zxid| *zxid >= to || follows(*zxid, to)) else {
+    for (from, to) in plan.gaps(known.last) {
+        let Some(snapshot) = first_after_gap(&plan.snapshots, from, to) else {
             return Err(CommandError::Refused(format!(
-                "the server's logs start at {to}, but this backup ends at {from}, and no newer snapshot \
+                "the server's logs lack the transactions between {from} and {to}, and no newer snapshot \
                  covers the gap; start a new backup directory, and run backups more often than \
                  autopurge deletes logs"
             )));
         };
         plan.notices.push(format!(
-            "the logs between {from} and {to} were purged before they were backed up, so nothing after \
-             {from} can be restored until the next snapshot, {snapshot}; run backups more often than \
+            "the logs between {from} and {to} were purged before they were backed up, or a leader has sent a \
+             snapshot instead, so the backup continues with snapshot {snapshot}; run backups more often than \
              autopurge deletes logs"
         ));
+    }
+    Ok(plan)
+}
+
+/// Plans the log after the previous backup.
+fn plan_continuation<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    known: PreviousBackup,
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
+    let mut plan =
+        plan_logs(disk, dirs, known.last, Some(known), Access::Copy, pace, &mut Progress::silent())?;
+    // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
+    // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
+    // in its log or as the zxid of a snapshot.
+    let snapshots = names::snapshots(disk, &dirs.snap())?;
+    let is_anchored = plan.overlaps || snapshots.iter().any(|s| s.zxid == known.last);
+    if let Some((next, _)) = plan.logs.first_mut().filter(|_| !is_anchored)
+        && follows(known.last, next.first.0)
+        && next.first.0.epoch() > known.last.epoch()
+    {
+        next.gap_after = Some(HexZxid(known.last));
     }
     Ok(plan)
 }
@@ -299,7 +385,14 @@ fn snapshot_member<D: Disk>(
         znodes: info.nodes,
     };
     let extents = vec![(0, len)];
-    let piece = PlannedMember { file, path: snapshot.path, head: Vec::new(), extents, expected: None, name };
+    let piece = PlannedMember {
+        file: Rc::new(file),
+        path: snapshot.path,
+        head: Vec::new(),
+        extents,
+        expected: None,
+        name,
+    };
     Ok((member, piece))
 }
 
@@ -318,7 +411,10 @@ impl SnapshotVisitor for MaxZxidVisitor<'_> {
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), Infallible> {
         let s = &node.stat;
-        self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
+        // A server stamps this znode with the version of its configuration file, without a transaction.
+        if node.path != CONFIG_PATH {
+            self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
+        }
         // This approximates the size of the znode's record, with 80 bytes for the fixed-size fields.
         self.pace.consume(node.path.len() + node.data.map_or(0, <[u8]>::len) + 80);
         Ok(())
@@ -332,6 +428,7 @@ fn plan_logs<D: Disk>(
     dirs: &Dirs,
     after: Zxid,
     known: Option<PreviousBackup>,
+    access: Access,
     pace: &mut CopyThrottle,
     progress: &mut Progress,
 ) -> Result<BackupPlan<D>, CommandError> {
@@ -340,26 +437,21 @@ fn plan_logs<D: Disk>(
     // Open all segments first, so that they can still be copied if the server purges them.
     let mut files = Vec::with_capacity(segments.len());
     for s in &segments {
-        files.push(Some(disk.open_read(&s.path).map_err(|e| CommandError::io("cannot open", &s.path, &e))?));
+        files.push(disk.open_read(&s.path).map_err(|e| CommandError::io("cannot open", &s.path, &e))?);
     }
-    let mut taking = LogPlanner {
-        known,
-        expects_previous_end: false,
-        found_previous_end: false,
-        last: None,
-        open: None,
-        done: Vec::new(),
-        digest: None,
-    };
+    let snapshots: Vec<Zxid> = find_valid(disk, &dirs.snap(), usize::MAX)?.iter().map(|s| s.zxid).collect();
+    let covered =
+        snapshots.first().filter(|_| access == Access::Copy).map_or(after, |newest| after.max(*newest));
+    let mut taking = LogPlanner::new(after, known, access, snapshots);
     let mut verified = 0;
-    let end = walk(disk, &segments, after, &mut |step| {
+    let end = walk(disk, &segments, covered, &mut |step| {
         pace.consume(step.entry.bytes.len() + FRAME);
         taking.step(step, &segments)?;
         verified += 1;
         progress.count(verified, "transactions");
         Ok(ControlFlow::Continue(()))
     })?;
-    if let (Some(Some(newest)), Some(log)) = (files.last_mut(), segments.last()) {
+    if let (Some(newest), Some(log)) = (files.last_mut(), segments.last()) {
         // The records that were read are complete, but the server may not have synced them yet. Sync the
         // newest segment so that the server cannot lose them in a crash.
         match newest.sync() {
@@ -371,11 +463,10 @@ fn plan_logs<D: Disk>(
     }
     taking.check_same_history()?;
     taking.close();
+    let files: Vec<_> = files.into_iter().map(Rc::new).collect();
     let mut logs = Vec::new();
     for built in taking.done {
-        let (Some(file), Some(log)) =
-            (files.get_mut(built.segment).and_then(Option::take), segments.get(built.segment))
-        else {
+        let (Some(file), Some(log)) = (files.get(built.segment).cloned(), segments.get(built.segment)) else {
             return Err(StorageError::bug("a planned part of the log has no segment file").into());
         };
         let name = built.member.file.name.clone();
@@ -411,8 +502,12 @@ struct FinishedLogMember {
     extents: Vec<(u64, u64)>,
 }
 
-/// Receives the transactions of the log in order, and builds one archive member from each segment.
+/// Receives the transactions of the log in order, and builds one archive member from each segment, or from each
+/// part of it that has no gap.
 struct LogPlanner {
+    access: Access,
+    /// The zxids of the server's snapshots.
+    snapshots: Vec<Zxid>,
     known: Option<PreviousBackup>,
     /// Whether the log should contain the previous backup's last transaction. This is set if the log has an
     /// earlier zxid, or has that zxid with a different checksum. If it is set but `found_previous_end` is
@@ -420,16 +515,37 @@ struct LogPlanner {
     expects_previous_end: bool,
     /// Whether the previous backup's last transaction was found, with a matching checksum if one is known.
     found_previous_end: bool,
-    last: Option<Zxid>,
+    /// The last transaction that was planned, or else the zxid at which the plan starts.
+    last: Zxid,
     open: Option<LogMemberBuilder>,
     done: Vec<FinishedLogMember>,
     digest: Option<RecordedDigest>,
 }
 
 impl LogPlanner {
+    fn new(last: Zxid, known: Option<PreviousBackup>, access: Access, snapshots: Vec<Zxid>) -> LogPlanner {
+        LogPlanner {
+            access,
+            snapshots,
+            known,
+            expects_previous_end: false,
+            found_previous_end: false,
+            last,
+            open: None,
+            done: Vec::new(),
+            digest: None,
+        }
+    }
+
+    /// Returns whether `next` begins an epoch, and a snapshot shows that the log lacks transactions before it.
+    fn hides_gap(&self, next: Zxid) -> bool {
+        next.epoch() > self.last.epoch()
+            && follows(self.last, next)
+            && self.snapshots.iter().any(|zxid| self.last < *zxid && *zxid < next && zxid.counter() != 0)
+    }
+
     fn step(&mut self, step: &WalkedRecord<'_>, segments: &[SegmentFile]) -> Result<(), StorageError> {
         let entry = &step.entry;
-        self.last = Some(entry.zxid);
         if let Some(known) = self.known.filter(|k| entry.zxid <= k.last) {
             self.expects_previous_end |= entry.zxid < known.last;
             if entry.zxid == known.last {
@@ -441,12 +557,15 @@ impl LogPlanner {
         let path = segments.get(step.segment).map(|s| s.path.as_path()).unwrap_or(std::path::Path::new(""));
         let record = txn::decode(entry.bytes)
             .map_err(|e| StorageError::damage(path, entry.offset, Some(entry.zxid), e.to_string()))?;
-        if self.open.as_ref().is_some_and(|o| o.segment != step.segment) {
+        let gap_after = self.hides_gap(entry.zxid).then_some(HexZxid(self.last));
+        let splits = self.access == Access::Copy && (gap_after.is_some() || !follows(self.last, entry.zxid));
+        if splits || self.open.as_ref().is_some_and(|o| o.segment != step.segment) {
             self.close();
         }
-        let open = self
-            .open
-            .get_or_insert_with(|| LogMemberBuilder::new(step.segment, entry.zxid, record.header.time));
+        self.last = entry.zxid;
+        let open = self.open.get_or_insert_with(|| {
+            LogMemberBuilder::new(step.segment, entry.zxid, record.header.time, gap_after)
+        });
         open.add(step, record.header.time);
         if let Some(TxnDigest { version, digest }) = record.digest {
             self.digest = Some(RecordedDigest {
@@ -473,7 +592,12 @@ impl LogPlanner {
     fn check_same_history(&self) -> Result<(), CommandError> {
         let Some(known) = self.known else { return Ok(()) };
         let remedy = "start a new backup directory for this server";
-        if self.expects_previous_end && !self.found_previous_end {
+        // An archive can end with a snapshot whose zxid no log contains: one from a leader, or from the start of an
+        // epoch.
+        let continues_epoch = known.last.counter() == 0 && self.last > known.last;
+        let shares_snapshot =
+            known.checksum.is_none() && (continues_epoch || self.snapshots.contains(&known.last));
+        if self.expects_previous_end && !self.found_previous_end && !shares_snapshot {
             return Err(CommandError::Refused(format!(
                 "the server's history differs from this backup: transaction {} of the backup is missing \
                  or different on the server (the server was restored to an earlier point, uncommitted \
@@ -486,7 +610,7 @@ impl LogPlanner {
 }
 
 impl LogMemberBuilder {
-    fn new(segment: usize, first: Zxid, time: i64) -> LogMemberBuilder {
+    fn new(segment: usize, first: Zxid, time: i64, gap_after: Option<HexZxid>) -> LogMemberBuilder {
         let mut sums = MemberHasher::default();
         sums.update(&format::header());
         let name = format!("{FOLDER}{}", log_name(first));
@@ -498,7 +622,7 @@ impl LogMemberBuilder {
             first_time: time,
             latest_time: time,
             last_checksum: 0,
-            gap_after: None,
+            gap_after,
         };
         LogMemberBuilder { segment, member, sums, extents: Vec::new() }
     }

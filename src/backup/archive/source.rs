@@ -6,9 +6,9 @@
 
 use super::checksum::CopyThrottle;
 use super::disk::ArchiveDisk;
-use super::manifest::{FileSums, HexZxid, Manifest, Source};
+use super::manifest::{FileSums, Manifest, Source};
 use super::open::{Archive, is_folder, open};
-use super::plan::{self, BackupPlan, PlannedMember};
+use super::plan::{self, Access, BackupPlan, PlannedMember};
 use super::verify::verify;
 use crate::disk::{Disk as _, DiskFile as _};
 use crate::limits::SMALL_FILE_BYTES;
@@ -75,7 +75,9 @@ pub(crate) fn open_data_directory(
     on_notice: &dyn Fn(&str),
 ) -> Result<Archive<RealDisk>, CommandError> {
     let mut manifest = Manifest::new(rfc3339(clock::wall_ms()), read_source(disk, dirs));
-    let planned = plan_with_retries(disk, dirs, &mut || plan::longest_history(disk, dirs, progress))?;
+    let planned = plan_with_retries(disk, dirs, &mut || {
+        plan::longest_history(disk, dirs, true, Access::InPlace, &mut CopyThrottle::new(None), progress)
+    })?;
     for notice in &planned.notices {
         on_notice(notice);
     }
@@ -99,13 +101,6 @@ pub(crate) fn open_data_directory(
     }
     for (mut log, member) in planned.logs {
         log.file = locate(member);
-        // A snapshot of a transaction that no log contains came from a leader, in place of that part of the log.
-        let is_gap = |end: &HexZxid| {
-            manifest.snapshots.iter().any(|s| *end < s.zxid && s.zxid < log.first && s.zxid.0.counter() != 0)
-        };
-        let previous_end =
-            manifest.logs.last().map(|l| l.last).or(manifest.snapshots.first().map(|s| s.zxid));
-        log.gap_after = previous_end.filter(is_gap);
         manifest.logs.push(log);
     }
     Ok(Archive {
@@ -118,26 +113,18 @@ pub(crate) fn open_data_directory(
 
 /// Calls `plan`, and retries if it fails during a purge.
 ///
-/// The server may purge a file while `plan` is reading it. If the oldest log and the oldest snapshot are the
-/// same as before the attempt, nothing was purged. The failure then has another cause and is returned at
-/// once.
+/// The server may purge a file while `plan` is reading it. If all files are still there, the failure has
+/// another cause and is returned at once.
 pub(crate) fn plan_with_retries(
     disk: &RealDisk,
     dirs: &Dirs,
     plan: &mut dyn FnMut() -> Result<BackupPlan<RealDisk>, CommandError>,
 ) -> Result<BackupPlan<RealDisk>, CommandError> {
     for _ in 1..BACKUP_ATTEMPTS {
-        let before = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
-        let snapshots = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
+        let before = names::history_files(disk, dirs)?;
         match plan() {
-            Ok(plan) => return Ok(plan),
-            Err(e) => {
-                let logs_now = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
-                let snapshots_now = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
-                if (logs_now, snapshots_now) == (before, snapshots) {
-                    return Err(e);
-                }
-            }
+            Err(_) if before.iter().any(|file| !file.exists()) => {}
+            result => return result,
         }
     }
     plan()

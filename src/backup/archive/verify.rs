@@ -138,7 +138,7 @@ fn verify_log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), Comman
     let mut last = (Zxid::ZERO, 0);
     let mut count = 0;
     let mut end = 0;
-    let torn = walk(&archive.disk, &[log_file(l)], Zxid::ZERO, &mut |step| {
+    let torn = walk(&archive.disk, &[log_file(l)], archive.manifest.first(), &mut |step| {
         let e = &step.entry;
         txn::decode(e.bytes)
             .map_err(|why| StorageError::damage(Path::new(name), e.offset, Some(e.zxid), why.to_string()))?;

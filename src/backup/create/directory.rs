@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use super::job::{Backup, Outcome};
+use super::recheck::{recently_verified, verify_rest};
 use crate::backup::archive::daily::IN_PROGRESS_MARKER;
 use crate::backup::archive::plan::BackupPlan;
 use crate::backup::archive::{Manifest, folder};
@@ -41,6 +42,22 @@ impl<'a> PendingBackup<'a> {
     /// Returns the manifest that earlier runs have written.
     pub(crate) fn manifest(&self) -> &Manifest {
         &self.manifest
+    }
+
+    /// Fails if the files of earlier runs are damaged, because nothing could be restored from the extended archive.
+    pub(crate) fn verify_existing(&self, backup: &mut Backup) -> Result<(), CommandError> {
+        if self.manifest.snapshots.is_empty() {
+            return Ok(());
+        }
+        match verify_rest(backup, self.root, &recently_verified(&self.manifest, backup.start.at_ms)) {
+            Err(CommandError::Archive(damage)) => Err(CommandError::Refused(format!(
+                "the backup in {} is damaged ({}: {}), so nothing was added; start a new backup directory",
+                self.root.display(),
+                damage.member,
+                damage.what
+            ))),
+            other => other,
+        }
     }
 
     pub(crate) fn copy(self, backup: &mut Backup) -> Result<Outcome, CommandError> {
@@ -83,14 +100,14 @@ fn mark_in_progress(root: &Path) -> Result<(), CommandError> {
              empty directory"
         )));
     }
-    File::create(&begun).map(drop).map_err(|e| CommandError::io("cannot create", &begun, &e))
+    File::create(&begun).map(drop).map_err(|e| CommandError::named_file("cannot create", &begun, &e))
 }
 
 /// Creates the directory if necessary and locks it against other backups. Dropping the returned file releases
 /// the lock.
 pub(crate) fn create_and_lock(root: &Path) -> Result<File, CommandError> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(root);
-    made.map_err(|e| CommandError::io("cannot create", root, &e))?;
+    made.map_err(|e| CommandError::named_file("cannot create", root, &e))?;
     let folder = File::open(root).map_err(|e| CommandError::io("cannot open", root, &e))?;
     match rustix::fs::flock(&folder, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(folder),

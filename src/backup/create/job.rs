@@ -5,6 +5,7 @@ use crate::backup::archive::CopyThrottle;
 use crate::backup::archive::manifest::Manifest;
 use crate::backup::archive::plan::{self, BackupPlan, PreviousBackup};
 use crate::backup::archive::source::{plan_with_retries, read_source};
+use crate::backup::point::select_members;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::tool::error::CommandError;
@@ -18,7 +19,7 @@ pub(crate) struct Backup {
     pub dirs: Dirs,
     pub start: BackupStart,
     pub pace: CopyThrottle,
-    /// Whether a first backup copies all snapshots and logs.
+    /// Whether a first backup, or one after a gap, copies all snapshots and logs.
     pub all: bool,
     /// Whether an incremental backup also copies the newest snapshot.
     pub snapshot: bool,
@@ -46,8 +47,11 @@ impl Backup {
         let checksum = manifest.logs.last().filter(|l| l.last.0 == manifest.last()).map(|l| l.last_checksum);
         let known = PreviousBackup { last: manifest.last(), checksum };
         let have = manifest.snapshots.last().map(|s| s.zxid.0).unwrap_or_default();
-        let Backup { disk, dirs, pace, snapshot, .. } = self;
-        plan_with_retries(disk, dirs, &mut || plan::incremental(disk, dirs, known, have, *snapshot, pace))
+        let snapshot = self.snapshot || select_members(manifest, manifest.last()).is_err();
+        let Backup { disk, dirs, pace, all, .. } = self;
+        plan_with_retries(disk, dirs, &mut || {
+            plan::incremental(disk, dirs, known, have, snapshot, *all, pace)
+        })
     }
 }
 
@@ -67,6 +71,11 @@ impl Outcome {
         if self.omits_records {
             let why = "the backup was kept, but it lacks the last transactions, because the newest log may be \
                        damaged; back up another member, and check this one with oxkeeper fsck";
+            return Err(CommandError::Refused(why.to_owned()));
+        }
+        if select_members(&self.manifest, self.manifest.last()).is_err() {
+            let why = "the backup was kept, but its end cannot be restored, because the server lacks a log after its \
+                       newest snapshot; back up another member, and check this one with oxkeeper fsck";
             return Err(CommandError::Refused(why.to_owned()));
         }
         Ok(())

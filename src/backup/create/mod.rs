@@ -3,4 +3,5 @@
 pub(crate) mod age;
 pub(crate) mod directory;
 pub(crate) mod job;
+mod recheck;
 pub(crate) mod scheduled;

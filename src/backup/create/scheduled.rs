@@ -18,10 +18,10 @@ use std::{fs, io};
 
 use super::directory::{self, PendingBackup};
 use super::job::{Backup, Outcome};
+use super::recheck::{recently_verified, verify_rest};
 use crate::admin::console::units::bytes;
 use crate::backup::archive::daily::{DailyArchive, IN_PROGRESS_MARKER};
-use crate::backup::archive::manifest::{FOLDER, MANIFEST, Manifest};
-use crate::backup::archive::{open, verify};
+use crate::backup::archive::manifest::{FOLDER, MANIFEST};
 use crate::disk::Disk as _;
 use crate::storage::{backup_status, names};
 use crate::tool::error::CommandError;
@@ -38,10 +38,6 @@ const BACKUP_RESERVE_BYTES: u64 = 4 << 30;
 
 /// Marks an archive that has failed a verification. It is kept, because parts of it may still be of use.
 const DAMAGED_MARKER: &str = ".oxkeeper-backup-damaged";
-/// Every run verifies the whole of an archive up to this size.
-const SMALL_ARCHIVE_BYTES: u64 = 256 << 20;
-/// A larger archive is verified as a whole once in each period of this length.
-const VERIFY_PERIOD_HOURS: u8 = 6;
 
 /// What a scheduled backup reports while it works.
 pub(crate) enum Event<'a> {
@@ -159,7 +155,8 @@ fn extend_or_start(
     let today = day_of(backup);
     let newest = existing.iter().rfind(|archive| archive.is_complete());
     let newest = newest.filter(|archive| !archive.has(DAMAGED_MARKER));
-    if let Some(newest) = newest.filter(|newest| newest.day == today || !backup.start.is_in_sync()) {
+    // An earlier day's archive is completed too, because the next one begins only with the newest snapshot.
+    if let Some(newest) = newest {
         match add_verified(backup, &newest.path) {
             // Daily copies of a stopped member's data would push the earlier history out.
             Ok(outcome) if newest.day == today || !backup.start.is_current(&outcome.manifest) => {
@@ -203,28 +200,9 @@ fn add_verified(backup: &mut Backup, path: &Path) -> Result<Outcome, CommandErro
     Ok(outcome)
 }
 
-/// Returns the names of the members that this run need not read again.
-fn recently_verified(manifest: &Manifest, now_ms: i64) -> BTreeSet<String> {
-    let size: u64 = manifest.files().map(|file| file.size).sum();
-    if size <= SMALL_ARCHIVE_BYTES || verify_period(&manifest.made) != verify_period(&rfc3339(now_ms)) {
-        return BTreeSet::new();
-    }
-    manifest.files().map(|file| file.name.clone()).collect()
-}
-
-/// Returns the day of an RFC 3339 time, and the number of its period within that day.
-fn verify_period(time: &str) -> Option<(&str, u8)> {
-    let (day, clock) = time.split_once('T')?;
-    Some((day, clock.get(..2)?.parse::<u8>().ok()? / VERIFY_PERIOD_HOURS))
-}
-
 /// Verifies an archive, and marks it if that fails. Of the members in `verified`, it checks only the lengths.
 fn verify_except(backup: &mut Backup, path: &Path, verified: &BTreeSet<String>) -> Result<(), CommandError> {
-    let result = open(&backup.disk, path).and_then(|mut archive| {
-        archive.manifest.snapshots.retain(|member| !verified.contains(&member.file.name));
-        archive.manifest.logs.retain(|member| !verified.contains(&member.file.name));
-        verify::verify(&archive, &mut backup.pace, &mut (backup.new_progress)())
-    });
+    let result = verify_rest(backup, path, verified);
     if result.is_err() {
         // Even without the marker, the archive that is started next supersedes this one.
         let _ = fs::File::create_new(path.join(DAMAGED_MARKER));
@@ -271,17 +249,4 @@ fn report_to_server(backup: &Backup, current_at_ms: Option<i64>) -> Result<(), C
     let _owner = act_as_owner(&backup.dirs)?;
     backup_status::write_last_backup(&backup.disk, &backup.dirs, current_at_ms)
         .map_err(|e| CommandError::io("the backup is complete, but cannot be recorded in", &folder, &e))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::verify_period;
-
-    #[test]
-    fn a_verification_period_lasts_six_hours() {
-        let first = verify_period("2026-11-20T00:00:00.000Z");
-        assert_eq!(first, verify_period("2026-11-20T05:59:59.000Z"));
-        assert_ne!(first, verify_period("2026-11-20T06:00:00.000Z"));
-        assert_ne!(first, verify_period("2026-11-21T00:00:00.000Z"));
-    }
 }

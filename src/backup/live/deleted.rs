@@ -7,7 +7,9 @@ use super::recreate::{Znode, create_options};
 use super::sequence::{ChildSummary, SequenceCounter};
 use crate::backup::archive::Archive;
 use crate::backup::archive::verify::{log_file, snapshot_file};
+use crate::backup::coverage::check_continuity;
 use crate::backup::deletions::{DELETION_PAUSE_MS, Deletion, Effects};
+use crate::backup::digest::Unverified;
 use crate::backup::point::{self, PointSpec};
 use crate::backup::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::client::CreateOptions;
@@ -76,6 +78,8 @@ pub(crate) struct DeletedNodes {
     /// The number of persistent children that each affected parent still had. It is empty if the files show
     /// that the deletion had stopped.
     pub survivors: Vec<(String, usize)>,
+    /// The reason why changes from before the deletion may be missing.
+    pub unverified: Option<Unverified>,
 }
 
 impl DeletedNodes {
@@ -166,11 +170,13 @@ impl ZnodeSelector for Collector<'_> {
     }
 }
 
-/// Returns the znodes at or below `top` that the `chosen` deletions removed.
+/// Returns the znodes at or below `top` that the `chosen` deletions removed. `skip` is a reason not to compare
+/// digests.
 pub(crate) fn collect<D: Disk>(
     archive: &Archive<D>,
     top: &str,
     chosen: &[&Deletion],
+    skip: Option<Unverified>,
     progress: &mut Progress,
 ) -> Result<DeletedNodes, CommandError> {
     let first = chosen.iter().map(|deletion| deletion.first.zxid).min().unwrap_or_default();
@@ -200,7 +206,9 @@ pub(crate) fn collect<D: Disk>(
         logs.push(log_file(log));
     }
     let range = ReplayRange { snapshot: snapshot_file(snapshot), logs, until: Some(last) };
-    let mut collector = Collector { top, chosen, deleted: DeletedNodes::default() };
+    let unverified = check_continuity(archive, &range, None, skip, progress)?;
+    let mut collector =
+        Collector { top, chosen, deleted: DeletedNodes { unverified, ..DeletedNodes::default() } };
     let (tree, _) = rebuild(&archive.disk, &range, &mut collector, progress)?;
     let end_ms = archive.manifest.logs.last().map_or(0, |log| log.latest_time);
     if chosen.iter().any(|deletion| end_ms.saturating_sub(deletion.last.time) <= DELETION_PAUSE_MS) {

@@ -4,11 +4,10 @@
 //! `/zookeeper`, unless the requested path is in that subtree.
 
 use crate::backup::archive::Archive;
-use crate::backup::archive::verify::{log_file, snapshot_file};
 use crate::backup::live::recreate::{Recreator, Znode, create_options, exists};
 use crate::backup::live::sequence::SequenceCounter;
 use crate::backup::point::RestorePoint;
-use crate::backup::point_in_time::{ReplayRange, ZnodeSelector, for_each_znode, rebuild};
+use crate::backup::point_in_time::{ZnodeSelector, for_each_znode, rebuild};
 use crate::client::Blocking;
 use crate::disk::Disk;
 use crate::tool::error::{CommandError, sanitize};
@@ -26,13 +25,8 @@ pub(crate) fn rebuild_subtree<D: Disk>(
     subtree: &str,
     progress: &mut Progress,
 ) -> Result<Tree, CommandError> {
-    let base = ReplayRange {
-        snapshot: snapshot_file(point.snapshot),
-        logs: point.logs.iter().map(|l| log_file(l)).collect(),
-        until: Some(point.zxid),
-    };
     let mut below = SubtreeFilter { top: subtree.to_owned() };
-    let (tree, _) = rebuild(&archive.disk, &base, &mut below, progress)?;
+    let (tree, _) = rebuild(&archive.disk, &point.range(), &mut below, progress)?;
     if tree.get(subtree).is_none() {
         return Err(CommandError::Refused(format!(
             "{} did not exist at zxid {}; choose a different restore point",

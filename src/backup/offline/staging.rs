@@ -55,6 +55,15 @@ impl<'a> Staging<'a> {
     }
 }
 
+impl Drop for Staging<'_> {
+    /// Frees the space of a restore that has failed. After an exchange, these names no longer exist.
+    fn drop(&mut self) {
+        for dir in [self.snap(), self.log()] {
+            let _ = fs::remove_dir_all(dir);
+        }
+    }
+}
+
 pub(crate) fn create_directory(dir: &Path) -> Result<(), CommandError> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
     made.map_err(|e| CommandError::io("cannot create", dir, &e))

@@ -5,7 +5,8 @@
 //!
 //! # Invariants
 //!
-//! * The old data is not touched before the exchange.
+//! * The old data is not touched before the exchange, and the staged files are loaded and compared with their
+//!   digests before that.
 //! * The new epoch is higher than every epoch in the archive, in the old directory and in `--epoch`. A member
 //!   that was left out of the restore therefore cannot bring the old history back.
 //! * The old durable marks, which record how much of each log segment was synced, are moved aside together
@@ -14,12 +15,15 @@
 use crate::backup::archive::Archive;
 use crate::backup::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::backup::archive::manifest::FileSums;
+use crate::backup::coverage::{Verification, accept};
+use crate::backup::digest::{self, Unverified};
 use crate::backup::offline::directory::{begin_chosen_epoch, next_epoch};
 use crate::backup::offline::staging::{Staging, create_directory};
 use crate::backup::point::RestorePoint;
+use crate::backup::point_in_time::ReplayRange;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
-use crate::storage::names::Dirs;
+use crate::storage::names::{self, Dirs};
 use crate::storage::recover::lock_dirs;
 use crate::tool::error::CommandError;
 use crate::tool::owner::{act_as_owner, as_invoking_user};
@@ -28,7 +32,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Replaces the data in `dirs` with the state at `point`, and returns the new name of the old directories. `epochs`
-/// comes from [`restored_epoch`], and `myid` from [`myid_to_write`].
+/// comes from [`restored_epoch`], and `myid` from [`myid_to_write`]. `skip` is a reason not to load the tree.
 pub(crate) fn replace_data(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
@@ -36,8 +40,9 @@ pub(crate) fn replace_data(
     dirs: &Dirs,
     epochs: Option<u32>,
     myid: Option<(PathBuf, String)>,
+    skip: Option<Unverified>,
     progress: &mut Progress,
-) -> Result<String, CommandError> {
+) -> Result<(String, Verification), CommandError> {
     let _owner = act_as_owner(dirs)?;
     for dir in [dirs.data(), dirs.data_log()] {
         create_directory(dir)?;
@@ -46,11 +51,28 @@ pub(crate) fn replace_data(
     lock_dirs(disk, dirs)?;
     let staging = Staging::create(dirs)?;
     write_staging(disk, archive, point, &staging, epochs, progress)?;
+    let verification = match skip {
+        Some(why) => Err(why),
+        None => {
+            let staged = staged_range(disk, point, &staging)?;
+            accept(digest::check(disk, &staged, point.successor.as_ref(), progress)?, &archive.manifest)?
+        }
+    };
     if let Some((path, text)) = myid {
         let _durable =
             disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
-    staging.exchange()
+    Ok((staging.exchange()?, verification))
+}
+
+fn staged_range(
+    disk: &RealDisk,
+    point: &RestorePoint<'_>,
+    staging: &Staging<'_>,
+) -> Result<ReplayRange, CommandError> {
+    let mut snapshot = point.range().snapshot;
+    snapshot.path = staging.snap().join(snapshot.path.file_name().unwrap_or_default());
+    Ok(ReplayRange { snapshot, logs: names::logs(disk, &staging.log())?, until: None })
 }
 
 /// Returns the path of an entry in either `version-2` directory, or `None` if both are empty or missing.

@@ -26,6 +26,7 @@ use crate::backup::create::directory::{self, PendingBackup};
 use crate::backup::create::job::{Backup, Outcome};
 use crate::backup::create::scheduled;
 use crate::backup::point::{self, PointSpec};
+use crate::backup::{coverage, digest};
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
 use crate::os::clock;
@@ -80,7 +81,7 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Clone, Subcommand)]
 enum BackupCommand {
-    /// Verify every checksum, record and znode of an archive
+    /// Verify every checksum, record and znode of an archive, and compare its tree with the recorded digests
     #[command(after_help = "Examples:
   oxkeeper backup verify /backup/zk")]
     Verify {
@@ -121,13 +122,20 @@ fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError
     for warning in &candidates.warnings {
         eprintln!("warning: {warning}");
     }
-    if let Some(at) = at {
-        point::find(&archive, at)?;
-    }
     let mut out = output::stdout();
     writeln!(out, "{}", candidates.describe(&archive))?;
     describe(&archive.manifest, &mut out)?;
-    writeln!(out, "the archive is intact: all checksums and records are valid")?;
+    out.flush()?;
+    let mut progress = Progress::on_terminal();
+    let point = point::find(&archive, at.unwrap_or(PointSpec::End))?;
+    let check = digest::check(&archive.disk, &point.range(), point.successor.as_ref(), &mut progress)?;
+    let verification = coverage::accept(check, &archive.manifest)?;
+    let earlier = match at {
+        Some(_) => coverage::EarlierPoints::default(),
+        None => coverage::check_earlier_points(&archive, &mut progress)?,
+    };
+    drop(progress);
+    report::conclude_verification(point.zxid, verification, &earlier, &mut out)?;
     Ok(())
 }
 
@@ -220,6 +228,7 @@ fn backup_to_directory(backup: &mut Backup, root: &Path) -> Result<(), CommandEr
     let _lock = directory::create_and_lock(root)?;
     let pending = PendingBackup::plan(backup, root)?;
     let oldest = pending.manifest().snapshots.first().map(|s| s.zxid.0);
+    pending.verify_existing(backup)?;
     let outcome = pending.copy(backup)?;
     directory::mark_complete(root)?;
     summarize(&outcome, &backup.start, &mut output::stdout())?;

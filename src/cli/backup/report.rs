@@ -4,10 +4,12 @@ use std::io::{self, Write};
 
 use crate::admin::console::units::span;
 use crate::backup::archive::Manifest;
+use crate::backup::coverage::{self, EarlierPoints, Verification};
 use crate::backup::create::age::BackupStart;
 use crate::backup::create::job::Outcome;
 use crate::backup::create::scheduled::Event;
 use crate::cli::error::CommandError;
+use crate::types::Zxid;
 use crate::types::java::rfc3339;
 
 /// Prints the summary, and fails if the archive lacks transactions.
@@ -23,9 +25,48 @@ pub(super) fn summarize(
         writeln!(out, "snapshot {zxid}")?;
     }
     report_age(start, &outcome.manifest, out)?;
-    let from = outcome.manifest.snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
-    writeln!(out, "the backup covers zxids {from} to {}", outcome.manifest.last())?;
+    report_coverage(&outcome.manifest, out)?;
     outcome.check_complete()
+}
+
+fn report_coverage(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
+    for gap in coverage::spans(manifest).filter_map(|span| span.gap) {
+        writeln!(out, "{gap}")?;
+    }
+    // A backup runs beside the server, often unattended, so it does not take the memory for a second tree.
+    let is_one_epoch = manifest.first().epoch().max(1) >= manifest.last().epoch();
+    if !is_one_epoch {
+        writeln!(
+            out,
+            "not verified: whether logs are missing before an election; oxkeeper backup verify checks that"
+        )?;
+    }
+    writeln!(out, "the backup covers zxids {} to {}", manifest.first(), manifest.last())
+}
+
+/// Prints the verdict on an archive from which the state at `zxid` can be restored.
+pub(super) fn conclude_verification(
+    zxid: Zxid,
+    verification: Verification,
+    earlier: &EarlierPoints,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    for gap in &earlier.gaps {
+        writeln!(out, "{gap}")?;
+    }
+    if let Some(why) = earlier.unverified {
+        writeln!(out, "before the newest snapshot, {}", why.notice())?;
+    }
+    match verification {
+        Ok(_) => writeln!(out, "the tree at {zxid} matches the recorded digest")?,
+        Err(why) => writeln!(out, "{}", why.notice())?,
+    }
+    let caveat = match verification {
+        _ if !earlier.gaps.is_empty() => ", but some points cannot be restored",
+        Err(_) => ", but the tree is not verified",
+        Ok(_) => "",
+    };
+    writeln!(out, "the archive is intact: all checksums and records are valid{caveat}")
 }
 
 /// Prints the age of the data to `out`, and a warning to standard error unless the data is current.

@@ -72,6 +72,9 @@ pub(crate) struct RestoreArgs {
     /// Move existing data aside instead of refusing to restore
     #[arg(long, conflicts_with = "subtree")]
     force: bool,
+    /// Do not load the tree to compare it with the digests in the log; znodes may then be missing or outdated
+    #[arg(long, conflicts_with = "accept_older")]
+    skip_digest_check: bool,
     /// Write this server ID to the myid file
     #[arg(long, value_name = "N", conflicts_with = "subtree")]
     myid: Option<u64>,

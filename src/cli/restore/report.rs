@@ -1,5 +1,6 @@
 //! The output of `restore`. Text is printed as the work proceeds, and JSON as one document at the end.
 
+use crate::backup::digest::Unverified;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -36,6 +37,14 @@ impl Report {
     pub(super) fn warn_on_stderr(&mut self, warning: String) {
         eprintln!("warning: {warning}");
         self.warnings.push(warning);
+    }
+
+    /// Reports whether the restored state is known to be right.
+    pub(super) fn verification(&mut self, unverified: Option<Unverified>) {
+        self.set("not_verified", unverified.map(|why| why.to_string()));
+        if let Some(why) = unverified {
+            self.line(&why.notice());
+        }
     }
 
     pub(super) fn finish(mut self, is_complete: bool) {

@@ -3,6 +3,8 @@
 use super::RestoreArgs;
 use super::report::Report;
 use crate::backup::archive::Archive;
+use crate::backup::coverage::check_continuity;
+use crate::backup::digest::Unverified;
 use crate::backup::live::event::RecreateCounts;
 use crate::backup::live::recreate::{RecreateOptions, Recreator};
 use crate::backup::live::sequence::CounterAdvancer;
@@ -32,6 +34,8 @@ pub(super) fn restore<D: Disk>(
         path::validate(path)
             .map_err(|e| CommandError::Usage(format!("{} is not a valid znode path: {e}", sanitize(path))))?;
     }
+    let skip = Unverified::by_request(args.skip_digest_check, args.dry_run);
+    report.verification(check_continuity(archive, &point.range(), point.successor.as_ref(), skip, progress)?);
     let tree = rebuild_subtree(archive, point, subtree, progress)?;
     let connection = args.connection.resolve(args.data.config.as_deref(), &args.property)?;
     let server = connection.connect_string();

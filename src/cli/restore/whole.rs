@@ -3,6 +3,8 @@
 use super::RestoreArgs;
 use super::report::Report;
 use crate::backup::archive::Archive;
+use crate::backup::coverage::Verification;
+use crate::backup::digest::Unverified;
 use crate::backup::offline::directory::refuse_if_in_use;
 use crate::backup::offline::whole::{find_existing_data, myid_to_write, replace_data, restored_epoch};
 use crate::backup::point::RestorePoint;
@@ -46,21 +48,32 @@ pub(super) fn restore(
         ));
     }
     report.set("existing_data", held.is_some());
+    let skip = Unverified::by_request(args.skip_digest_check, args.dry_run);
     if args.dry_run {
         summarize(report, "would restore", &dirs, point, epochs, args.myid);
         if held.is_some() {
             report.line("the existing data would be moved aside");
         }
+        report.verification(skip);
         return Ok(());
     }
-    let aside = replace_data(disk, archive, point, &dirs, epochs, myid, progress)?;
+    let (aside, verification) = replace_data(disk, archive, point, &dirs, epochs, myid, skip, progress)?;
     summarize(report, "restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
         let aside = dirs.data().join(aside);
         report.set("moved_to", aside.to_string_lossy());
         report.line(&format!("the previous data was moved to {}", aside.display()));
     }
+    report_digest(report, verification);
     Ok(())
+}
+
+fn report_digest(report: &mut Report, verification: Verification) {
+    if let Ok(digest) = verification {
+        report.set("digest", format!("{digest:#x}"));
+        report.line(&format!("the digest of the restored tree is {digest:#x}, as recorded in the archive"));
+    }
+    report.verification(verification.err());
 }
 
 /// Returns whether `config` describes a member of an ensemble that has no `myid` file.
@@ -90,9 +103,6 @@ fn summarize(
     report.set("epoch", epochs);
     report.set("myid", myid);
     report.line(&format!("{done} {folder} from snapshot {snapshot} and the transactions after it"));
-    if let Some(digest) = digest {
-        report.line(&format!("the digest of the restored tree is {digest}"));
-    }
     if let Some(epoch) = epochs {
         report.line(&format!(
             "to give the other members the same data, restore them from a copy of this archive with --at {}",

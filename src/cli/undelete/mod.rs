@@ -16,6 +16,7 @@ use crate::backup::archive::manifest::parse_zxid;
 use crate::backup::archive::{Archive, source};
 use crate::backup::choice::Candidates;
 use crate::backup::deletions::{self, Deletion};
+use crate::backup::digest::Unverified;
 use crate::backup::live::deleted::{self, DeletedNodes, Role};
 use crate::backup::live::recreate::{RecreateOptions, Recreator, exists};
 use crate::backup::live::sequence::CounterAdvancer;
@@ -53,6 +54,9 @@ pub(crate) struct UndeleteArgs {
     /// Replace the data and ACL of znodes that have been created again since the deletion
     #[arg(long)]
     overwrite: bool,
+    /// Do not load the tree to compare it with the digests in the log; znodes may then be missing or outdated
+    #[arg(long)]
+    skip_digest_check: bool,
     /// Write at most this many znodes per second; 0 means no limit
     #[arg(long, value_name = "N", default_value_t = BULK_WRITE_RATE)]
     rate: u32,
@@ -111,13 +115,15 @@ fn undelete(args: &UndeleteArgs) -> Result<bool, CommandError> {
         return Err(no_deletion(&archive, &args.path));
     }
     let chosen = if args.deletion.is_empty() { choose(&all)? } else { look_up(&all, &args.deletion)? };
-    let deleted = deleted::collect(&archive, &args.path, &chosen, &mut progress)?;
+    let skip = Unverified::by_request(args.skip_digest_check, !args.apply);
+    let deleted = deleted::collect(&archive, &args.path, &chosen, skip, &mut progress)?;
     let mut report = Report {
         is_applied: args.apply,
         source: archive.path.display().to_string(),
         others: deletions::others(&all, &chosen),
         ephemerals: deleted.ephemerals,
         warnings: missing_history(&chosen, &deleted),
+        unverified: deleted.unverified,
         chosen,
         ..Report::default()
     };

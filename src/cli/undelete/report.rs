@@ -1,6 +1,7 @@
 //! The plan or the result of `undelete`, as text and as JSON.
 
 use crate::backup::deletions::Deletion;
+use crate::backup::digest::Unverified;
 use crate::backup::live::event::RecreateCounts;
 use crate::backup::live::sequence::CounterCounts;
 use crate::backup::live::versions::VersionCounts;
@@ -27,6 +28,7 @@ pub(super) struct Report<'d> {
     pub versions: VersionCounts,
     /// Reasons to believe that only a part of the deletion was found.
     pub warnings: Vec<String>,
+    pub unverified: Option<Unverified>,
 }
 
 impl Report<'_> {
@@ -61,6 +63,9 @@ impl Report<'_> {
         for warning in shortfalls(&self.znodes).iter().chain(&self.warnings) {
             writeln!(out, "warning: {warning}")?;
         }
+        if let Some(why) = self.unverified {
+            writeln!(out, "{}", why.notice())?;
+        }
         if !self.is_applied {
             writeln!(out, "nothing was changed; add --apply to carry out this plan")?;
         }
@@ -79,6 +84,7 @@ impl Report<'_> {
             "ephemerals_skipped": self.ephemerals,
             "sequence_counters": self.counters,
             "versions": self.versions,
+            "not_verified": self.unverified.map(|why| why.to_string()),
             "warnings": self.warnings,
         });
         writeln!(out, "{report}")

@@ -267,7 +267,11 @@ fn a_large_tree_is_backed_up_restored_and_compared_in_little_memory() {
     };
     expect(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup), "--rate", "0"], 0);
     expect(&["backup", "verify", path_str(&backup)], 0);
-    expect(&["restore", "--from", path_str(&backup), "--data-dir", path_str(&restored), "--at", "0x64"], 0);
+    let said = expect(
+        &["restore", "--from", path_str(&backup), "--data-dir", path_str(&restored), "--at", "0x64"],
+        0,
+    );
+    assert!(said.contains("not verified: there is too little free memory"), "{said}");
     let said = expect(&["diff", path_str(&restored), path_str(&backup)], 1);
     assert!(said.contains("0 only in the first, 0 only in the second"), "{said}");
     assert_eq!(said.lines().filter(|l| l.ends_with("  data")).count(), 1000 - 90, "1000 znodes are set");
