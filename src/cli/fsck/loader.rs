@@ -39,6 +39,11 @@ impl<'a> FsckLoader<'a> {
         load
     }
 
+    /// Returns the transaction since which the tree differs from a digest that Oxkeeper has computed.
+    pub(super) fn divergence(&self, authorship: Authorship) -> Option<Zxid> {
+        self.rebuild.divergence(authorship).map(|evidence| evidence.zxid)
+    }
+
     /// Describes the recorded digests that differ from those of the rebuilt tree.
     pub(super) fn differences(&self, authorship: Authorship) -> impl Iterator<Item = String> {
         let (own, ignored) = DigestDifference::describe(self.rebuild.differences(), authorship);

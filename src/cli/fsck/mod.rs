@@ -12,20 +12,22 @@
 
 mod loader;
 mod repair;
+mod startup;
 pub(crate) mod verify;
 
 use super::error::CommandError;
 use super::exit::ExitStatus;
 use super::progress::Progress;
+use crate::cli::configuration::OnDisk;
 use crate::cli::directories::DataArgs;
 use crate::cli::output::{self, counted};
+use crate::config::{Invocation, LoadRequest, load};
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::error::WithoutRemedy;
 use crate::storage::names::{self, Dirs, SnapshotFile};
-use crate::storage::recover::{StorageRules, check_restore_finished, examine, lock_dirs};
-use crate::storage::side_files::SideFiles;
+use crate::storage::recover::{LogWriter, StorageRules, check_restore_finished, lock_dirs};
 use crate::tool::owner::act_as_owner;
 use crate::types::Zxid;
 use clap::Args;
@@ -65,7 +67,9 @@ pub(crate) struct FsckArgs {
 pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
     let data_dir = args.directory.clone().or_else(|| args.data_dir.clone());
     let data = DataArgs { config: args.config.clone(), data_dir, data_log_dir: args.data_log_dir.clone() };
-    let dirs = match if args.repair { data.dirs() } else { data.or_installed().dirs() } {
+    let data = if args.repair { data } else { data.or_installed() };
+    let rules = rules_of(data.config.as_deref());
+    let dirs = match data.dirs() {
         Ok(dirs) => dirs,
         Err(why) => {
             eprintln!("oxkeeper fsck: {why}");
@@ -76,9 +80,9 @@ pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
     let mut out = output::stdout();
     let backup = args.backup.as_deref().filter(|_| args.repair);
     let owner = if backup.is_some() { act_as_owner(&dirs) } else { Ok(None) };
-    let checked = owner
-        .map_err(FsckError::from)
-        .and_then(|_owner| check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::on_terminal()));
+    let checked = owner.map_err(FsckError::from).and_then(|_owner| {
+        check(&RealDisk::new(), &dirs, &rules, backup, &mut out, &mut Progress::on_terminal())
+    });
     match checked {
         Ok(is_intact) => ExitStatus::success_if(is_intact),
         Err(FsckError::Storage(e)) => {
@@ -91,6 +95,15 @@ pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
             ExitStatus::Failure
         }
     }
+}
+
+/// Returns the rules by which the server with this configuration accepts its files.
+fn rules_of(config: Option<&Path>) -> StorageRules {
+    let request =
+        |file: &Path| LoadRequest { invocation: Invocation::File(file.to_owned()), ..LoadRequest::file("") };
+    let settings = config.and_then(|file| load(&request(file), &OnDisk).settings);
+    let trust_empty_snapshot = settings.is_some_and(|settings| settings.storage.snapshot_trust_empty);
+    StorageRules { trust_empty_snapshot, ..StorageRules::default() }
 }
 
 /// Does the work of `--repair` for a caller that has locked and copied the directories. Returns whether a server
@@ -127,6 +140,7 @@ impl From<io::Error> for FsckError {
 fn check<D: Disk>(
     disk: &D,
     dirs: &Dirs,
+    rules: &StorageRules,
     backup: Option<&Path>,
     out: &mut dyn Write,
     progress: &mut Progress,
@@ -150,7 +164,8 @@ fn check<D: Disk>(
     // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
     let (damaged_snapshots, bases) = check_snapshots(disk, dirs, repairing, out, progress)?;
     let logs_intact = check_logs(disk, dirs, &bases, repairing, out, progress)?;
-    let starts = check_startup(disk, dirs, repairing, out)?;
+    let writer = if logs_intact && !repairing { LogWriter::Running } else { LogWriter::Stopped };
+    let starts = check_startup(disk, dirs, rules, writer, repairing, out)?;
     let whole = damaged_snapshots.is_empty() && logs_intact && starts;
     match backup {
         Some(backup) if !whole => {
@@ -160,7 +175,7 @@ fn check<D: Disk>(
             if !logs_intact && !check_logs(disk, dirs, &bases, repairing, out, progress)? {
                 writeln!(out, "note: the logs that are still damaged were kept, because a server can start")?;
             }
-            check_startup(disk, dirs, false, out)
+            check_startup(disk, dirs, rules, writer, false, out)
         }
         Some(_) => {
             writeln!(out, "Nothing to repair.")?;
@@ -173,6 +188,13 @@ fn check<D: Disk>(
 /// Formats `error`. A repair omits the remedy, which advises running fsck and says that nothing was changed.
 fn describe_error(error: &StorageError, repairing: bool) -> String {
     if repairing { WithoutRemedy(error).to_string() } else { error.to_string() }
+}
+
+/// Returns whether a running server has removed a file since it was listed. A dangling link is still listed.
+fn is_purged<D: Disk>(disk: &D, file: &Path) -> bool {
+    disk.open_read(file).is_err()
+        && names::file_names(disk, &file.with_file_name(""))
+            .is_ok_and(|all| !all.contains(&file_name_of(file)))
 }
 
 fn file_name_of(path: &Path) -> String {
@@ -193,7 +215,11 @@ fn check_snapshots<D: Disk>(
     for snapshot in names::snapshots(disk, &dirs.snap())?.iter().rev() {
         progress.begin(&snapshot.path, 0);
         let mut load = FsckLoader::for_snapshot(progress);
-        let report = verify_snapshot(disk, snapshot, &mut load)?;
+        let report = verify_snapshot(disk, snapshot, &mut load);
+        if is_purged(disk, &snapshot.path) {
+            continue;
+        }
+        let report = report?;
         let label = file_name_of(&snapshot.path);
         match (&report.info, &report.finding) {
             (Some(i), _) => {
@@ -228,7 +254,11 @@ fn check_logs<D: Disk>(
     let mut whole = true;
     for log in names::logs(disk, &dirs.log())? {
         progress.begin(&log.path, 0);
-        let report = verify_log(disk, &log.path, bases, &mut |at| progress.set_offset(at))?;
+        let report = verify_log(disk, &log.path, bases, &mut |at| progress.set_offset(at));
+        if is_purged(disk, &log.path) {
+            continue;
+        }
+        let report = report?;
         let label = file_name_of(&log.path);
         let content = describe_log(&report);
         match &report.finding {
@@ -264,26 +294,15 @@ fn describe_log(r: &LogReport) -> String {
 fn check_startup<D: Disk>(
     disk: &D,
     dirs: &Dirs,
+    rules: &StorageRules,
+    writer: LogWriter,
     repairing: bool,
     out: &mut dyn Write,
 ) -> std::result::Result<bool, FsckError> {
-    let mut load = FsckLoader::new();
-    match examine(disk, dirs, &StorageRules::default(), &mut load) {
-        Ok(x) => {
-            for n in &x.notices {
-                writeln!(out, "note: {n}")?;
-            }
-            for d in load.differences(SideFiles::new(disk, dirs).authorship(x.last)) {
-                writeln!(out, "note: {d}")?;
-            }
-            let from = x.snapshot.map_or("an empty database".into(), |s| format!("snapshot {}", s.zxid));
-            writeln!(
-                out,
-                "A server would start from {from} and replay {}: last zxid {}.",
-                counted(x.replayed, "transaction"),
-                x.last
-            )?;
-            Ok(x.previous_last.is_none())
+    match startup::predict(disk, dirs, rules, writer) {
+        Ok(start) => {
+            writeln!(out, "{}", start.lines.join("\n"))?;
+            Ok(start.is_complete)
         }
         Err(e) => {
             writeln!(out, "A server would refuse to start: {}", describe_error(&e, repairing))?;

@@ -42,7 +42,8 @@ fn server() -> (MemDisk, Storage<MemDisk>) {
 fn run_fsck(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
     let mut out = Vec::new();
     let backup = backup.map(Path::new);
-    let whole = check(disk, &dirs(), backup, &mut out, &mut Progress::silent()).unwrap();
+    let whole =
+        check(disk, &dirs(), &StorageRules::default(), backup, &mut out, &mut Progress::silent()).unwrap();
     (whole, String::from_utf8(out).unwrap())
 }
 
@@ -114,7 +115,8 @@ fn a_backup_is_never_overwritten() {
     disk.damage(Path::new("/z/version-2/log.4"), |f| f[30] ^= 1);
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let backup = Some(Path::new("/backup"));
-    let e = check(&disk, &dirs(), backup, &mut Vec::new(), &mut Progress::silent()).unwrap_err();
+    let e = check(&disk, &dirs(), &StorageRules::default(), backup, &mut Vec::new(), &mut Progress::silent())
+        .unwrap_err();
     assert!(matches!(e, FsckError::Storage(e) if e.to_string().contains("already exists")));
 }
 

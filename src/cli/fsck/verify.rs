@@ -119,6 +119,13 @@ fn classify_end<F: crate::disk::DiskFile>(
     let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
     let last = report.last.unwrap_or(Zxid::ZERO);
     let behind = scan_tail(reader, end.offset.max(HEADER as u64), last)?;
+    // A running server appends in order. If the scan has seen one of its new records, a second one finds the first.
+    if behind.first.is_some()
+        && reader.header() == HeaderState::Good
+        && scan_tail(reader, end.offset, last)?.first.is_some_and(|record| record.offset == end.offset)
+    {
+        return Ok(());
+    }
     let next = report.last.and_then(Zxid::next);
     let damaged = |what: String| FileCondition::Damaged(StorageError::damage(path, end.offset, next, what));
     report.hidden = behind.first.map(|h| h.zxid);

@@ -129,7 +129,8 @@ pub(crate) struct Examined {
     pub partial_log: Option<Notice>,
     /// Messages for the server log.
     pub notices: Vec<Notice>,
-    file: Option<SnapshotFile>,
+    /// The file of `snapshot`.
+    pub file: Option<SnapshotFile>,
     replay: replay::Replay,
     marks: Option<MarkSet>,
     /// The zxid of a snapshot whose installation was interrupted and has to be completed.

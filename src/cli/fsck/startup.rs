@@ -1,0 +1,91 @@
+//! Finds out what a server would make of a data directory, by running its recovery without changing any file.
+
+use super::loader::FsckLoader;
+use crate::backup::digest::{self, DigestCheck};
+use crate::backup::point_in_time::ReplayRange;
+use crate::cli::output::counted;
+use crate::cli::progress::Progress;
+use crate::disk::Disk;
+use crate::storage::log::index::LogIndex;
+use crate::storage::mark::MarkFiles;
+use crate::storage::names::{self, Dirs};
+use crate::storage::recover::{Examined, LogWriter, StorageRules, examine_against, recorded_last};
+use crate::storage::side_files::SideFiles;
+use crate::storage::{Epochs, Result};
+
+/// A running server may add or purge a file during the load, so one failure does not show damage.
+const ATTEMPTS: usize = 4;
+
+const WRONG_TREE_REMEDY: &str = "Remedy: let this member fetch the data from the others (oxkeeper resolve --keep \
+    other --force), or restore a backup.";
+
+/// The description of a start that would succeed.
+pub(super) struct Startup {
+    pub lines: Vec<String>,
+    /// Whether the server would have everything that it is known to have had.
+    pub is_complete: bool,
+}
+
+/// Returns the error with which a server would refuse the files, or else what it would load.
+pub(super) fn predict<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    writer: LogWriter,
+) -> Result<Startup> {
+    for _ in 1..ATTEMPTS {
+        let before = names::history_files(disk, dirs)?;
+        let result = load(disk, dirs, rules, writer);
+        if result.as_ref().is_ok_and(|start| start.is_complete) || names::history_files(disk, dirs)? == before
+        {
+            return result;
+        }
+    }
+    load(disk, dirs, rules, writer)
+}
+
+fn load<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, writer: LogWriter) -> Result<Startup> {
+    let mut loader = FsckLoader::new();
+    let marks = MarkFiles::load(disk, dirs);
+    let found = examine_against(disk, dirs, rules, &mut loader, &LogIndex::default(), marks, writer)?;
+    // A standalone server ignores the epoch files.
+    if found.last.epoch() > 0 && disk.exists(&dirs.data().join("myid")).unwrap_or(false) {
+        Epochs::check(disk, dirs, found.last)?;
+    }
+    let is_empty = found.snapshot.is_none() && found.replayed == 0;
+    if is_empty && found.previous_last.is_some() && recorded_last(disk, dirs).is_none() {
+        let line = "A server would start empty, and fetch the data from the other members. It is not verified that \
+            nothing was lost: there are only epoch files, as ZooKeeper 3.4 has before its first transaction.";
+        return Ok(Startup { lines: vec![line.to_owned()], is_complete: true });
+    }
+    let mut lines: Vec<String> = found.notices.iter().map(|notice| format!("note: {notice}")).collect();
+    let authorship = SideFiles::new(disk, dirs).authorship(found.last);
+    let differences: Vec<String> =
+        loader.differences(authorship).map(|text| format!("note: {text}")).collect();
+    let divergence = loader.divergence(authorship);
+    drop(loader);
+    let check = if differences.is_empty() { None } else { explain_differences(disk, dirs, &found)? };
+    let fault = match check {
+        Some(DigestCheck::Differs(mismatch)) => Some(mismatch.to_string()),
+        _ => divergence.map(|zxid| format!("the tree differs from the digests in the log from {zxid} on")),
+    };
+    if fault.is_none() {
+        lines.extend(differences);
+        if let Some(DigestCheck::Unverified(why)) = check {
+            lines.push(format!("note: {}", why.notice()));
+        }
+    }
+    let from = found.snapshot.map_or("an empty database".into(), |s| format!("snapshot {}", s.zxid));
+    let replayed = counted(found.replayed, "transaction");
+    lines.push(format!("A server would start from {from} and replay {replayed}: last zxid {}.", found.last));
+    lines.extend(fault.iter().map(|fault| format!("Its data would be WRONG: {fault}. {WRONG_TREE_REMEDY}")));
+    Ok(Startup { lines, is_complete: found.previous_last.is_none() && fault.is_none() })
+}
+
+/// Loads the tree again, to tell ZooKeeper's wrong digests from a wrong tree in the same way as a restore.
+fn explain_differences<D: Disk>(disk: &D, dirs: &Dirs, found: &Examined) -> Result<Option<DigestCheck>> {
+    let Some(snapshot) = found.file.clone() else { return Ok(None) };
+    let logs = names::logs_after(&names::logs(disk, &dirs.log())?, snapshot.zxid).to_vec();
+    let range = ReplayRange { snapshot, logs, until: Some(found.last) };
+    digest::check(disk, &range, None, &mut Progress::silent()).map(Some)
+}
