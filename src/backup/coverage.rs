@@ -34,14 +34,24 @@ pub(crate) struct Span {
     end: Zxid,
 }
 
-/// Returns the spans before the newest snapshot.
+/// Returns the first point that can be restored. A snapshot that does not record which later changes it contains, as
+/// before ZooKeeper 3.6, yields only the end of the archive.
+pub(crate) fn earliest_point(manifest: &Manifest) -> Zxid {
+    manifest.snapshots.iter().filter_map(|snapshot| Some(snapshot.reach?.0)).fold(manifest.last(), Zxid::min)
+}
+
+/// Returns the spans that begin before the newest snapshot, and not before the [`earliest_point`].
 pub(crate) fn spans(manifest: &Manifest) -> impl Iterator<Item = Span> {
-    manifest.snapshots.iter().zip(manifest.snapshots.iter().skip(1)).map(|(snapshot, next)| {
-        let end = next.reach.unwrap_or(next.zxid).0;
+    let older = manifest.snapshots.iter().rev().skip(1).rev();
+    older.filter(|snapshot| snapshot.reach.is_some()).map(|snapshot| {
+        let mut later = manifest.snapshots.iter().filter(|later| later.zxid > snapshot.zxid);
+        let (next, end) = later
+            .find_map(|next| Some((next.zxid.0, next.reach?.0)))
+            .unwrap_or((manifest.last(), manifest.last()));
         let mut reached = snapshot.zxid.0;
         let mut logs = Vec::new();
         // No transaction has the zxid at which an epoch starts, so the logs need not reach that.
-        let mut must_reach_next = next.zxid.0.counter() != 0;
+        let mut must_reach_next = next.counter() != 0;
         for log in manifest.logs.iter().filter(|log| log.last > snapshot.zxid && log.first.0 <= end) {
             if log.first.0 > reached && !log.continues(reached) {
                 must_reach_next = true;
@@ -50,7 +60,7 @@ pub(crate) fn spans(manifest: &Manifest) -> impl Iterator<Item = Span> {
             reached = log.last.0;
             logs.push(log_file(log));
         }
-        let gap = (must_reach_next && reached < next.zxid.0).then_some(Gap { after: reached, before: end });
+        let gap = (must_reach_next && reached < next).then_some(Gap { after: reached, before: end });
         let range = ReplayRange { snapshot: snapshot_file(snapshot), logs, until: Some(reached.min(end)) };
         Span { range, gap, end }
     })

@@ -260,7 +260,7 @@ fn time_of<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<i64>, Com
 fn gap_error(from: Zxid, to: Zxid, target: Zxid) -> CommandError {
     CommandError::Refused(format!(
         "cannot restore to {target}: the archive is missing the transactions between {from} and {to}; \
-         choose a point at or before {from}, or at or after the next snapshot"
+         choose a point at or before {from}, or a later one that oxkeeper backup verify lists as covered"
     ))
 }
 

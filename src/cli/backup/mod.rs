@@ -135,6 +135,9 @@ fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError
         None => coverage::check_earlier_points(&archive, &mut progress)?,
     };
     drop(progress);
+    if at.is_none() {
+        report::report_range(&archive.manifest, &mut out)?;
+    }
     report::conclude_verification(point.zxid, verification, &earlier, &mut out)?;
     Ok(())
 }

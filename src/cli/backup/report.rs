@@ -41,7 +41,11 @@ fn report_coverage(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
             "not verified: whether logs are missing before an election; oxkeeper backup verify checks that"
         )?;
     }
-    writeln!(out, "the backup covers zxids {} to {}", manifest.first(), manifest.last())
+    report_range(manifest, out)
+}
+
+pub(super) fn report_range(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "the backup covers zxids {} to {}", coverage::earliest_point(manifest), manifest.last())
 }
 
 /// Prints the verdict on an archive from which the state at `zxid` can be restored.
