@@ -127,14 +127,14 @@ fn refusal(mismatch: Mismatch, manifest: &Manifest) -> CommandError {
         .collect();
     let choice = if points.is_empty() {
         format!(
-            "There is no later snapshot. Use the state before the difference (restore --at {})",
+            "give up all later writes (restore --at {}), as there is no later snapshot",
             mismatch.previous
         )
     } else {
-        format!("Use a later state: {}", points.join(", "))
+        format!("a later state: {}", points.join(", "))
     };
     CommandError::Refused(format!(
-        "{mismatch}; nothing was changed. {choice}, or the files of another member. If you have nothing better, \
+        "{mismatch}; nothing was changed. Use the files of another member, or {choice}. If you have nothing better, \
          restore and undelete accept this tree with --skip-digest-check"
     ))
 }
