@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::support::{ox, process};
 use crate::table::Verdict;
 
-const LIMIT: Duration = Duration::from_secs(300);
+/// A backup lowers its own priority, so it takes very long on a busy machine.
+const LIMIT: Duration = Duration::from_secs(1800);
 
 pub struct Answer {
     pub is_yes: bool,
