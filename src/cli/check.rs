@@ -43,6 +43,7 @@ use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::{keytab_of, name_policy};
 use crate::os::disk::RealDisk;
 use crate::server::lifecycle::private_tmp;
+use crate::storage::space::SpaceThresholds;
 use admission::Admission;
 use ensemble::{AgainstArgs, EnsembleComparison};
 use readiness::Readiness;
@@ -54,9 +55,6 @@ use super::exit::ExitStatus;
 use super::service::inspection::{Defect, DefectKind};
 use super::service::{Assessment, ServiceArgs};
 use crate::cli::systemd::host::memory_directive;
-
-/// With less free space, a server treats its disk as full.
-const FULL_DISK_BYTES: u64 = 32 << 20;
 
 /// Check a configuration, and compare it with the running ensemble
 ///
@@ -345,7 +343,7 @@ impl CheckReport {
 fn has_full_disk(settings: &Settings) -> bool {
     let directories = [&settings.storage.data_dir, &settings.storage.data_log_dir];
     let mut spaces = directories.into_iter().filter_map(|path| RealDisk::new().space(path).ok()?);
-    spaces.any(|space| space.free < FULL_DISK_BYTES)
+    spaces.any(|space| space.free < SpaceThresholds::default().full_below)
 }
 
 fn not_checked(settings: &Settings) -> Vec<&'static str> {
