@@ -343,7 +343,7 @@ mod single {
     );
     const CLIENT_KEY_STORE: KeySupport = KeySupport::Refused(
         "Oxkeeper has no separate key store for outgoing connections; if members connect with this key, add it to \
-         ssl.quorum.keyStore.location, from which each connection takes the key with the right usage",
+         ssl.quorum.keyStore.location, which must then be a PKCS#12 or JKS store",
     );
 
     table! {
