@@ -42,6 +42,11 @@ impl Answer {
         self.text.split_once(label)?.1.split([' ', '\n', ')', ':']).next()
     }
 
+    /// Returns the last zxid that `backup` has saved.
+    pub fn covered_end(&self) -> Option<i64> {
+        zxid(self.text.split_once("covers zxids ")?.1.split_whitespace().nth(2)?)
+    }
+
     /// Returns whether `backup` or `backup verify` has said that the archive covers this point.
     pub fn promises(&self, point: i64) -> bool {
         let first = self.word_after("covers zxids ").or(self.word_after("\nsnapshot ")).and_then(zxid);

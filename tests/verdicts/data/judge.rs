@@ -120,14 +120,17 @@ fn judge_backup(scene: &Scene, stage: &str, has_fault: bool) -> Result<(), Answe
             judge_restore(scene, &label("time"), &point.time, point, has_fault);
         }
     }
-    let last = scene.points.last().unwrap();
+    // A backup that fails at damage keeps the part before it, and says where that ends.
+    let end = backup.covered_end().filter(|_| !backup.is_yes).unwrap_or(i64::MAX);
+    failed.retain(|point| *point <= end);
+    let last = scene.points.iter().rfind(|point| point.zxid <= end).unwrap();
     let has_end = judge_restore(scene, &format!("--at end{stage}"), "end", last, has_fault);
     for (command, answer) in [("backup", &backup), ("backup verify", &verify)] {
         let has_worked = has_end && !failed.iter().any(|point| answer.promises(*point));
         let may_not_know = answer.is_yes && scene.points.iter().any(|point| point.may_be_lost);
         record(scene, &format!("{command}{stage}"), answer, has_worked, has_fault || may_not_know);
     }
-    if has_end { Ok(()) } else { Err(if backup.is_yes { verify } else { backup }) }
+    if has_end && backup.is_yes { Ok(()) } else { Err(if backup.is_yes { verify } else { backup }) }
 }
 
 /// Returns whether the restore succeeds, and a server then serves the tree of `point`.

@@ -262,7 +262,8 @@ fn log_missing(scene: &mut Scene) -> Prepared {
 
 fn newest_log_damaged(scene: &mut Scene) -> Prepared {
     scene.start().write().write().accident();
-    corrupt(&scene.log_with(1).unwrap(), &mark(1));
+    // This is the first write after a point, so the intact part of the log has the tree of that point.
+    corrupt(&scene.log_with(1).unwrap(), "/other1");
     Ok(())
 }
 
