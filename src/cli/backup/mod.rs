@@ -81,7 +81,9 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Clone, Subcommand)]
 enum BackupCommand {
-    /// Verify every checksum, record and znode of an archive, and compare its tree with the recorded digests
+    /// Verify every checksum, record and znode of an archive
+    ///
+    /// The archive's tree is also loaded, and compared with the recorded digests.
     #[command(after_help = "Examples:
   oxkeeper backup verify /backup/zk")]
     Verify {

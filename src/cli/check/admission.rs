@@ -60,5 +60,6 @@ fn is_certificate_invalid(side: &TlsSide) -> bool {
             Err(_) => true,
         }
     };
-    is_invalid_for(Purpose::SERVER) || side.client_auth != ClientAuth::None && is_invalid_for(Purpose::CLIENT)
+    // An observer, or the voter with the highest id, can join without accepting a connection.
+    is_invalid_for(if side.client_auth == ClientAuth::None { Purpose::SERVER } else { Purpose::CLIENT })
 }

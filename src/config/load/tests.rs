@@ -58,19 +58,25 @@ fn with(lines: &str) -> String {
 
 #[test]
 fn separate_stores_for_the_two_roles_of_tls_prevent_a_start() {
+    // The admin server uses the members' stores.
+    let tls = with(
+        "secureClientPort=2281\nssl.keyStore.location=/k.pem\nssl.trustStore.location=/t.pem\nadmin.forceHttps=true\n\
+         ssl.quorum.keyStore.location=/k.pem\nssl.quorum.trustStore.location=/t.pem",
+    );
     for store in
         ["server.trustStore", "client.keyStore", "quorum.server.trustStore", "quorum.client.keyStore"]
     {
         for field in ["location", "password", "passwordPath", "type"] {
             let line = format!("ssl.{store}.{field}=hunter2");
-            let as_property = load_files(&[("/c/zoo.cfg", BASE)], &[], &[&format!("-Dzookeeper.{line}")]);
-            for loaded in [load_text(&with(&line)), as_property] {
+            let as_property = load_files(&[("/c/zoo.cfg", &tls)], &[], &[&format!("-Dzookeeper.{line}")]);
+            assert_eq!(errors(&with(&line)), [""; 0], "without TLS");
+            for loaded in [load_text(&format!("{tls}{line}")), as_property] {
                 assert!(loaded.settings.is_none(), "{line}");
                 assert!(texts(&loaded, Severity::Error).concat().contains("has no separate"), "{line}");
                 assert!(!format!("{:?} {:?}", loaded.keys, loaded.findings).contains("hunter2"), "{line}");
             }
         }
-        assert_eq!(errors(&with(&format!("ssl.{store}.location="))), [""; 0]);
+        assert_eq!(errors(&format!("{tls}ssl.{store}.location=")), [""; 0]);
     }
 }
 

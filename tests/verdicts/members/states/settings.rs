@@ -1,11 +1,12 @@
 //! States of `zoo.cfg` and the session secret.
 
 use super::{corrupt, put_back};
-use crate::members::lab::{Lab, SUBJECT, VOTERS, WITNESS};
+use crate::members::lab::{Lab, PATIENCE, SUBJECT, VOTERS, WITNESS};
 use crate::members::question::NEXT_START;
 use crate::members::state::{State, fault, healthy, warning};
 use crate::support::raw_client::Wire;
 use crate::support::secrets::install;
+use crate::support::wait::retry;
 
 /// The switches of what-differs.md. Each is tried alone, and through a change of the leader.
 const SWITCHES: [&str; 10] = [
@@ -54,6 +55,12 @@ pub fn rows() -> Vec<State> {
             .settings("sessionRequireClientSASLAuth=false")
             .before_start(use_secret)
             .reported_by(WITNESS, "old_session_secret"),
+        fault("one host has used up maxClientCnxns", use_all_connections, |lab| lab.held.clear())
+            .settings("maxClientCnxns=5\nsessionRequireClientSASLAuth=false"),
+        healthy("an ACL locks clients out of a znode", |lab| {
+            let output = lab.shell(SUBJECT, "create /fenced x sasl:other:cdrwa\nget /fenced\n", PATIENCE);
+            assert!(output.contains("Insufficient permission"), "{output}");
+        }),
     ];
     rows.extend(SWITCHES.map(|line| healthy(line, |lab| lab.elect(SUBJECT)).settings(line)));
     rows
@@ -62,6 +69,14 @@ pub fn rows() -> Vec<State> {
 fn reload_with(lab: &mut Lab, lines: &str) {
     lab.configure(SUBJECT, lines);
     lab.reload(SUBJECT);
+}
+
+fn use_all_connections(lab: &mut Lab) {
+    for _ in 0..5 {
+        let client =
+            retry(PATIENCE, || Wire::connect(lab.member(WITNESS).port(), 120_000).map_err(|e| e.to_string()));
+        lab.held.push(Box::new(client.unwrap()));
+    }
 }
 
 fn enable_acls(lab: &mut Lab) {
