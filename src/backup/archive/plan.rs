@@ -12,7 +12,7 @@
 
 use super::checksum::{CopyThrottle, MemberHasher, copy};
 use super::disk::MemberLocation;
-use super::empty::empty_snapshot;
+use super::empty::{empty_snapshot, starts_from_empty_tree};
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
@@ -179,9 +179,7 @@ fn without_snapshot<D: Disk>(
     dirs: &Dirs,
     pace: &mut CopyThrottle,
 ) -> Result<Option<BackupPlan<D>>, CommandError> {
-    if !names::snapshots(disk, &dirs.snap())?.is_empty()
-        || !names::logs(disk, &dirs.log())?.first().is_some_and(SegmentFile::begins_history)
-    {
+    if !names::snapshots(disk, &dirs.snap())?.is_empty() || !starts_from_empty_tree(disk, dirs)? {
         return Ok(None);
     }
     let mut plan = plan_logs(disk, dirs, Zxid::ZERO, None, Access::Copy, pace, &mut Progress::silent())?;
@@ -199,7 +197,8 @@ fn without_snapshot<D: Disk>(
     };
     plan.snapshots.push((member, source));
     plan.notices.push(
-        "there is no snapshot, as is usual for ZooKeeper 3.4, so the backup starts from an empty tree"
+        "there is no snapshot, as is usual for ZooKeeper 3.4, so the backup starts from an empty tree; it is \
+         not verified that no snapshot was lost, so use another member if this one runs a later release"
             .to_owned(),
     );
     Ok(Some(plan))

@@ -24,6 +24,11 @@ impl BackupStart {
         BackupStart { in_sync: SyncPoint::read(disk, dirs), at_ms: clock::wall_ms() }
     }
 
+    /// Returns whether the server was in sync just before the backup.
+    pub(crate) fn is_in_sync(&self) -> bool {
+        self.in_sync.is_some_and(|point| self.is_recent(point.at_ms))
+    }
+
     fn is_recent(&self, ms: i64) -> bool {
         self.at_ms.saturating_sub(ms) <= BACKUP_CURRENT_MS
     }

@@ -36,6 +36,9 @@ const BACKUP_RESERVE_PERCENT: u64 = 5;
 /// Upper bound of that reserve, in bytes, so that a large disk that is nearly full does not prevent backups.
 const BACKUP_RESERVE_BYTES: u64 = 4 << 30;
 
+/// Completing an earlier day's archive may take the free space divided by this value.
+const COMPLETION_DIVISOR: u64 = 100;
+
 /// Marks an archive that has failed a verification. It is kept, because parts of it may still be of use.
 const DAMAGED_MARKER: &str = ".oxkeeper-backup-damaged";
 
@@ -155,8 +158,9 @@ fn extend_or_start(
     let today = day_of(backup);
     let newest = existing.iter().rfind(|archive| archive.is_complete());
     let newest = newest.filter(|archive| !archive.has(DAMAGED_MARKER));
-    // An earlier day's archive is completed too, because the next one begins only with the newest snapshot.
-    if let Some(newest) = newest {
+    if let Some(newest) = newest
+        && (newest.day == today || !backup.start.is_in_sync() || is_worth_completing(backup, newest))
+    {
         match add_verified(backup, &newest.path) {
             // Daily copies of a stopped member's data would push the earlier history out.
             Ok(outcome) if newest.day == today || !backup.start.is_current(&outcome.manifest) => {
@@ -167,6 +171,15 @@ fn extend_or_start(
         }
     }
     start_archive(backup, root, existing, on_event)
+}
+
+/// Returns whether an earlier day's archive should get the transactions since its last run, which the next archive
+/// lacks up to its first snapshot. A large backlog must not take the room that the next archive needs.
+fn is_worth_completing(backup: &mut Backup, archive: &DailyArchive) -> bool {
+    let Ok(Some(space)) = backup.disk.space(&archive.path) else { return false };
+    let Ok(_lock) = directory::create_and_lock(&archive.path) else { return false };
+    PendingBackup::plan(backup, &archive.path)
+        .is_ok_and(|pending| pending.bytes() <= space.free / COMPLETION_DIVISOR)
 }
 
 fn day_of(backup: &Backup) -> String {
