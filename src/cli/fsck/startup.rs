@@ -53,7 +53,9 @@ fn load<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, writer: LogWriter)
         Epochs::check(disk, dirs, found.last)?;
     }
     let is_empty = found.snapshot.is_none() && found.replayed == 0;
-    if is_empty && found.previous_last.is_some() && recorded_last(disk, dirs).is_none() {
+    // In any later epoch, a loss is far more likely than an ensemble that no client has ever used.
+    let is_first_epoch = found.previous_last.is_some_and(|zxid| zxid.epoch() <= 1);
+    if is_empty && is_first_epoch && recorded_last(disk, dirs).is_none() {
         let line = "A server would start empty, and fetch the data from the other members. It is not verified that \
             nothing was lost: there are only epoch files, as ZooKeeper 3.4 has before its first transaction.";
         return Ok(Startup { lines: vec![line.to_owned()], is_complete: true });

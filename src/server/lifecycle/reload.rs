@@ -142,8 +142,7 @@ impl Reloader {
         verdict.applied = applied;
         verdict.need_restart =
             fresh.changed_since_start.iter().filter(|key| awaits_restart(key, settings)).cloned().collect();
-        self.groups.before_reload(settings);
-        self.check_groups(settings, verdict);
+        self.look_up_groups(settings, verdict);
         self.apply_settings(settings);
         self.groups.after_reload(settings);
         self.reload_session_secrets(settings, mode, verdict);
@@ -157,20 +156,32 @@ impl Reloader {
         pending
     }
 
-    /// Fails the reload that introduces a rule which denies an unknown group, because it takes nobody's access away.
-    fn check_groups(&self, settings: &Settings, verdict: &mut ReloadVerdict) {
+    /// Fails the reload that first denies an unknown group, because that takes nobody's access away. A group that
+    /// was unknown before must not hold back other changes to its rule.
+    fn look_up_groups(&self, settings: &Settings, verdict: &mut ReloadVerdict) {
+        let unknown_before = self.unknown_denied_groups(settings);
+        self.groups.before_reload(settings);
+        let mut unknown = self.unknown_denied_groups(settings);
+        unknown.retain(|denial| verdict.applied.contains(&denial.0) && !unknown_before.contains(denial));
+        for (key, name) in unknown {
+            reject(
+                verdict,
+                format!("{key}: this host knows no group {name}; check the name with getent group"),
+            );
+        }
+    }
+
+    /// Returns the key and the name of each denied group that is unknown.
+    fn unknown_denied_groups(&self, settings: &Settings) -> Vec<(String, String)> {
+        let mut unknown = Vec::new();
         for (key, clients) in settings.access.keys() {
-            if !key.starts_with("access.deny.") || !verdict.applied.contains(&key) {
-                continue;
-            }
             let groups = clients.iter().filter_map(|client| client.strip_prefix("group:"));
-            for name in groups.filter(|name| self.groups.is_unknown(name)) {
-                reject(
-                    verdict,
-                    format!("{key}: this host knows no group {name}; check the name with getent group"),
-                );
+            for name in groups.filter(|name| key.starts_with("access.deny.") && self.groups.is_unknown(name))
+            {
+                unknown.push((key.clone(), name.to_owned()));
             }
         }
+        unknown
     }
 
     /// Rereads the key stores, the trust stores and the keytab, which happens even if the configuration has errors.
