@@ -65,7 +65,7 @@ cases! {
     storage::the_followers_are_slow => "OxkeeperQuorumSlow" + "OxkeeperFsyncSlow ALM-13011",
     storage::a_disk_stalls => "OxkeeperDiskStalled" + "OxkeeperQuorumAtItsEdge",
     storage::requests_pile_up => "OxkeeperQueueLong",
-    storage::a_disk_fills_up => "OxkeeperDiskFillsUp",
+    storage::a_disk_fills_up => "OxkeeperDiskFillsUp OxkeeperProblem",
     storage::the_audit_disk_is_full => "OxkeeperAuditFails",
     capacity::znodes_fill_the_memory => "OxkeeperMemoryFillsUp OxkeeperMemoryFull OxkeeperNearMaxBuffer",
     capacity::watches_fill_the_memory => "OxkeeperWatchesRefused OxkeeperNearMemoryLimit",

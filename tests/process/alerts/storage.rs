@@ -173,8 +173,10 @@ pub fn a_disk_fills_up() -> Recording {
     group.member(1).put_data_in(disk.path());
     let mut lab = Lab::start(group);
     disk.fill();
+    lab.wait_problem("disk_full", true);
     lab.record(6);
     disk.clear();
+    lab.wait_problem("disk_full", false);
     lab.clears_within(0)
 }
 
