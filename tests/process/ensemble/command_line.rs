@@ -107,7 +107,10 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
         keytab.display()
     );
     assert!(succeeds(&group, &format!("shell {options} ls /")).contains("a, b"));
-    assert!(succeeds(&group, &format!("status --ensemble {options}")).contains("one at a time: 1, 2, 3"));
+    assert!(
+        succeeds(&group, &format!("status --ensemble {options}"))
+            .contains("one at a time: member 1, member 2, member 3")
+    );
     assert_eq!(run(&group, "status --safe-to-stop 4 --config {config}").0, 2);
     assert!(
         succeeds(&group, &format!("status --member 4={second} --config {{config}}"))
