@@ -12,6 +12,7 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::raw_client::{Wire, set_record};
 use crate::support::small_disk::SmallDisk;
+use crate::support::wait::eventually;
 use crate::support::{Spec, ox, ports, process};
 
 #[test]
@@ -66,6 +67,9 @@ fn a_lock_can_be_taken_with_20_mb_free_and_a_flood_of_such_writes_leaves_room_fo
     let server = ox::start(&Spec::new().data_dir(&disk.path().join("data"))).unwrap();
     let mut client = Wire::connect(server.port(), 30_000).unwrap();
     assert_eq!(client.create("/ha", b"", 0).unwrap(), 0);
+    // Until the first check of the space has created the reserve, its 8 MiB count as free here.
+    let reserve = disk.path().join("data/oxkeeper/reserve");
+    eventually("the reserve", || reserve.metadata().is_ok_and(|file| file.len() == 8 << 20));
     fs::write(disk.path().join("other"), vec![7; free() as usize - 20_000_000]).unwrap();
     server.logged("little or no space is left");
     assert!(server.ask("hlth").contains("disk_full"));
