@@ -33,14 +33,6 @@ use crate::types::{Instant, IntervalLimiter};
 /// pause.
 const OWN_PAUSE_MS: u64 = 500;
 
-/// The output that a client's socket accepts beyond what it can send now, in bytes (`TCP_NOTSENT_LOWAT`, which
-/// Linux has since 3.12).
-///
-/// Otherwise a paused reader holds up to 4 MiB in the kernel, which cgroup v2 charges to the server's memory limit,
-/// but which [`super::unread`] cannot see. `SO_SNDBUF` would also limit the bytes in flight, and with them the
-/// throughput of a distant client.
-const UNSENT_SOCKET_BYTES: u32 = 128 << 10;
-
 /// The address and socket options of a listening port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListenAddress {
@@ -134,7 +126,10 @@ fn admit<V: Service>(
         Ok(registration) => {
             // Errors are ignored because the connection also works without these options.
             let _ = stream.set_nodelay(true);
-            let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_SOCKET_BYTES);
+            if let Some(budget) = front.service.output_budget() {
+                let _ =
+                    SockRef::from(&stream).set_tcp_notsent_lowat(budget.unsent_limit(front.registry.len()));
+            }
             if front.keep_alive {
                 let _ = sockopt::set_socket_keepalive(&stream, true);
             }

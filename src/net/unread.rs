@@ -42,6 +42,11 @@ const THROTTLING_FROM_BYTES: usize = 64 << 20;
 /// Replies may always take a quarter of the allowance, or this many bytes if that is less.
 const MIN_REPLY_ROOM_BYTES: usize = 48 << 20;
 
+/// The two results of [`OutputBudget::unsent_limit`]. The smaller one costs a client that is 20 ms away about a
+/// fifth of its throughput for large pipelined reads.
+const SCARCE_UNSENT_BYTES: u32 = 128 << 10;
+const AMPLE_UNSENT_BYTES: u32 = 1 << 20;
+
 /// Interval between two checks while connections are throttled.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -192,6 +197,17 @@ impl OutputBudget {
 
     pub(crate) fn set_allowance(&self, allowance: OutputAllowance) {
         self.state.lock().allowance = allowance;
+    }
+
+    /// Returns the output that a new socket, one of `connections`, accepts beyond what it can send now, in bytes
+    /// (`TCP_NOTSENT_LOWAT`, which Linux has since 3.12). A port's sockets with the larger limit hold at most a quarter of
+    /// the ceiling together.
+    ///
+    /// Without a limit, a paused reader holds up to 4 MiB in the kernel, which cgroup v2 charges to the server, but
+    /// which this budget cannot see. `SO_SNDBUF` would also limit the bytes in flight.
+    pub(super) fn unsent_limit(&self, connections: usize) -> u32 {
+        let affordable = self.state.lock().allowance.ceiling / 4 / AMPLE_UNSENT_BYTES as usize;
+        if connections <= affordable { AMPLE_UNSENT_BYTES } else { SCARCE_UNSENT_BYTES }
     }
 
     /// Returns the memory of the waiting output and input, in bytes.
@@ -406,6 +422,12 @@ mod tests {
         drop(accounts);
         assert_eq!(budget.used(), 0);
         (0..clients.len()).filter(|n| wakers[*n].killed().is_some()).collect()
+    }
+
+    #[test]
+    fn only_as_many_sockets_get_the_larger_limit_as_the_memory_affords() {
+        let budget = OutputBudget::new(ALLOWANCE);
+        assert_eq!([1, 5, 6, 100_000].map(|open| budget.unsent_limit(open) >> 10), [1024, 1024, 128, 128]);
     }
 
     #[test]
