@@ -32,6 +32,7 @@ use crate::tool::owner::act_as_owner;
 use crate::types::Zxid;
 use clap::Args;
 use loader::FsckLoader;
+use startup::StartupRules;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use verify::{FileCondition, LogReport, verify_log, verify_snapshot};
@@ -98,12 +99,16 @@ pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
 }
 
 /// Returns the rules by which the server with this configuration accepts its files.
-fn rules_of(config: Option<&Path>) -> StorageRules {
+fn rules_of(config: Option<&Path>) -> StartupRules {
     let request =
         |file: &Path| LoadRequest { invocation: Invocation::File(file.to_owned()), ..LoadRequest::file("") };
     let settings = config.and_then(|file| load(&request(file), &OnDisk).settings);
-    let trust_empty_snapshot = settings.is_some_and(|settings| settings.storage.snapshot_trust_empty);
-    StorageRules { trust_empty_snapshot, ..StorageRules::default() }
+    let Some(settings) = settings else { return StartupRules::default() };
+    let trust_empty_snapshot = settings.storage.snapshot_trust_empty;
+    StartupRules {
+        storage: StorageRules { trust_empty_snapshot, ..StorageRules::default() },
+        is_standalone: !settings.quorum.is_distributed(),
+    }
 }
 
 /// Does the work of `--repair` for a caller that has locked and copied the directories. Returns whether a server
@@ -140,7 +145,7 @@ impl From<io::Error> for FsckError {
 fn check<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &StorageRules,
+    rules: &StartupRules,
     backup: Option<&Path>,
     out: &mut dyn Write,
     progress: &mut Progress,
@@ -294,7 +299,7 @@ fn describe_log(r: &LogReport) -> String {
 fn check_startup<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &StorageRules,
+    rules: &StartupRules,
     writer: LogWriter,
     repairing: bool,
     out: &mut dyn Write,

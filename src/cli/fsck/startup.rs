@@ -19,6 +19,14 @@ const ATTEMPTS: usize = 4;
 const WRONG_TREE_REMEDY: &str = "Remedy: let this member fetch the data from the others (oxkeeper resolve --keep \
     other --force), or restore a backup.";
 
+/// What the configuration, if there is one, says about the files that a server accepts.
+#[derive(Default)]
+pub(super) struct StartupRules {
+    pub storage: StorageRules,
+    /// A standalone server ignores the epoch files.
+    pub is_standalone: bool,
+}
+
 /// The description of a start that would succeed.
 pub(super) struct Startup {
     pub lines: Vec<String>,
@@ -30,7 +38,7 @@ pub(super) struct Startup {
 pub(super) fn predict<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &StorageRules,
+    rules: &StartupRules,
     writer: LogWriter,
 ) -> Result<Startup> {
     for _ in 1..ATTEMPTS {
@@ -44,12 +52,13 @@ pub(super) fn predict<D: Disk>(
     load(disk, dirs, rules, writer)
 }
 
-fn load<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, writer: LogWriter) -> Result<Startup> {
+fn load<D: Disk>(disk: &D, dirs: &Dirs, rules: &StartupRules, writer: LogWriter) -> Result<Startup> {
     let mut loader = FsckLoader::new();
     let marks = MarkFiles::load(disk, dirs);
-    let found = examine_against(disk, dirs, rules, &mut loader, &LogIndex::default(), marks, writer)?;
-    // A standalone server ignores the epoch files.
-    if found.last.epoch() > 0 && disk.exists(&dirs.data().join("myid")).unwrap_or(false) {
+    let found =
+        examine_against(disk, dirs, &rules.storage, &mut loader, &LogIndex::default(), marks, writer)?;
+    let is_member = !rules.is_standalone && disk.exists(&dirs.data().join("myid")).unwrap_or(false);
+    if is_member && found.last.epoch() > 0 {
         Epochs::check(disk, dirs, found.last)?;
     }
     let is_empty = found.snapshot.is_none() && found.replayed == 0;

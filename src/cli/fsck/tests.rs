@@ -43,7 +43,7 @@ fn run_fsck(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
     let mut out = Vec::new();
     let backup = backup.map(Path::new);
     let whole =
-        check(disk, &dirs(), &StorageRules::default(), backup, &mut out, &mut Progress::silent()).unwrap();
+        check(disk, &dirs(), &StartupRules::default(), backup, &mut out, &mut Progress::silent()).unwrap();
     (whole, String::from_utf8(out).unwrap())
 }
 
@@ -115,7 +115,7 @@ fn a_backup_is_never_overwritten() {
     disk.damage(Path::new("/z/version-2/log.4"), |f| f[30] ^= 1);
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let backup = Some(Path::new("/backup"));
-    let e = check(&disk, &dirs(), &StorageRules::default(), backup, &mut Vec::new(), &mut Progress::silent())
+    let e = check(&disk, &dirs(), &StartupRules::default(), backup, &mut Vec::new(), &mut Progress::silent())
         .unwrap_err();
     assert!(matches!(e, FsckError::Storage(e) if e.to_string().contains("already exists")));
 }
@@ -139,5 +139,36 @@ fn directories_written_by_zookeeper_are_intact() {
         }
         let (whole, text) = run_fsck(&disk, None);
         assert!(whole && !text.contains("note: the digest"), "{}: {text}", from.display());
+    }
+}
+
+fn write_member_files(disk: &MemDisk, current: &str, accepted: &str) {
+    disk.create_dir_all(&dirs().log()).unwrap();
+    for (name, text) in
+        [("myid", "1"), ("version-2/currentEpoch", current), ("version-2/acceptedEpoch", accepted)]
+    {
+        let _synced = disk.replace(&Path::new("/z").join(name), text.as_bytes()).unwrap();
+    }
+}
+
+#[test]
+fn invalid_epoch_files_concern_only_a_member() {
+    let (disk, mut storage) = server();
+    storage.append(&[create(0x2_0000_0001)]).unwrap();
+    write_member_files(&disk, "2", "1");
+    let starts = |is_standalone| {
+        let rules = StartupRules { is_standalone, ..StartupRules::default() };
+        check(&disk, &dirs(), &rules, None, &mut Vec::new(), &mut Progress::silent()).unwrap()
+    };
+    assert_eq!([starts(false), starts(true)], [false, true]);
+}
+
+#[test]
+fn epoch_files_without_data_pass_only_in_the_first_epoch() {
+    for (epoch, is_expected) in [("1", true), ("7", false)] {
+        let disk = MemDisk::new();
+        write_member_files(&disk, epoch, epoch);
+        let (whole, text) = run_fsck(&disk, None);
+        assert_eq!(whole, is_expected, "{text}");
     }
 }

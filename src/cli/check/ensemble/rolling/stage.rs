@@ -38,6 +38,15 @@ impl StageConflict {
 
 /// Returns the switches that a member still runs with, if the keys `pending` have changed since its start.
 pub(super) fn in_effect(installed: &Settings, pending: &[String]) -> Settings {
+    let running = with_previous_values(installed, pending, |is_on| !is_on);
+    if StageConflict::between(&running, installed).is_none() {
+        return running;
+    }
+    // A key also counts as changed if its default, `false`, has only been spelled out or removed.
+    with_previous_values(installed, pending, |_| false)
+}
+
+fn with_previous_values(installed: &Settings, pending: &[String], previous: fn(bool) -> bool) -> Settings {
     let mut running = installed.clone();
     let quorum = &mut running.quorum;
     for (key, switch) in [
@@ -47,7 +56,9 @@ pub(super) fn in_effect(installed: &Settings, pending: &[String]) -> Settings {
         (keys::QUORUM_AUTH_LEARNER_REQUIRE_SASL, &mut quorum.sasl.learner_require),
         (keys::QUORUM_AUTH_SERVER_REQUIRE_SASL, &mut quorum.sasl.server_require),
     ] {
-        *switch ^= pending.iter().any(|name| name == key.id());
+        if pending.iter().any(|name| name == key.id()) {
+            *switch = previous(*switch);
+        }
     }
     running
 }
@@ -64,6 +75,16 @@ mod tests {
         settings.quorum.sasl.learner_require = sasl >= 2;
         settings.quorum.sasl.server_require = sasl == 3;
         settings
+    }
+
+    #[test]
+    fn a_reloaded_stage_is_not_in_effect_but_a_spelled_out_default_is_no_stage() {
+        let conflicts = |installed, new| {
+            let running = in_effect(&at_stages(installed, 0), &[keys::SSL_QUORUM.id().to_owned()]);
+            StageConflict::between(&running, &at_stages(new, 0)).is_some()
+        };
+        assert!(conflicts(2, 3) && conflicts(1, 0) && conflicts(3, 3));
+        assert!(!conflicts(0, 0) && !conflicts(0, 1));
     }
 
     #[test]
