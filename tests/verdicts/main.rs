@@ -5,6 +5,7 @@
 
 mod data;
 mod members;
+mod runner;
 #[path = "../support/mod.rs"]
 mod support;
 mod table;

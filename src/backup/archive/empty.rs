@@ -53,3 +53,47 @@ pub(super) fn empty_snapshot() -> (SnapshotMember, Vec<u8>) {
     let zxid = HexZxid(Zxid::ZERO);
     (SnapshotMember { file, zxid, reach: Some(zxid), znodes: BUILT_IN_ZNODES.len() as u64 }, bytes)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::disk::mem::MemDisk;
+    use crate::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
+
+    /// Returns a disk with the log of an ensemble's first transactions, which create `paths`.
+    fn disk_with_log(paths: &[&str]) -> MemDisk {
+        let mut log = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0".to_vec();
+        for (path, zxid) in paths.iter().zip(0x1_0000_0001..) {
+            let header = TxnHeader { client_id: 0, cxid: 0, zxid: Zxid(zxid), time: 0, kind: kind::CREATE };
+            let node = CreateTxn {
+                path: (*path).to_owned(),
+                data: None,
+                acl: Vec::new(),
+                ephemeral: false,
+                parent_cversion: 1,
+            };
+            let record = Record { header, txn: Txn::Create(node), digest: None }.to_bytes();
+            log.extend(u64::from(simd_adler32::adler32(&record.as_slice())).to_be_bytes());
+            log.extend((record.len() as u32).to_be_bytes());
+            log.extend(record);
+            log.push(b'B');
+        }
+        let disk = MemDisk::new();
+        disk.create_dir_all(Path::new("/z/version-2")).unwrap();
+        let _synced = disk.replace(Path::new("/z/version-2/log.100000001"), &log).unwrap();
+        disk
+    }
+
+    #[test]
+    fn the_empty_tree_needs_the_members_epoch_file_and_every_parent() {
+        let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
+        for (paths, is_expected) in [(["/a", "/a/b"], true), (["/a", "/earlier/b"], false)] {
+            let disk = disk_with_log(&paths);
+            assert!(!starts_from_empty_tree(&disk, &dirs).unwrap());
+            let _synced = disk.replace(&dirs.snap().join(CURRENT_EPOCH), b"1").unwrap();
+            assert_eq!(starts_from_empty_tree(&disk, &dirs).unwrap(), is_expected);
+        }
+    }
+}

@@ -10,6 +10,7 @@ use super::answer::Answer;
 use super::judge::{judge_end, record};
 use super::model::{FILLER, connect};
 use super::scene::Scene;
+use super::states::take_backup_on_earlier_day;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::wait::eventually;
 
@@ -40,6 +41,22 @@ pub fn little_memory(scene: &mut Scene) -> Prepared {
 pub fn backup_full(scene: &mut Scene) -> Prepared {
     scene.archive = scene.mount("small", 4)?.join("backup");
     scene.start().write().accident().disks[0].fill();
+    Ok(())
+}
+
+/// Completing the earlier archive would leave no room for today's.
+pub fn large_backlog(scene: &mut Scene) -> Prepared {
+    scene.archive = scene.mount("small", 4)?.join("backup");
+    take_backup_on_earlier_day(scene);
+    let session = connect(&scene.fill_log(1).address());
+    for _ in 0..1000 {
+        session.wait(session.client().set(FILLER, Some(&[b'x'; 5000]), -1)).unwrap();
+    }
+    session.close();
+    scene.change(|model, session| {
+        model.put(session, "/large", &vec![1; ZNODE_BYTES]);
+    });
+    scene.lose_from(1).roll().roll().write();
     Ok(())
 }
 
@@ -100,8 +117,8 @@ pub fn filled_by_logs(scene: &mut Scene) -> Prepared {
 
 fn move_data_away(scene: &mut Scene, id: u64) {
     let member = scene.group.member(id);
-    let line = GUIDE.lines().find(|line| line.trim_start().starts_with("mv /var/lib/oxkeeper/")).unwrap();
-    let line = line.replace("/var/lib/oxkeeper", "\"$1\"").replace("/mnt/spare", "\"$2\"");
+    let line = GUIDE.lines().find(|line| line.trim_start().starts_with("mv DATA_DIR/")).unwrap();
+    let line = line.replace("DATA_DIR", "\"$1\"").replace("/mnt/spare", "\"$2\"");
     let mut shell = Command::new("sh");
     shell.args(["-c", &line, "sh"]).arg(member.data_dir()).arg(member.home());
     let moved = Answer::of(shell);

@@ -1,6 +1,6 @@
 //! The verdicts on stored data: backups, restores, `fsck` and the audit log.
 //!
-//! The rows are in [`states`] and [`audit`]. `OXKEEPER_STATE` selects those whose names contain its value.
+//! The rows are in [`states`] and [`audit`].
 
 mod answer;
 mod audit;
@@ -11,16 +11,10 @@ mod scene;
 mod states;
 mod zookeeper;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use parking_lot::Mutex;
-
+use crate::runner::{is_selected, try_all};
 use crate::support::ensemble::site;
-use crate::support::{size, skip, turns};
+use crate::support::{skip, turns};
 use crate::table::Table;
-
-/// The ensembles mostly wait, so two run at a time.
-const WORKERS: usize = 2;
 
 /// The shortest form of the suite that includes a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,35 +34,15 @@ fn run_rows<R: Sync>(
     run: fn(&R, &Table) -> Prepared,
 ) {
     crate::need!(title, site::available());
-    let wanted = std::env::var("OXKEEPER_STATE").ok();
-    let pending = Mutex::new(rows.iter().filter(|row| match (&wanted, label(row)) {
-        (Some(part), (name, _)) => name.contains(part),
-        (None, (_, form)) => form == Form::Short || size::is_full(),
-    }));
-    let table = Table::default();
-    let aborted = Mutex::new(Vec::new());
-    let work = || {
-        for row in std::iter::from_fn(|| pending.lock().next()) {
-            let _turn = turns::run_beside_others();
-            let (name, _) = label(row);
-            match catch_unwind(AssertUnwindSafe(|| run(row, &table))) {
-                Ok(Ok(())) => {}
-                Ok(Err(why)) => skip::not_run(name, &why),
-                Err(_) => {
-                    eprintln!("aborted: {name}");
-                    aborted.lock().push(name);
-                }
-            }
+    let rows: Vec<&R> =
+        rows.iter().filter(|row| is_selected(label(row).0, label(row).1 == Form::Short)).collect();
+    let try_row = |row: &&R, table: &Table| {
+        let _turn = turns::run_beside_others();
+        if let Err(why) = run(row, table) {
+            skip::not_run(label(row).0, &why);
         }
     };
-    std::thread::scope(|scope| {
-        for _ in 0..WORKERS {
-            scope.spawn(work);
-        }
-    });
-    table.finish(title);
-    let aborted = aborted.into_inner();
-    assert!(aborted.is_empty(), "aborted: {aborted:?}");
+    try_all(title, &rows, |row| label(row).0, try_row);
 }
 
 #[test]

@@ -103,6 +103,10 @@ pub const STATES: &[State] = &[
     },
     State { form: Form::Short, lines: OFTEN, ..state("scheduled backups on two days", two_days) },
     State {
+        lines: OFTEN,
+        ..state("the logs since an earlier day exceed the backup's disk", disks::large_backlog)
+    },
+    State {
         remedy: Some(("free some disk space", |scene| scene.disks[0].clear())),
         ..state("the backup's disk is full", disks::backup_full)
     },
@@ -317,12 +321,16 @@ fn reused_damaged(scene: &mut Scene) -> Prepared {
     Ok(())
 }
 
-fn two_days(scene: &mut Scene) -> Prepared {
+pub fn take_backup_on_earlier_day(scene: &mut Scene) {
     scene.backup_options = "--keep-days 7";
     scene.start().write();
     eventually("the member is in sync", || scene.data().join("oxkeeper/in-sync").exists());
     scene.take_backup();
     fs::rename(&files_in(&scene.archive, "auto-")[0], scene.archive.join("auto-000001-2020-01-01")).unwrap();
+}
+
+fn two_days(scene: &mut Scene) -> Prepared {
+    take_backup_on_earlier_day(scene);
     scene.write().accident().roll().roll().change(|_, _| {});
     Ok(())
 }

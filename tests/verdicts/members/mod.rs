@@ -1,8 +1,7 @@
 //! The verdicts on running members: `status`, `check`, `doctor` and `reload`.
 //!
 //! A row of [`states`] describes a [`state`] of a secured ensemble, the [`lab`]. A [`trial`] asks each
-//! [`question`], performs the actions, and follows the remedy. `OXKEEPER_STATES` selects the rows whose names
-//! contain one of its comma-separated texts.
+//! [`question`], performs the actions, and follows the remedy.
 
 mod lab;
 mod question;
@@ -12,15 +11,10 @@ mod state;
 mod states;
 mod trial;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::thread;
-
-use parking_lot::Mutex;
-
 use crate::need;
+use crate::runner::{is_selected, try_all};
 use crate::support::ensemble::site::available;
-use crate::support::{Kind, java, repository, size, skip};
-use crate::table::Table;
+use crate::support::{Kind, java, repository, skip};
 
 /// The problems that no row can produce, with the reason.
 const WITHOUT_ROW: [(&str, &str); 3] = [
@@ -31,35 +25,6 @@ const WITHOUT_ROW: [(&str, &str); 3] = [
 
 fn prerequisites() -> Result<(), String> {
     skip::root().and_then(|()| available()).and_then(|()| java::classpath(Kind::Java396).map(drop))
-}
-
-fn is_selected(name: &str, is_in_short_form: bool) -> bool {
-    match std::env::var("OXKEEPER_STATES") {
-        Ok(texts) => texts.split(',').any(|text| name.contains(text)),
-        Err(_) => is_in_short_form || size::is_full(),
-    }
-}
-
-/// Tries several rows at a time, because they mostly wait. One that panics does not keep the others from counting.
-fn try_all<Row: Sync>(title: &str, rows: &[Row], name: fn(&Row) -> &str, try_row: fn(&Row, &Table)) {
-    let table = Table::default();
-    let pending = Mutex::new(rows.iter());
-    let next = || pending.lock().next();
-    let broken = Mutex::new(Vec::new());
-    thread::scope(|scope| {
-        for _ in 0..size::count("OXKEEPER_STATES_JOBS", 2, 4) {
-            scope.spawn(|| {
-                while let Some(row) = next() {
-                    if catch_unwind(AssertUnwindSafe(|| try_row(row, &table))).is_err() {
-                        println!("The row \"{}\" has panicked.", name(row));
-                        broken.lock().push(name(row));
-                    }
-                }
-            });
-        }
-    });
-    table.finish(title);
-    assert_eq!(broken.into_inner(), [""; 0], "these rows have panicked");
 }
 
 #[test]

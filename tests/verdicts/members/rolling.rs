@@ -4,9 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::lab::{Answer, GLANCE, Lab, PATIENCE, VOTERS};
+use super::prerequisites;
 use super::state::Step;
-use super::{is_selected, prerequisites, try_all};
 use crate::need;
+use crate::runner::{is_selected, try_all};
 use crate::support::Kind;
 use crate::support::dirs::Dir;
 use crate::support::wait::within;

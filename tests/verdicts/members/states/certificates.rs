@@ -54,6 +54,10 @@ fn of_member_certificates() -> Vec<State> {
         fault("a server-only certificate", install_server_only, renew)
             .reports("certificate_rejected")
             .short(),
+        fault("the highest id has a client-only certificate", restart_client_only, |lab| {
+            expire_in(lab, LEADER, 365 * DAY)
+        })
+        .unknown(&[OTHER_MEMBERS]),
         fault("a certificate of another CA", install_foreign, renew)
             .reports("certificate_rejected")
             .unknown(&[OTHER_SETTINGS]),
@@ -123,6 +127,17 @@ fn install_server_only(lab: &mut Lab) {
     issue(lab, SUBJECT, &lab.pki().ca, |params| {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]
     });
+}
+
+/// This member opens all of its connections itself, so `check` must let it start.
+fn restart_client_only(lab: &mut Lab) {
+    lab.elect(SUBJECT);
+    issue(lab, LEADER, &lab.pki().ca, |params| {
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]
+    });
+    let answer = lab.run(LEADER, "check");
+    assert!(answer.is_success, "{}", answer.text);
+    lab.restart(LEADER);
 }
 
 fn install_foreign(lab: &mut Lab) {
