@@ -38,7 +38,9 @@ def recipe() -> str:
     ensemble.start()
     assert within(120, ensemble.leader)
     log_in(domain)
-    assert run(step("verify").replace("/etc/oxkeeper", "zk1")).count("healthy") == 2
+    # These members have no systemd unit, from which the command could take their configuration.
+    commands = step("verify").replace("doctor keytab", "doctor keytab --config ZOO_CFG")
+    assert run(commands.replace("ZOO_CFG", "zk1/zoo.cfg")).count("healthy") == 2
     assert ensemble.election_seconds(120) is not None and ensemble.serves_user()
 
     write_krb5_conf("server-krb5.conf", more="canonicalize = true")
