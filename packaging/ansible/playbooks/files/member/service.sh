@@ -124,6 +124,23 @@ authenticate() {
     grep -qx 'Sync is OK' "$folder/session" || { grep -vE '^(WATCHER::|$)' "$folder/session" >&2; return 1; }
 }
 
+# A server that requires DIGEST-MD5 need not have a section Client, and no playbook picks one of its users.
+is_refused_without_password() {
+    local report
+    grep -qx 'Sync has failed. rc=-124' "$folder/session" || return 1
+    report=$(oxkeeper check "$CONFIG" 2>&1)
+    [[ $report = *' Server: DIGEST-MD5'* && $report != *' Client: '* ]]
+}
+
+accepts_client() { # accepts_client ADDRESS
+    authenticate "$1" 2> /dev/null && return
+    if is_refused_without_password; then
+        say "not checked: a client's authentication, because the JAAS file has no section Client"
+    else
+        sleep 3 && authenticate "$1"
+    fi
+}
+
 own_address() { sed -n 's/^ *"address": "\(.*\)",$/\1/p'; }
 
 # Begins a change. Problems that the member already has do not count against the change.
@@ -161,7 +178,6 @@ is_in_sync() {
 
 # verify: succeeds if the member is in sync, has no new problem, and accepts a client.
 verify() {
-    local address
     retry "$TIMEOUT" has_stopped_or_serves
     if ! is_running || ! is_serving; then
         say "$HOST is not serving. The end of its log:"
@@ -173,9 +189,7 @@ verify() {
         with_login oxkeeper status --ensemble --config "$CONFIG" >&2
         return 1
     fi
-    address=$(own_address < "$folder/status")
-    authenticate "$address" 2> /dev/null || { sleep 3 && authenticate "$address"; } ||
-        { say "A client cannot authenticate at $HOST."; return 1; }
+    accepts_client "$(own_address < "$folder/status")" || { say "A client cannot authenticate at $HOST."; return 1; }
 }
 
 # The unit has no time limit for its start.
