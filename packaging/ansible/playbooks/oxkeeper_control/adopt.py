@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import tempfile
 from pathlib import Path
 
@@ -32,6 +33,20 @@ CONNECTION_VARIABLES = (
 )
 # These can contain a password, for example in a ProxyCommand.
 FREE_FORM_VARIABLES = ("ssh_args", "ssh_common_args", "ssh_extra_args")
+# An IPv6 address, or a name with an underscore or a final dot, at the start of a server's address.
+UNSUPPORTED_HOST = re.compile(r"(\[[^]]*]|[^:]*_[^:]*|[^:]*\.):")
+
+
+def warn_of_unsupported_hosts(ensemble: Ensemble) -> None:
+    """Such members can be migrated, but the operator should know beforehand that `setup` will not manage them."""
+    # A member's own line may have 0.0.0.0, which its reply replaces with the inventory's name.
+    listed = [(reply.host, Server.parse(line)) for reply in ensemble.survey for line in reply.all("server")]
+    servers = [server for host, server in listed if server.host != host]
+    if hosts := sorted({match[1] for server in servers if (match := UNSUPPORTED_HOST.match(server.address))}):
+        ensemble.site.say(
+            f"warning: No setup directory can be written for {', '.join(hosts)}, and the playbook apply needs one. "
+            "To get it, give the server lines IPv4 addresses, or names without an underscore or a final dot."
+        )
 
 
 def adopt(ensemble: Ensemble, path: Path) -> None:

@@ -73,7 +73,7 @@ class Apply:
         if self._directory.state["reconfig"] and any(
             all(server.client and server in closed for server in view) for view in self._views
         ):
-            self._site.say("warning: The running server lines still open client ports. Change them with reconfig -members.")
+            self._site.say("warning: The running server lines still open client ports. Close them as securing.md describes.")
 
     def _claim_former_members(self) -> list[Reply]:
         replies = []

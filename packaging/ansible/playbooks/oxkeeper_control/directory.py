@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import json
 import os
+import re
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -13,12 +14,14 @@ from .site import Failure, Site, is_true
 
 # The next steps of `oxkeeper setup` that no playbook carries out.
 REQUESTS = ("  - Have", "  - Import", "  - Create", "  - Copy the c")
+# With --check, `oxkeeper setup` works on a copy inside the directory. Its messages must name the operator's own files.
+CHECK_COPY = re.compile(r"/\.check\.\w+")
 
 
 def run_locally(*command: str | Path) -> subprocess.CompletedProcess[str]:
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)
     if result.returncode != 0:
-        raise Failure(result.stderr.strip() or f"{command[0]} exited with status {result.returncode}.")
+        raise Failure(CHECK_COPY.sub("", result.stderr.strip()) or f"{command[0]} exited with status {result.returncode}.")
     return result
 
 
@@ -33,7 +36,7 @@ class Directory:
         result = run_locally("oxkeeper", "setup", "--out", self.path, *options, *force)
         self._site.has_changed |= "changed: " in result.stdout
         requests = [line.lstrip(" -") for line in result.stdout.splitlines() if line.startswith(REQUESTS)]
-        for line in result.stderr.splitlines() + requests:
+        for line in CHECK_COPY.sub("", "\n".join(result.stderr.splitlines() + requests)).splitlines():
             if line not in self._shown:
                 self._shown.add(line)
                 self._site.say(line)

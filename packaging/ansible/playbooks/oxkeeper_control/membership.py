@@ -35,6 +35,19 @@ def voters_of(servers: set[Server]) -> set[Server]:
     return {server for server in servers if not server.is_observer}
 
 
+def refuse_other_ids(voters: set[Server], wanted: set[Server]) -> None:
+    """`setup` gives a new ID to a host that was removed and added again, even if the removal was never applied."""
+    running_ids = {server.address: server.id for server in voters}
+    for server in sorted(wanted):
+        running_id = running_ids.get(server.address, server.id)
+        if running_id != server.id:
+            raise Failure(
+                f"The running members list {server.host} under another ID, so nothing was changed. Write {running_id} into "
+                f"hosts/{server.host}/myid in the setup directory. "
+                f"If site.cfg has server.{server.id}, rename it to server.{running_id}."
+            )
+
+
 def plan_steps(views: list[set[Server]], wanted: set[Server], remove_first: set[str]) -> list[set[Server]]:
     """Returns the lists of members to install in turn. `views` has the list of each member that is serving.
 
@@ -62,6 +75,7 @@ def plan_steps(views: list[set[Server]], wanted: set[Server], remove_first: set[
             "A member of the directory has the ID of a running member with another address. Apply the removal before you add "
             "a member, or put an unused ID into its file myid. If setup did not create this ensemble, run the playbook migrate."
         )
+    refuse_other_ids(voters, wanted)
     # Adding an observer changes no majority, so the same round can remove a voter, unless it completes another change.
     if changes and changes[0].host in remove_first and all(voters_of(view) == voters for view in views):
         steps.clear()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from .adopt import adopt
+from .adopt import adopt, warn_of_unsupported_hosts
 from .ensemble import Ensemble, Reply
 from .membership import Server
 from .site import Failure, is_true
@@ -20,6 +20,7 @@ def migrate(ensemble: Ensemble, directory: Path) -> None:
     if is_forward and not any(reply.has("interrupted") for reply in ensemble.survey):
         if waiting:
             require_same_servers(ensemble.survey)
+            warn_of_unsupported_hosts(ensemble)
         ensemble.copy_package(waiting)
         ensemble.call_each("prepare", waiting)
         require_readiness(ensemble, waiting)

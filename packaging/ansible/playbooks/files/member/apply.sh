@@ -3,6 +3,8 @@
 
 CONFIG=${CONFIG:-$(unit_config)}
 TIMER=oxkeeper-backup.timer
+ZOOKEEPER_UNIT=${ZOOKEEPER_UNIT:-zookeeper}
+ZOOKEEPER_UNIT=${ZOOKEEPER_UNIT%.service}
 
 is_listed() { [[ " $SERVERS" = *"=$HOST:"* ]]; }
 wanted_servers() { tr ' ' '\n' <<< "$SERVERS" | cut -d';' -f1 | LC_ALL=C sort; }
@@ -31,7 +33,8 @@ set_servers() {
 run_installer() {
     local options=("$@")
     ! $FORCE || options+=(--force)
-    sh "$FILES/install.sh" "${options[@]}" > "$folder/installed"
+    # The playbook has no counterpart of that option.
+    { sh "$FILES/install.sh" "${options[@]}" > "$folder/installed"; } 2>&1 | sed '/^To install only certificates/d' >&2
 }
 
 is_timer_wrong() {
@@ -85,7 +88,7 @@ find_need() {
         need=restart
     elif [[ $required = *reload* ]] || grep -q '^would change' "$folder/installed"; then
         need=reload
-    elif [ -d "$PENDING" ] || ! is_serving || ! systemctl is-enabled --quiet oxkeeper || is_timer_wrong; then
+    elif [ -d "$PENDING" ] || ! is_serving || ! systemctl is-enabled --quiet oxkeeper || is_timer_wrong || would_boot_zookeeper; then
         need=verify
     else
         need=nothing
@@ -104,6 +107,23 @@ find_need_to_leave() {
     fi
 }
 
+# A site's image or role may have enabled ZooKeeper on a replacement machine, where it would take the ports at the next
+# boot. A drop-in that still names that unit comes from a migration by hand, and conflicts with it.
+would_boot_zookeeper() {
+    local drop_in=$FILES/site-zookeeper.conf
+    [ -e "$drop_in" ] && [ ! -e "$SAVED" ] && [ ! -e "$(suspension_file)" ] && ! names_zookeeper_unit "$drop_in" &&
+        systemctl is-enabled --quiet "$ZOOKEEPER_UNIT" 2> /dev/null && ! is_zookeeper_unit_active
+}
+
+# A dynamicConfigFile does not imply that the server accepts `reconfig`.
+require_reconfig() {
+    $RECONFIG && [ "$(present_servers)" != "$(wanted_servers)" ] && is_serving || return 0
+    grep -qaiE ' reconfigEnabled=true( |$)' <<< "$(oxkeeper check "$CONFIG" 2>&1)" ||
+        fail "The members are listed in $(members_file), but reconfig is disabled, so they were not changed." \
+            "Add reconfigEnabled=true to site.cfg, and to $CONFIG on each running member." \
+            "Restart those members with the playbook upgrade and -i HOST,HOST,..., and run this again."
+}
+
 plan() {
     local need names
     if [ -d "$FILES" ] && ! is_running; then
@@ -113,11 +133,13 @@ plan() {
         # Without the package, the files of a new member could be checked only after the others have been restarted.
         has oxkeeper || provide_package
     fi
+    require_reconfig
     find_need
-    grep '^kept: ' "$folder/installed" >&2
+    grep -aE '^(kept|warning): ' "$folder/installed" >&2
     test_keytab
     if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
     names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
+    ! would_boot_zookeeper || say "plan: keep $ZOOKEEPER_UNIT.service from starting"
     reply_plan "$need" "$need${names:+ (${names//$'\n'/, })}"
 }
 
@@ -230,6 +252,7 @@ change() {
     verify || give_up put_back
     end_change
     quietly systemctl enable oxkeeper || exit 1
+    ! would_boot_zookeeper || suspend_zookeeper_unit || exit 1
     [ ! -d "$FILES" ] || set_timer
     ! grep -q restart_pending "$folder/status" || say "warning: A file has changed that takes effect only with a restart. Run the playbook upgrade."
     say "done: $need"

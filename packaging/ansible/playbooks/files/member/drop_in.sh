@@ -57,7 +57,7 @@ install_drop_in() (
 refuse_other_conflicts() {
     local file
     for file in "$SITE_UNITS"/oxkeeper.service{,.d/*.conf}; do
-        [ "$file" = "$DROP_IN" ] || ! grep -qsE "^(Conflicts|After)=(.* )?$ZOOKEEPER_UNIT\\.service" "$file" ||
+        [ "$file" = "$DROP_IN" ] || ! names_zookeeper_unit "$file" ||
             fail "Remove $ZOOKEEPER_UNIT.service from Conflicts= and After= in $file. The playbook keeps that unit from starting."
     done
 }

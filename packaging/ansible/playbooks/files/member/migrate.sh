@@ -109,12 +109,20 @@ add_lines() {
     cat "$FILES/lines" >> "$CONFIG"
 }
 
+advise_on_boot() {
+    if [ -e "$SAVED/launch" ]; then
+        say "ZooKeeper has no unit. To start it at boot, restore the script or the line that did that."
+    elif [ "$(systemctl is-enabled "$ZOOKEEPER_UNIT" 2> /dev/null)" = disabled ]; then
+        say "warning: $ZOOKEEPER_UNIT.service is not enabled. To start it at boot, run: systemctl enable $ZOOKEEPER_UNIT"
+    fi
+}
+
 plan() {
     local need kept
     find_need
     if [ "$MIGRATE_TO" = zookeeper ]; then
         [ -d "$PENDING" ] || refuse_way_back_to_3_4
-        [ ! -e "$SAVED/launch" ] || say "ZooKeeper has no unit. To start it at boot, restore the script or the line that did that."
+        advise_on_boot
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi

@@ -28,6 +28,7 @@ zookeeper_processes() {
 
 has_zookeeper_process() { [ -n "$(zookeeper_processes)" ]; }
 has_zookeeper_unit() { [[ $(unit_property "$ZOOKEEPER_UNIT" LoadState) =~ ^(loaded|masked)$ ]]; }
+names_zookeeper_unit() { grep -qsE "^(Conflicts|After)=(.* )?$ZOOKEEPER_UNIT\\.service" "$1"; } # names_zookeeper_unit FILE
 is_zookeeper_unit_active() { systemctl is-active --quiet "$ZOOKEEPER_UNIT"; }
 
 # Prints the service that ZooKeeper's process belongs to, unless that service only provides logins or runs scripts.
@@ -108,9 +109,12 @@ save_zookeeper() {
     rm -rf "$SAVED" && mv "$new" "$SAVED"
 }
 
+suspension_file() { echo "$SITE_UNITS/$ZOOKEEPER_UNIT.service.d/replaced-by-oxkeeper.conf"; }
+
 # A mask would also keep every unit with Requires= from starting. A condition that fails satisfies them.
 suspend_zookeeper_unit() (
-    local file=$SITE_UNITS/$ZOOKEEPER_UNIT.service.d/replaced-by-oxkeeper.conf
+    local file
+    file=$(suspension_file)
     umask 022
     mkdir -p "${file%/*}" &&
         printf '%s\n' '# Oxkeeper has replaced this service, which does not start while this file exists.' \
@@ -121,7 +125,7 @@ suspend_zookeeper_unit() (
 
 resume_zookeeper_unit() {
     local name=$ZOOKEEPER_UNIT.service
-    rm -f "$SITE_UNITS/$name.d/replaced-by-oxkeeper.conf" && systemctl daemon-reload || return 1
+    rm -f "$(suspension_file)" && systemctl daemon-reload || return 1
     # The manual's steps and release 0.3.0 mask the unit. The latter keeps a unit from /etc in its own directory.
     [ "$(unit_property "$name" LoadState)" = masked ] && [ ! -e "$SAVED/launch" ] || return 0
     quietly systemctl unmask "$name" || return 1
