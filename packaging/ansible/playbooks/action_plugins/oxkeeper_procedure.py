@@ -23,7 +23,7 @@ from ansible.plugins.loader import become_loader, connection_loader
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from oxkeeper_control.procedures import run_procedure
-from oxkeeper_control.site import Failure, Output, is_true
+from oxkeeper_control.site import Failure, Output, Unreachable, is_true
 
 # Ansible flushes a piped output only between tasks, which would hide the progress until the end.
 if isinstance(sys.stdout, io.TextIOWrapper):
@@ -86,7 +86,7 @@ class ActionModule(ActionBase):
             else:
                 result = remote._execute_with_file(command, data)
         except AnsibleError as error:
-            raise Failure(f"{host}: {error}".strip()) from None
+            raise Unreachable(f"{host}: {error}".strip()) from None
         return Output(result["rc"], result["stdout"], result["stderr"])
 
     def _can_pipe(self, host: str, connection: Any) -> bool:

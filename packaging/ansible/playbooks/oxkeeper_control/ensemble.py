@@ -99,12 +99,15 @@ class Ensemble:
         unit = option("oxkeeper_zookeeper_unit")
         return {**self._inputs, "HOST": host, "IS_NEW": host in self.newcomers, "CONFIG": config, "ZOOKEEPER_UNIT": unit}
 
-    def call(
-        self, action: str, host: str, inputs: dict[str, object] | None = None, files: dict[str, bytes] | None = None
-    ) -> Reply:
+    def _exit_if_orphaned(self) -> None:
         # Ansible's worker survives if the playbook is killed, and must not go on to the next member.
         if os.getppid() != self._playbook:
             os._exit(1)
+
+    def call(
+        self, action: str, host: str, inputs: dict[str, object] | None = None, files: dict[str, bytes] | None = None
+    ) -> Reply:
+        self._exit_if_orphaned()
         if self._directory and action in ("plan", "renew", "change", "start"):
             files = self._directory.files_of(host)
         data = bundle(action, {**self._inputs_of(host), **(inputs or {})}, files or {})
@@ -154,6 +157,12 @@ class Ensemble:
             output = self.site.execute(host, f"cat > {self._inputs['PACKAGE']}", Path(package).read_bytes())
             if output.status != 0:
                 raise Failure(f"{host}: The package could not be copied: {output.stdout}{output.stderr}")
+
+    def append(self, host: str, path: str, data: bytes) -> None:
+        self._exit_if_orphaned()
+        output = self.site.execute(host, f"umask 077; cat >> {quote(path)}", data)
+        if output.status != 0:
+            raise Failure(f"{host}: {path} could not be written: {output.stdout}{output.stderr}")
 
     def plan(self, hosts: list[str], inputs: dict[str, object] | None = None) -> list[str]:
         """Shows the plan, and returns the members that need a change, in their order."""

@@ -12,10 +12,12 @@ from .apply import Apply
 from .directory import Directory
 from .ensemble import Ensemble
 from .migrate import migrate
+from .restore import MANUAL_STEPS, Restore
 from .rotate import Rotation
-from .site import Failure, Site
+from .site import Failure, Site, Unreachable
 
 NO_MEMBERS = "No members were found. Pass -i ensemble/inventory, or an inventory with the group oxkeeper."
+RESTORE_NEEDS_ALL = f"A restore must reach all members. If one cannot be brought back or replaced, {MANUAL_STEPS}."
 
 
 def run_procedure(name: str, site: Site) -> None:
@@ -38,11 +40,18 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
     members = [host for host in (directory.hosts if directory else listed_hosts(site)) if host not in skipped]
     ensemble = Ensemble(site, "apply" if directory else name, members, directory)
     cleanup.callback(ensemble.release)
-    ensemble.survey = [ensemble.claim(host) for host in members]
+    try:
+        ensemble.survey = [ensemble.claim(host) for host in members]
+    except Unreachable as failure:
+        if name == "restore":
+            raise Failure(f"{failure}\n{RESTORE_NEEDS_ALL}") from None
+        raise
     if directory and name == "apply":
         Apply(ensemble, directory).run()
     elif directory:
         Rotation(ensemble, directory).run()
+    elif name == "restore":
+        Restore(ensemble).run()
     elif name == "migrate":
         migrate(ensemble, directory_path(site) or Path("ensemble").resolve())
     else:
@@ -52,6 +61,8 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
 
 def check_options(name: str, site: Site) -> None:
     package = site.option("oxkeeper_package")
+    if name == "restore" and (site.option("oxkeeper_skip") or site.option("ansible_limit")):
+        raise Failure(RESTORE_NEEDS_ALL)
     if site.option("ansible_limit") is not None:
         raise Failure("The playbook needs all members. To leave out one that is down, use -e oxkeeper_skip=HOST.")
     if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):
@@ -76,6 +87,14 @@ def directory_path(site: Site) -> Path | None:
     return None
 
 
+def missing_inventory(site: Site) -> str | None:
+    """Ansible only warns about an inventory that does not exist. It also lists its default among the sources."""
+    for source in site.option("ansible_inventory_sources", []):
+        if "," not in source and source != "/etc/ansible/hosts" and not Path(source).exists():
+            return f"The inventory {source} does not exist. Change to the directory that holds it, or pass its full path."
+    return None
+
+
 def listed_hosts(site: Site) -> list[str]:
     """An inventory file must have the group oxkeeper, because it may list a site's other hosts too."""
     groups = site.option("groups")
@@ -84,7 +103,7 @@ def listed_hosts(site: Site) -> list[str]:
     path = directory_path(site) if site.option("oxkeeper_directory") else None
     in_directory = sorted(folder.name for folder in path.glob("hosts/*")) if path else []
     if not hosts and not in_directory:
-        raise Failure(NO_MEMBERS)
+        raise Failure(missing_inventory(site) or NO_MEMBERS)
     return in_directory or list(hosts)
 
 
@@ -92,7 +111,8 @@ def open_directory(site: Site, cleanup: ExitStack) -> Directory:
     path = directory_path(site)
     if path is None:
         raise Failure(
-            "No setup directory was found. Pass -i ensemble/inventory. The playbook migrate writes one for a running ensemble."
+            missing_inventory(site)
+            or "No setup directory was found. Pass -i ensemble/inventory. The playbook migrate writes one for a running ensemble."
         )
     if site.is_dry_run:
         # `oxkeeper setup` works on a copy. That has all keys, so it stays inside the directory.

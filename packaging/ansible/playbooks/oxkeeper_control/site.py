@@ -9,6 +9,10 @@ class Failure(Exception):
     """Ends the playbook. The message gives the reason and the remedy."""
 
 
+class Unreachable(Failure):
+    """Ansible cannot run a command on a host."""
+
+
 class Output(NamedTuple):
     status: int
     stdout: str
@@ -29,7 +33,7 @@ class Site(Protocol):
         """Returns whether the inventory has this variable without a template or encryption."""
 
     def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
-        """Runs a shell script with `data` as its input. Raises `Failure` if the host cannot be reached."""
+        """Runs a shell script with `data` as its input. Raises `Unreachable` if the host cannot be reached."""
 
 
 def is_true(value: object) -> bool:

@@ -7,6 +7,8 @@
 CLAIMS=/run/oxkeeper-ansible
 # The hosts that have been members since the last run that retired any.
 KNOWN_HOSTS=$STATE/known-hosts
+# Exists from the stop of this member for a restore until it may start again.
+RESTORING=$STATE/unfinished-restore
 
 owner() { cat "$CLAIMS/owner" 2> /dev/null; }
 
@@ -32,12 +34,19 @@ hold_claim() {
     [ "$(owner)" = "$RUN" ] || fail "Another run has taken over, or this host has rebooted. Run the playbook again."
 }
 
+refuse_unfinished_restore() {
+    [ "$PROCEDURE" = restore ] || [ ! -e "$RESTORING" ] ||
+        fail "A restore is unfinished. Run the playbook restore, which says how to continue or abandon it."
+}
+
 claim() {
+    refuse_unfinished_restore
     mkdir -p "$CLAIMS" || exit 1
     if ! $DRY_RUN; then
         refuse_other_run
         lock
         refuse_other_run
+        refuse_unfinished_restore
         [ -z "$(owner)" ] || rm -f "$CLAIMS/package-$(owner | cut -d' ' -f2)".*
         echo "$RUN" > "$CLAIMS/owner" && mkdir -p "$STATE" || exit 1
     fi
@@ -47,7 +56,7 @@ claim() {
 survey() {
     local hosts
     # A short election must not look like an ensemble that is down.
-    ! has oxkeeper || ! is_running || retry 15 is_serving
+    [ "$PROCEDURE" = restore ] || ! has oxkeeper || ! is_running || retry 15 is_serving
     reply serving "$(is_serving && echo true || echo false)"
     reply has_package "$(has oxkeeper && echo true || echo false)"
     reply interrupted "$([ -d "$PENDING" ] && echo true || echo false)"
