@@ -88,6 +88,7 @@ start() {
         return 1
     fi
     if ended_within $START_LOOK "$pid"; then
+        rm -f "$pid_file"
         echo FAILED TO START
         return 1
     fi
@@ -107,6 +108,37 @@ stop() {
     rm "$pid_file"
     echo STOPPED
 }
+
+# running_unit: prints the unit in which systemd runs or restarts a server with this configuration, or fails.
+running_unit() {
+    local unit state words word
+    [ -d /run/systemd/system ] || return 1
+    for unit in oxkeeper.service $(systemctl list-units --full --no-legend 'oxkeeper@*' | grep -o 'oxkeeper@[^ ]*\.service'); do
+        state=$(systemctl show -p ActiveState -p ExecStart "$unit") || continue
+        [[ $state != *ActiveState=inactive* && $state != *ActiveState=failed* ]] || continue
+        # A site's unit may itself call this script.
+        ! grep -qF "/$unit" /proc/self/cgroup || continue
+        state=${state#*argv\[\]=}
+        state=${state%% ;*}
+        read -ra words <<< "$state"
+        # systemd does not quote a path that contains spaces.
+        for word in "${words[@]#--config=}" "/${state##* /}"; do
+            [ ! "$word" -ef "$ZOOCFG" ] || { echo "$unit"; return 0; }
+        done
+    done 2> /dev/null
+    return 1
+}
+
+# has_own_server UNIT: succeeds if this script has started a server, which keeps that of the unit from starting.
+has_own_server() {
+    local pid
+    pid=$(cat "$pid_file") && grep -qaF "$ZOOCFG" "/proc/$pid/cmdline" && ! grep -qF "/$1" "/proc/$pid/cgroup"
+} 2> /dev/null
+
+if [[ ${1:-} =~ ^(start|stop|restart)$ ]] && unit=$(running_unit) && ! has_own_server "$unit"; then
+    echo "FAILED: systemd runs this server. Use: systemctl $1 ${unit%.service}"
+    exit 1
+fi
 
 case ${1:-} in
 start)

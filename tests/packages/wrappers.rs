@@ -219,7 +219,7 @@ fn a_failed_start_is_reported_immediately() {
     let log = home.logs("logs");
     assert!(log.contains("clientPort"), "the reason is in the logs: {log}");
     let printed = home.run(&["stop"], &[]);
-    assert_eq!((printed.code, printed.out.as_str()), (Some(0), "Stopping zookeeper ... STOPPED\n"));
+    assert!(printed.code == Some(0) && printed.out.contains("no zookeeper to stop"), "{printed:?}");
 }
 
 #[test]
