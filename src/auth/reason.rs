@@ -390,7 +390,7 @@ impl Reason {
                 "AUTH_REQUIRED",
                 "this server requires authentication, but the client sent a request without authenticating",
                 "configure the client to authenticate first, with a Client section in its JAAS file or \
-                 with addauth and an allowed scheme",
+                 with addauth and an allowed scheme; if it cannot, list it in access.anonymous.exempt",
             ),
             Reason::AuthTimeout => (
                 "AUTH_TIMEOUT",
