@@ -193,6 +193,12 @@ fn no_unit_harms_other_programs_or_needs_an_unrelated_mount() {
 }
 
 #[test]
+fn a_backup_can_record_its_result_in_any_directory() {
+    let unit: BTreeMap<_, _> = directives("oxkeeper-backup.service").into_iter().collect();
+    assert!(!unit.contains_key("ProtectSystem") && !unit.contains_key("ProtectHome"));
+}
+
+#[test]
 fn the_service_never_gives_up() {
     let unit: BTreeMap<_, _> = directives("oxkeeper.service").into_iter().collect();
     assert_eq!(unit["Restart"], "on-failure");
