@@ -12,6 +12,7 @@ use crate::types::text::shell_quote;
 
 pub(super) const DROP_INS: &str = "/etc/systemd/system/oxkeeper.service.d";
 pub(super) const BACKUP_DROP_INS: &str = "/etc/systemd/system/oxkeeper-backup.service.d";
+const DEFAULT_SERVICE: &str = "zookeeper";
 
 /// Who may read and write an installed file. A site's own files keep the owner and the mode that they have.
 #[derive(Clone, Copy)]
@@ -61,6 +62,8 @@ pub(super) struct Installer<'a> {
     /// The directory of the generated credentials.
     conf: &'a str,
     config: String,
+    /// The first component of the server's principal.
+    service: &'a str,
     targets: Vec<Target>,
 }
 
@@ -85,7 +88,14 @@ impl<'a> Installer<'a> {
         } else {
             targets.push(Target::inside(conf, "zoo.cfg", Access::Secret));
         }
-        Installer { account, ownership, conf, config: format!("{conf}/zoo.cfg"), targets }
+        Installer {
+            account,
+            ownership,
+            conf,
+            config: format!("{conf}/zoo.cfg"),
+            service: DEFAULT_SERVICE,
+            targets,
+        }
     }
 
     pub(super) fn adopted(installation: &'a Installation, targets: Vec<Target>) -> Self {
@@ -95,6 +105,11 @@ impl<'a> Installer<'a> {
             ownership: "-o \"$account\" -m 0600",
             conf: KEYS,
             config,
+            service: installation
+                .principal
+                .as_ref()
+                .and_then(|name| name.split(['/', '@']).next())
+                .unwrap_or(DEFAULT_SERVICE),
             targets,
         }
     }
@@ -108,6 +123,7 @@ impl<'a> Installer<'a> {
                 ("host", member.host.as_str()),
                 ("account", &quoted(self.account)),
                 ("ownership", self.ownership),
+                ("service", self.service),
                 ("conf", self.conf),
                 ("config", &quoted(&self.config)),
                 ("data", InstallLayout::of(plan.preset).data),

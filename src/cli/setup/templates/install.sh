@@ -3,7 +3,8 @@
 #   --certificates  installs only the TLS key and certificates, which the server loads without a restart
 #   --keytabs       installs only keytabs
 #   --credentials   installs only keytabs, TLS stores and revocation lists
-#   --force         replaces files that were edited or written on this host, and accepts certificates that fail verification
+#   --force         replaces files that were edited or written on this host, and accepts certificates that fail verification;
+#                   it never drops the keys of other services, or replaces a site's credentials that it has no record of
 #   --dry-run       prints what would change, and changes nothing
 #   --save DIR      also copies the files that it replaces to DIR, unless DIR has them from an earlier run
 #   --undo DIR      puts back the files in DIR
@@ -17,6 +18,7 @@ conf='{{conf}}'
 data='{{data}}'
 config='{{config}}'
 account='{{account}}'
+service='{{service}}'
 adopted='{{adopted}}'
 certificates='{{certificates}}'
 mrs='{{mrs}}'
@@ -124,32 +126,80 @@ copy_new() {
     esac
 }
 
-# keys KEYTAB: prints one line for each key, with the highest version last.
-keys() {
-    klist -kK "$1" 2> /dev/null | grep '^ *[0-9]' | LC_ALL=C sort -n
+is_keytab() { [ "$(head -c 2 "$1" 2> /dev/null | od -An -tx1)" = ' 05 02' ]; }
+
+# keys KEYTAB: prints the version, the principal and the value of each key.
+keys() { is_keytab "$1" || return 0; LC_ALL=C klist -kK "$1" 2> /dev/null | grep -a '^ *[0-9]' || true; }
+
+# missing_keys FROM IN: prints the principal and the version of each key that IN lacks, and "old" if it has a later one.
+missing_keys() {
+    { keys "$2"; echo; keys "$1"; } | LC_ALL=C awk '
+        !NF { comparing = 1; next }
+        !comparing { held[$0]; if ($1 > newest[$2] + 0) newest[$2] = $1; next }
+        !($0 in held) { print $2, $1, ($1 < newest[$2] + 0 ? "old" : "current") }' | LC_ALL=C sort -u
 }
+
+list_keys() { awk '{ printf "%s%s (version %s)", (NR > 1 ? ", " : ""), $1, $2 }'; }
+has_all_keys() { [ -n "$(keys "$1")" ] && [ -z "$(missing_keys "$1" "$2")" ]; }
+only_adds_keys() { has_all_keys "$old/$1" "$new/$1" && ! missing_keys "$new/$1" "$old/$1" | grep -q ' old$'; }
+is_recorded() { [ "$(checksum "$old/$1")" = "$(cat "$records/$1" 2> /dev/null)" ]; }
+is_replaced() { [ -s "$old/$1" ] && [ -e "$new/$1" ] && ! is_same "$new/$1" "$old/$1"; }
 
 # A rotation on this host ends with the removal of the old key. A copy of the keytab from before that step must not
 # bring the key back, even with --force.
 protect_rotation() {
-    case $1 in *.keytab) ;; *) return 0 ;; esac
-    if [ ! -e "$old/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
-    [ "$(checksum "$old/$1")" != "$(cat "$records/$1" 2> /dev/null)" ] || return 0
-    keys "$old/$1" > "$work/present"
-    keys "$new/$1" > "$work/wanted"
-    [ -s "$work/present" ] || return 0
-    tail -n "$(wc -l < "$work/present")" "$work/wanted" > "$work/newest"
-    if is_same "$work/newest" "$work/present"; then
+    is_replaced "$1" && is_keytab "$old/$1" && ! is_recorded "$1" || return 0
+    if has_all_keys "$old/$1" "$new/$1" && ! missing_keys "$new/$1" "$old/$1" | grep -q ' current$'; then
         echo "kept: $2, from which old keys were removed; copy it to the setup directory"
         rm "$new/$1"
     fi
+}
+
+# is_own_principal NAME PRINCIPAL: whether the server uses the principal. A Client section is for other programs.
+is_own_principal() {
+    case $1:$2 in *:"$service"[/@]* | http.keytab:HTTP/*) return 0 ;; esac
+    LC_ALL=C sed -E '/^[[:space:]]*[[:alnum:]]*Client\>/{:more;/\}[[:space:]]*;/d;$d;N;bmore;}' jaas.conf 2> /dev/null |
+        grep -aqF -e "\"$2\"" -e "\"${2%@*}\""
+}
+
+# Other services may use the same keytab. Their keys stay, even with --force.
+protect_other_keys() {
+    is_replaced "$1" && is_keytab "$old/$1" || return 0
+    # A keytab that this script has put into the server's own directory is a private copy.
+    if { [ "$3" != site-credentials ] || [ -n "$undo" ]; } && is_recorded "$1"; then return 0; fi
+    # ktadd appends, so the urgent step of a rotation works without klist.
+    [ "$(head -c "$(wc -c < "$old/$1")" "$new/$1" | sha256sum)" != "$(sha256sum < "$old/$1")" ] || return 0
+    command -v klist > /dev/null || fail "$2 may have the keys of other services, so nothing was installed. Install klist on $host."
+    lost=$(missing_keys "$old/$1" "$new/$1" | while read -r principal version _; do
+        is_own_principal "$1" "$principal" || echo "$principal $version"
+    done | list_keys)
+    [ -n "$lost" ] || return 0
+    [ -n "$undo" ] || fail "$2 has keys that hosts/$host/$1 lacks, so nothing was installed: $lost.
+Add them to that file with ktutil (rkt, wkt). If no service needs them, remove them on $host yourself."
+    echo "kept: $2, which has received other keys: $lost"
+    rm "$new/$1"
+}
+
+# On a new member, a file at the path of the site's credentials belongs to another program. It stays, even with --force.
+protect_unrecorded() {
+    [ "$3" = site-credentials ] && [ ! -e "$records/$1" ] && is_replaced "$1" && ! only_adds_keys "$1" || return 0
+    if has_all_keys "$new/$1" "$old/$1"; then
+        echo "kept: $2, which has all the keys that are needed; copy it to the setup directory"
+        rm "$new/$1"
+        return
+    fi
+    needed=$(missing_keys "$new/$1" "$old/$1" | list_keys)
+    [ -z "$needed" ] || fail "$2 was not installed from this directory, so nothing was installed. It lacks these keys: $needed.
+Add them from hosts/$host/$1 with ktutil (rkt, wkt), and copy the result back to that file."
+    fail "$2 was not installed from this directory, and differs from hosts/$host/$1, so nothing was installed.
+To use it, copy it to that file. If no other program needs it, move it away."
 }
 
 # Other programs may renew a site's own keys and stores. The copy from before that must not return, even with --force.
 protect_renewal() {
     [ "$3" = site-credentials ] && [ "$1" != session.secret ] && [ -s "$old/$1" ] && [ -e "$new/$1" ] || return 0
     if ! is_same "$new/$1" "$old/$1" && [ "$(checksum "$new/$1")" = "$(cat "$records/$1" 2> /dev/null)" ]; then
-        echo "kept: $2, which was replaced on this host; copy it to the setup directory, or delete it here"
+        echo "kept: $2, which was replaced on this host; copy it to the setup directory"
         rm "$new/$1"
     fi
 }
@@ -183,7 +233,7 @@ protect_edits() {
     if [ "$wanted" = "$recorded" ]; then
         [ "$present" = "$wanted" ] || echo "kept: $2, which was edited on this host"
         rm "$new/$1"
-    elif [ "$present" != "$recorded" ] && [ "$present" != "$wanted" ]; then
+    elif [ "$present" != "$recorded" ] && [ "$present" != "$wanted" ] && ! only_adds_keys "$1"; then
         fail "$2 may have been edited on this host, so nothing was installed.$(differing_keys "$1")
 Carry your changes over to the setup directory (settings go into site.cfg), and then run this with --force.
 To install only certificates, use --certificates."
@@ -303,7 +353,8 @@ protect_server() {
         if [ -d "$present/version-2" ] && [ "$(realpath "$present")" != "$(realpath -m "$wanted")" ]; then
             fail "$1 keeps data in $present, but the new configuration would use $wanted, so nothing was installed.
 To manage this server as it is, let the playbook migrate write a setup directory for it.
-To move the data, stop the server, move version-2, and change the path in $1 yourself."
+To move the data, stop the server, move all its files including myid, add the new directory to ReadWriteDirectories= in a
+drop-in, and change the path in $1 yourself. See \"Move the data\" in maintenance.md."
         fi
     done
     [ -n "$installed_host$force" ] || $adopted || [ -e "$data/version-2" ] ||
@@ -357,6 +408,7 @@ protect_connections() {
     each_file draft
     report=$(oxkeeper check "$config" --rolling-to "$work/draft" 2>&1) || fail "nothing was installed:
 $report"
+    printf '%s\n' "$report" | sed -n 's/^note *\(stage 2 \)/warning: \1/p'
 }
 
 # With two or more different voters, the old and the new majority need not overlap.
@@ -425,6 +477,7 @@ mkdir "$new" "$old"
 needs_restart=false needs_reload=false
 if [ -n "$undo" ]; then
     each_file stage
+    each_file protect_other_keys
     each_file apply
     $dry_run || { each_file restore_record; each_file undo_creation; }
     [ ! -e "$changes" ] || cat "$changes"
@@ -442,6 +495,8 @@ if $adopting; then
     exit 0
 fi
 if $installed; then each_file protect_rotation; each_file protect_renewal; fi
+each_file protect_unrecorded
+each_file protect_other_keys
 if { $installed || $adopted; } && [ "$scope" != certificates ] && [ -z "$force" ]; then
     if $linked && [ -e "$conf/zoo.cfg" ] && [ ! -L "$conf/zoo.cfg" ]; then
         fail "$conf/zoo.cfg is no longer a link, so the service does not read it. Nothing was installed.
