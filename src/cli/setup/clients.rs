@@ -6,12 +6,16 @@
 
 use std::path::Path;
 
-use super::directory::{CLIENTS, File};
+use super::directory::{CLIENTS, Directory, File};
+use super::error::SetupError;
 use super::plan::{Member, Preset, SetupPlan};
 use super::template::fill;
 
 /// The path at which the tutorial installs the `clients` directory on client hosts.
 const INSTALLED: &str = "/etc/oxkeeper-clients";
+
+/// A phrase in the first comment of all settings for an adopted site.
+const ADOPTED_MARK: &str = "change only how";
 
 /// A program that uses ZooKeeper and for which client settings are generated.
 struct Component {
@@ -22,6 +26,8 @@ struct Component {
     environment: &'static str,
     settings_file: &'static str,
     settings: &'static str,
+    /// The settings for a program that has znodes already, without a chroot or ACLs.
+    adopted_settings: &'static str,
 }
 
 const COMPONENTS: [Component; 4] = [
@@ -31,6 +37,7 @@ const COMPONENTS: [Component; 4] = [
         environment: include_str!("templates/zkfc-env.sh"),
         settings_file: "core-site.xml",
         settings: include_str!("templates/core-site.xml"),
+        adopted_settings: include_str!("templates/adopted-core-site.xml"),
     },
     Component {
         folder: "yarn",
@@ -38,6 +45,7 @@ const COMPONENTS: [Component; 4] = [
         environment: include_str!("templates/yarn-env.sh"),
         settings_file: "yarn-site.xml",
         settings: include_str!("templates/yarn-site.xml"),
+        adopted_settings: include_str!("templates/adopted-yarn-site.xml"),
     },
     Component {
         folder: "hbase",
@@ -45,6 +53,7 @@ const COMPONENTS: [Component; 4] = [
         environment: include_str!("templates/hbase-env.sh"),
         settings_file: "hbase-site.xml",
         settings: include_str!("templates/hbase-site.xml"),
+        adopted_settings: include_str!("templates/adopted-hbase-site.xml"),
     },
     Component {
         folder: "kafka",
@@ -52,6 +61,7 @@ const COMPONENTS: [Component; 4] = [
         environment: include_str!("templates/kafka-env.sh"),
         settings_file: "server.properties",
         settings: include_str!("templates/server.properties"),
+        adopted_settings: include_str!("templates/adopted-server.properties"),
     },
 ];
 
@@ -59,6 +69,8 @@ const COMPONENTS: [Component; 4] = [
 pub(super) struct ClientAccess {
     pub connect_string: String,
     pub tls: bool,
+    /// Whether `setup` provides the trust store. Otherwise clients keep their own.
+    pub has_trust_store: bool,
     /// The servers' principal, if they all have the same one.
     pub shared_principal: Option<String>,
     /// The first component of the servers' principals, if it is not `zookeeper`.
@@ -70,6 +82,7 @@ impl ClientAccess {
         ClientAccess {
             connect_string: plan.connect_string(members),
             tls: plan.preset == Preset::Standard,
+            has_trust_store: true,
             shared_principal: (plan.preset == Preset::Mrs).then(|| plan.mrs_service()),
             service: None,
         }
@@ -79,11 +92,11 @@ impl ClientAccess {
     pub(super) fn flags(&self, trust_store: &str) -> Vec<String> {
         let mut flags = Vec::new();
         if self.tls {
-            flags.extend([
-                "-Dzookeeper.client.secure=true".to_owned(),
-                format!("-Dzookeeper.ssl.trustStore.location={trust_store}"),
-                "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
-            ]);
+            flags.push("-Dzookeeper.client.secure=true".to_owned());
+            flags.extend(
+                self.has_trust_store.then(|| format!("-Dzookeeper.ssl.trustStore.location={trust_store}")),
+            );
+            flags.push("-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned());
         }
         flags.push(match &self.shared_principal {
             Some(principal) => format!("-Dzookeeper.server.principal={principal}"),
@@ -97,35 +110,62 @@ impl ClientAccess {
 }
 
 pub(super) fn files(plan: &SetupPlan, access: &ClientAccess) -> Vec<File> {
-    let realm = plan.realm().to_string();
-    let flags = access.flags(&format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
-    let client_host = match plan.preset {
-        Preset::Standard => "$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(),
-        Preset::Mrs => plan.mrs_pseudo_host(),
-    };
-    let tls = access.tls.to_string();
-    let for_users = include_str!("templates/user-jaas.conf");
-    let mut files = vec![File::public(Path::new(CLIENTS).join("hbase/user-jaas.conf"), for_users)];
+    let files = COMPONENTS.iter().flat_map(|component| component.files(plan, access, component.settings));
+    files.chain([file_for_users()]).collect()
+}
+
+/// Returns the files for an adopted site. 0.4.0 gave such a site the chroot and the ACLs of a new ensemble, and the
+/// `earlier` access. Its clients may depend on those by now, so a file from that release keeps them.
+pub(super) fn adopted_files(
+    directory: &Directory,
+    plan: &SetupPlan,
+    access: &ClientAccess,
+    earlier: &ClientAccess,
+) -> Result<Vec<File>, SetupError> {
+    let mut files = vec![file_for_users()];
     for component in &COMPONENTS {
-        let environment = [include_str!("templates/client-env.sh"), component.environment].join("\n");
+        let present =
+            directory.read(Path::new(CLIENTS).join(component.folder).join(component.settings_file))?;
+        if present.is_some_and(|text| !String::from_utf8_lossy(&text).contains(ADOPTED_MARK)) {
+            files.extend(component.files(plan, earlier, component.settings));
+        } else {
+            files.extend(component.files(plan, access, component.adopted_settings));
+        }
+    }
+    Ok(files)
+}
+
+fn file_for_users() -> File {
+    File::public(Path::new(CLIENTS).join("hbase/user-jaas.conf"), include_str!("templates/user-jaas.conf"))
+}
+
+impl Component {
+    fn files(&self, plan: &SetupPlan, access: &ClientAccess, settings: &str) -> [File; 3] {
+        let realm = plan.realm().to_string();
+        let flags = access.flags(&format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
+        let client_host = match plan.preset {
+            Preset::Standard => "$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(),
+            Preset::Mrs => plan.mrs_pseudo_host(),
+        };
+        let tls = access.tls.to_string();
+        let environment = [include_str!("templates/client-env.sh"), self.environment].join("\n");
         let values = [
             ("installed", INSTALLED),
-            ("folder", component.folder),
-            ("user", component.user),
+            ("folder", self.folder),
+            ("user", self.user),
             ("realm", &*realm),
             ("connect_string", &*access.connect_string),
             ("flags", &*flags),
             ("client_host", &*client_host),
             ("tls", &*tls),
+            ("if_trust_store", if access.has_trust_store { "" } else { "#" }),
         ];
-        let folder = Path::new(CLIENTS).join(component.folder);
-        for (name, template) in [
-            (component.settings_file, component.settings),
+        let folder = Path::new(CLIENTS).join(self.folder);
+        let templates = [
+            (self.settings_file, settings),
             ("env.sh", &*environment),
             ("jaas.conf", include_str!("templates/client-jaas.conf")),
-        ] {
-            files.push(File::public(folder.join(name), fill(template, &values)));
-        }
+        ];
+        templates.map(|(name, template)| File::public(folder.join(name), fill(template, &values)))
     }
-    files
 }

@@ -45,6 +45,11 @@ pub(crate) enum SetupError {
     Settings { path: PathBuf, why: String },
     #[error("{0}")]
     InvalidSetting(String),
+    #[error(
+        "{key} has a second value: it is set in {first} and in {second}; delete one of the two. If the site has \
+         TLS already, keep its settings, and leave out the lines for TLS as securing.md describes"
+    )]
+    SecondValue { key: String, first: String, second: String },
     #[error("{0}")]
     Tls(#[from] TlsError),
     #[error("cannot write {}: {source}; remove the cause and repeat the command", path.display())]
@@ -115,7 +120,7 @@ pub(crate) enum SetupError {
     OwnFile { name: &'static str, path: PathBuf },
     #[error(
         "setup manages no certificates in this directory; replace the site's own stores in \
-         hosts/HOST, or follow securing.md"
+         hosts/HOST. To add TLS, follow securing.md; if this directory replaces a lost one, see maintenance.md"
     )]
     NoCertificates,
     #[error("{0} (--force overrides this check)")]

@@ -20,6 +20,7 @@ mod layout;
 mod names;
 mod plan;
 mod report;
+mod second_values;
 mod session_secret;
 mod site_check;
 mod site_settings;
@@ -88,9 +89,10 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
         Some(site) => site.derive(&directory, &plan, &members)?,
         None => derive(Some(&directory), &plan, &members)?,
     };
-    // An adopted member also has settings in its unit and its shell files, so only its install.sh can judge them.
-    if plan.adopted.is_none() {
-        site_check::check(&directory, &members, &files, warnings)?;
+    second_values::check(&directory, &plan, &members, &files, warnings)?;
+    match &plan.adopted {
+        Some(site) => site.review(&directory, &members, &files, warnings)?,
+        None => site_check::check(&directory, &members, &files, warnings)?,
     }
     checksums.update(&mut directory, files, warnings)?;
     inventory::update(&mut directory, &plan, &members)?;

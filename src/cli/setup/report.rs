@@ -22,8 +22,11 @@ impl Warnings {
         &self.lines
     }
 
+    /// Adds a warning, unless another member has caused the same one.
     pub(super) fn push(&mut self, line: String) {
-        self.lines.push(line);
+        if !self.lines.contains(&line) {
+            self.lines.push(line);
+        }
     }
 
     /// Fails with `error`, or only warns if the operator has passed `--force`.

@@ -2,8 +2,7 @@
 //!
 //! The members' other files are not available here. `install.sh` runs `oxkeeper check` for the rest.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::directory::{Directory, File};
 use super::error::SetupError;
@@ -13,7 +12,7 @@ use super::site_settings::{self, SiteFile};
 use crate::cli::check::ensemble::rolling::stage::StageConflict;
 use crate::config::finding::Finding;
 use crate::config::properties::parse_properties;
-use crate::config::{ConfigFileReader, LoadRequest, Severity, keys, load};
+use crate::config::{ConfigFileReader, LoadRequest, LoadedConfig, Severity, keys, load};
 
 const CONFIG: &str = "zoo.cfg";
 
@@ -39,17 +38,13 @@ pub(super) fn check(
     files: &[File],
     warnings: &mut Warnings,
 ) -> Result<(), SetupError> {
-    // The settings for all members would otherwise be reported once for each member.
-    let mut reported = BTreeSet::new();
     for member in members {
         let site = site_settings::read(directory, member)?;
         let path = member.folder().join(CONFIG);
         let Some(config) = files.iter().find(|file| file.path == path) else { continue };
-        for finding in findings(&GeneratedConfig { content: &config.content, id: member.id }, &site) {
-            let source = directory.path(&finding.source).display().to_string();
-            let finding = Finding { source, ..finding };
+        let loaded = load_draft(CONFIG, &GeneratedConfig { content: &config.content, id: member.id });
+        for finding in findings(directory, &loaded, CONFIG, &config.content, &site) {
             match finding.severity {
-                _ if !reported.insert(finding.to_string()) => {}
                 Severity::Error => warnings.refuse(SetupError::InvalidSetting(finding.to_string()))?,
                 Severity::Warning => warnings.push(finding.to_string()),
                 Severity::Note => {}
@@ -84,21 +79,33 @@ fn check_stages(members: &[Member], files: &[File], warnings: &mut Warnings) -> 
     Ok(())
 }
 
-/// Returns the findings about lines that come from `site`, with their locations there.
-fn findings(config: &GeneratedConfig, site: &[SiteFile]) -> Vec<Finding> {
-    let mut request = LoadRequest::file(PathBuf::from(CONFIG));
+/// Loads the configuration at `path` from `files`.
+pub(super) fn load_draft(path: &str, files: &impl ConfigFileReader) -> LoadedConfig {
+    let mut request = LoadRequest::file(path);
     // The unit may pass keys as credentials, which only systemd can provide.
     request.environment.insert("CREDENTIALS_DIRECTORY".to_owned(), "/run/credentials".to_owned());
-    let entries = parse_properties(config.content).unwrap_or_default();
-    let locate = |finding: Finding| {
+    load(&request, files)
+}
+
+/// Returns the findings about those lines of the file at `path` that come from `site`, with their locations there.
+pub(super) fn findings(
+    directory: &Directory,
+    loaded: &LoadedConfig,
+    path: &str,
+    content: &[u8],
+    site: &[SiteFile],
+) -> Vec<Finding> {
+    let entries = parse_properties(content).unwrap_or_default();
+    let locate = |finding: &Finding| {
         let key = &entries.iter().find(|entry| Some(entry.line) == finding.line)?.key;
-        let (file, entry) = site.iter().rev().find_map(|file| {
-            file.entries.iter().rfind(|entry| entry.key == *key).map(|entry| (file, entry))
-        })?;
-        Some(Finding { source: file.path.display().to_string(), line: Some(entry.line), ..finding })
+        let (file, entry) = site_settings::last_entry(site, key)?;
+        let source = directory.path(&file.path).display().to_string();
+        Some(Finding { source, line: Some(entry.line), ..finding.clone() })
     };
-    let all = load(&request, config).findings.0.into_iter();
-    all.filter(|finding| finding.source == CONFIG && finding.key.as_deref() != Some(keys::JAAS_CONFIG.id()))
+    loaded
+        .findings
+        .iter()
+        .filter(|finding| finding.source == path && finding.key.as_deref() != Some(keys::JAAS_CONFIG.id()))
         .filter_map(locate)
         .collect()
 }

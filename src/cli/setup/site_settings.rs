@@ -39,6 +39,11 @@ pub(super) fn read(directory: &Directory, member: &Member) -> Result<Vec<SiteFil
     Ok(files)
 }
 
+/// Returns the entry that takes effect for `key`.
+pub(super) fn last_entry<'a>(site: &'a [SiteFile], key: &str) -> Option<(&'a SiteFile, &'a PropertyEntry)> {
+    site.iter().rev().find_map(|file| Some((file, file.entries.iter().rfind(|entry| entry.key == key)?)))
+}
+
 /// Appends the site's settings to `config`, and removes the entries that they replace.
 pub(super) fn apply(
     directory: &Directory,

@@ -93,11 +93,15 @@ impl Description {
         let usual =
             [(&auth.login_config, JAAS), (&keytab, KEYTAB), (&auth.session_secret_file, SESSION_SECRET)];
         for (path, kind) in other_files(config, loaded, settings, drop_ins) {
+            let file = InstalledFile::at(&path, kind)?;
+            if file.is_system_bundle() {
+                continue;
+            }
             let name = match usual.iter().find(|(usual, _)| usual.as_ref() == Some(&path)) {
                 Some((_, name)) => (*name).to_owned(),
                 None => unused_name(&path, &contents),
             };
-            installation.files.insert(name.clone(), InstalledFile::at(&path, kind)?);
+            installation.files.insert(name.clone(), file);
             contents.insert(name, read_file(&path)?.to_vec());
         }
         let reconfig = settings.quorum.reconfig_enabled || settings.quorum.dynamic_config_file.is_some();

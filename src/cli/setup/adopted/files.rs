@@ -1,10 +1,7 @@
 //! Derives the files of an adopted site, for its members, its clients and its administrator.
 
-use std::path::Path;
-
 use super::config;
 use super::site::{AdoptedSite, CONFIG, FileKind, InstalledFile, JAAS, KEYS, KEYTAB};
-use crate::cli::setup::clients::{self, ClientAccess};
 use crate::cli::setup::directory::{Directory, File, TRUST_STORE};
 use crate::cli::setup::error::SetupError;
 use crate::cli::setup::hosts::{self, kadmin_script};
@@ -13,7 +10,6 @@ use crate::cli::setup::plan::{Member, SetupPlan};
 use crate::cli::setup::session_secret::SESSION_SECRET;
 use crate::cli::setup::stores::KEY_STORE;
 use crate::cli::setup::template::fill;
-use crate::config::keys;
 
 impl AdoptedSite {
     pub(in crate::cli::setup) fn derive(
@@ -22,13 +18,11 @@ impl AdoptedSite {
         plan: &SetupPlan,
         members: &[Member],
     ) -> Result<Vec<File>, SetupError> {
-        let access = self.client_access(directory, members)?;
-        let mut files = self.admin_files(directory, plan, members, &access)?;
+        let mut files = self.access_files(directory, plan, members)?;
         for member in members {
             files.extend(self.host_files(directory, plan, member, members)?);
         }
         if plan.realm.is_some() {
-            files.extend(clients::files(plan, &access));
             let mut commands = vec![format!("create {} admin/admin.keytab", plan.admin_principal())];
             for member in members {
                 let keytab = member.folder().join(KEYTAB);
@@ -54,7 +48,12 @@ impl AdoptedSite {
     }
 
     /// Returns whether the member's settings name a generated file.
-    fn uses(&self, directory: &Directory, member: &Member, name: &str) -> Result<bool, SetupError> {
+    pub(super) fn uses(
+        &self,
+        directory: &Directory,
+        member: &Member,
+        name: &str,
+    ) -> Result<bool, SetupError> {
         let path = format!("{KEYS}/{name}");
         let installation = self.installation(&member.host)?;
         let mut is_named =
@@ -91,6 +90,8 @@ impl AdoptedSite {
         let mut targets = self.generated_targets(directory, plan, member)?;
         let own =
             installation.files.iter().filter(|(name, _)| *name != SESSION_SECRET || plan.session_secret);
+        // The directories of 0.4.0 may have a copy of the bundle.
+        let own = own.filter(|(_, file)| !file.is_system_bundle());
         targets.extend(own.map(|(name, file)| file.target(name)));
         if plan.backups == Some(true) {
             let values = [
@@ -135,65 +136,6 @@ impl AdoptedSite {
             names.push(SESSION_SECRET);
         }
         Ok(names.into_iter().map(|name| Target::inside(KEYS, name, Access::Secret)).collect())
-    }
-
-    /// Clients use TLS if `setup` knows the authority, or if a member has no other port.
-    fn client_access(&self, directory: &Directory, members: &[Member]) -> Result<ClientAccess, SetupError> {
-        let mut plain = Vec::new();
-        let mut secure = Vec::new();
-        for member in members {
-            let settings = config::site_settings(directory, member)?;
-            let server = config::server(directory, member)?;
-            let port = |key: &str| settings.get(key).and_then(|setting| setting.value.parse::<u16>().ok());
-            let address = |port| format!("{}:{port}", self.full_name(&member.host));
-            plain.extend(port(keys::CLIENT_PORT.id()).or(server.client.map(|own| own.port)).map(address));
-            secure.extend(
-                port(keys::SECURE_CLIENT_PORT.id()).or(server.secure_client.map(|own| own.port)).map(address),
-            );
-        }
-        let tls = secure.len() == members.len()
-            && (plain.len() < members.len() || self.uses_certificates(directory, members)?);
-        let principal = &self.installation(&members[0].host)?.principal;
-        let is_shared = |name: &&String| {
-            !name.contains("_HOST") && self.0.values().all(|other| other.principal == *principal)
-        };
-        let service = principal.as_ref().and_then(|name| name.split(['/', '@']).next());
-        Ok(ClientAccess {
-            connect_string: if tls { secure } else { plain }.join(","),
-            tls,
-            shared_principal: principal.as_ref().filter(is_shared).cloned(),
-            service: service.filter(|service| *service != "zookeeper").map(str::to_owned),
-        })
-    }
-
-    fn admin_files(
-        &self,
-        directory: &Directory,
-        plan: &SetupPlan,
-        members: &[Member],
-        access: &ClientAccess,
-    ) -> Result<Vec<File>, SetupError> {
-        let first = &members[0];
-        let has_keytab = self.installation(&first.host)?.files.contains_key(KEYTAB)
-            || self.uses(directory, first, JAAS)?
-            || self.uses(directory, first, KEYTAB)?;
-        let admin = (has_keytab && plan.realm.is_some()).then(|| plan.admin_principal());
-        let flags = access.flags("\"$dir/clients/ca.pem\"").join(" ");
-        let values = [
-            ("servers", access.connect_string.as_str()),
-            ("flags", &flags),
-            ("principal", admin.as_deref().unwrap_or_default()),
-        ];
-        let mut profile = format!("server={}\ntls={}\n", access.connect_string, access.tls);
-        profile.extend(access.tls.then_some("tls-ca=../clients/ca.pem\n"));
-        if let Some(admin) = &admin {
-            profile += &format!("keytab=admin.keytab\nprincipal={admin}\n");
-            profile.extend(access.shared_principal.as_ref().map(|name| format!("server-principal={name}\n")));
-        }
-        Ok(vec![
-            File::public("shell.sh", fill(include_str!("../templates/adopted-shell.sh"), &values)),
-            File::public(Path::new("admin").join("profile"), profile),
-        ])
     }
 }
 

@@ -8,12 +8,15 @@
 //! * Until the operator edits the directory, installing it changes no file on a member.
 //! * Generated credentials have their own directory on the members, and are installed only once a setting names them.
 
+mod access;
 pub(super) mod config;
 pub(super) mod describe;
 mod files;
 pub(super) mod import;
 mod lines;
 mod membership;
+mod principals;
+mod review;
 pub(super) mod site;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! The accounts and paths of an adopted site.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,20 @@ pub(super) const ORIGINAL: &str = "zoo.cfg.adopted";
 pub(super) const CONFIG: &str = "zoo.cfg";
 pub(super) const JAAS: &str = "jaas.conf";
 pub(super) const KEYTAB: &str = "zookeeper.keytab";
+
+/// The CA bundles that distributions maintain for all programs, and the directories in which they generate them.
+const SYSTEM_BUNDLES: [&str; 10] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/ssl/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/pki/tls/certs/ca-bundle.trust.crt",
+    "/etc/pki/ca-trust/extracted",
+    "/etc/ca-certificates/extracted",
+    "/var/lib/ca-certificates",
+    "/etc/ssl/certs/java/cacerts",
+    "/etc/pki/java/cacerts",
+];
 
 /// How each member is installed, as saved in `setup.json`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -73,5 +88,14 @@ impl AdoptedSite {
 impl Installation {
     pub(super) fn has_file_at(&self, path: &str) -> bool {
         self.files.values().chain([&self.config]).any(|file| file.path == path)
+    }
+}
+
+impl InstalledFile {
+    pub(super) fn is_system_bundle(&self) -> bool {
+        self.link_target.iter().chain([&self.path]).map(Path::new).any(|path| {
+            path.ends_with("lib/security/cacerts")
+                || SYSTEM_BUNDLES.iter().any(|bundle| path.starts_with(bundle))
+        })
     }
 }

@@ -146,6 +146,7 @@ fn compare(installed: &Settings, mut new: Settings) -> Result<Vec<EnsembleFindin
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(DraftError::Runtime)?;
     let mut findings = runtime.block_on(trial.run(installed, &new));
     findings.extend(of_list);
+    findings.extend(principals::predict_second_stage(&new));
     // A thread may still be waiting for DNS or the KDC.
     runtime.shutdown_background();
     Ok(findings)

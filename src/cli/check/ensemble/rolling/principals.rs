@@ -1,10 +1,11 @@
-//! Judges `quorum.auth.allowedPrincipals`, which no handshake can test: the local member has only its own keys.
+//! Judges the principals that no handshake can test: those of other members, and those that are not in use yet.
 
 use std::collections::BTreeSet;
 
 use crate::cli::check::ensemble::EnsembleFinding;
 use crate::cli::connection::is_shared;
 use crate::config::Settings;
+use crate::kerberos::quorum::config_warning;
 
 /// Returns a finding if a list takes effect among members that each have a principal of their own.
 pub(super) fn judge_list(installed: &Settings, new: &Settings) -> Option<EnsembleFinding> {
@@ -28,6 +29,17 @@ pub(super) fn judge_list(installed: &Settings, new: &Settings) -> Option<Ensembl
     } else {
         EnsembleFinding::unchecked("the other members' names in quorum.auth.allowedPrincipals".to_owned())
     })
+}
+
+/// Returns a note at stage 1 if the names that DNS gives this host will not do for stage 2. `setup` predicts the
+/// failures that do not depend on DNS.
+pub(super) fn predict_second_stage(new: &Settings) -> Option<EnsembleFinding> {
+    if new.quorum.sasl.learner_require || !new.quorum.sasl.canonicalize_host_names {
+        return None;
+    }
+    let mut next = new.clone();
+    next.quorum.sasl.learner_require = true;
+    Some(EnsembleFinding::note(format!("stage 2 would fail: {}", config_warning(&next).ok()??)))
 }
 
 fn host_count(settings: &Settings) -> usize {
