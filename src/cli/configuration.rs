@@ -11,7 +11,12 @@ use std::path::{Path, PathBuf};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::systemd::unit::service_config;
+use crate::config::properties::parse_properties;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, load};
+
+const PACKAGED_CONFIG: &str = "/etc/oxkeeper/zoo.cfg";
+/// The file that the package copies to [`PACKAGED_CONFIG`].
+const SAMPLE: &str = "/usr/share/oxkeeper/defaults/zoo.cfg";
 
 /// The arguments that select a server's configuration.
 #[derive(Debug, Clone)]
@@ -109,7 +114,28 @@ pub(crate) fn installed_config() -> Option<PathBuf> {
 
 /// Like [`installed_config`], and tells the user which file is used.
 pub(crate) fn announce_installed_config() -> Option<PathBuf> {
-    installed_config().inspect(|file| eprintln!("Using config: {}", file.display()))
+    installed_config().inspect(|file| announce(file))
+}
+
+pub(crate) fn announce(config: &Path) {
+    eprintln!("Using config: {}", config.display());
+}
+
+/// Like [`installed_config`], but `None` on a host that has the package only for its tools.
+pub(crate) fn member_config() -> Option<PathBuf> {
+    installed_config().filter(|file| !is_unused_default(file))
+}
+
+/// Returns the service's configuration, if `config` is the package's sample and the service reads another file.
+pub(crate) fn replacement_of_sample(config: &Path) -> Option<PathBuf> {
+    // The sample of an earlier release has other comments.
+    let settings = |file: &Path| {
+        let entries = parse_properties(&std::fs::read(file).ok()?).ok()?;
+        Some(entries.into_iter().map(|entry| (entry.key, entry.value)).collect::<Vec<_>>())
+    };
+    let is_sample = OnDisk.is_same(config, Path::new(PACKAGED_CONFIG))
+        && settings(config)? == settings(Path::new(SAMPLE))?;
+    service_config().filter(|file| is_sample && file.exists() && !OnDisk.is_same(file, config))
 }
 
 fn find_config(dirs: &[&str]) -> PathBuf {
@@ -120,7 +146,7 @@ fn find_config(dirs: &[&str]) -> PathBuf {
     let found = find_in_dirs(dirs, &name);
     if found.is_absolute()
         && name == "zoo.cfg"
-        && let Some(file) = service_config().filter(|file| file != Path::new("/etc/oxkeeper/zoo.cfg"))
+        && let Some(file) = service_config().filter(|file| file != Path::new(PACKAGED_CONFIG))
         // The path may contain a variable that only systemd expands, or be closed to this user.
         && file.exists()
     {
@@ -133,7 +159,7 @@ fn find_config(dirs: &[&str]) -> PathBuf {
 /// Returns whether `config` is the package's configuration, and has been neither edited nor used. That is
 /// the case during a migration, and on MRS. `zkEnv.sh` applies the same rule.
 fn is_unused_default(config: &Path) -> bool {
-    let Ok(default) = std::fs::read("/usr/share/oxkeeper/defaults/zoo.cfg") else { return false };
+    let Ok(default) = std::fs::read(SAMPLE) else { return false };
     std::fs::read(config).is_ok_and(|text| text == default)
         && !Path::new("/var/lib/oxkeeper/version-2").exists()
 }

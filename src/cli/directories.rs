@@ -4,10 +4,12 @@
 //! This module does not check that the directories exist. A command that reads them must report a missing
 //! directory as an error, and not treat it as empty.
 
-use super::configuration::{OnDisk, announce_installed_config};
+use super::configuration::{OnDisk, announce_installed_config, replacement_of_sample};
 use super::error::CommandError;
+use super::service::ServiceArgs;
 use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, load};
 use crate::storage::Dirs;
+use crate::tool::owner::stay_root;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -39,6 +41,27 @@ impl DataArgs {
         } else {
             DataArgs { config: announce_installed_config(), ..self.clone() }
         }
+    }
+
+    /// Like [`Self::dirs`], for a command that replaces the data. It refuses the package's unused sample. If the service
+    /// runs as root, the command stays root too, whoever owns the directories.
+    pub(crate) fn prepare_replacement(&self) -> Result<Dirs, CommandError> {
+        let dirs = self.dirs()?;
+        let Some(config) = &self.config else { return Ok(dirs) };
+        if let Some(used) = replacement_of_sample(config) {
+            let of_service = DataArgs { config: Some(used.clone()), ..DataArgs::default() }.dirs();
+            if !of_service.is_ok_and(|own| own.folders().eq(dirs.folders())) {
+                return Err(CommandError::Refused(format!(
+                    "{} is the package's sample, which the service does not read; pass --config {}; nothing was changed",
+                    config.display(),
+                    used.display()
+                )));
+            }
+        }
+        if matches!(ServiceArgs::default().unit_setting(config, "User").as_deref(), Some("root" | "0")) {
+            stay_root();
+        }
+        Ok(dirs)
     }
 
     /// Returns the data directories, without checking that they exist.

@@ -24,7 +24,7 @@ use std::io::Write;
 /// status 2 if the tree or a part of it cannot be read.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper du --live --config /etc/oxkeeper/zoo.cfg
+  oxkeeper du --local
   oxkeeper du /hbase --depth 1 --data-dir /var/lib/oxkeeper")]
 pub(crate) struct DuArgs {
     /// The root of the subtree to measure

@@ -34,7 +34,7 @@ const LINE_WIDTH: usize = 80;
 /// determined.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper top --config /etc/oxkeeper/zoo.cfg --kerberos
+  oxkeeper top --kerberos
   oxkeeper top --sort watches --limit 20 --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub(crate) struct TopArgs {
     /// Choose and order the rows by this column [default: show the highest rows of every column]

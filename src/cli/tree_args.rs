@@ -8,6 +8,7 @@
 //! * Every znode is visited once. Znodes whose ACL denies access are counted, so that the command can report
 //!   them.
 
+use super::configuration::installed_config;
 use super::connection::{ConnectionArgs, HEADING};
 use super::directories::DataArgs;
 use super::error::{CommandError, sanitize};
@@ -34,7 +35,10 @@ pub(crate) struct TreeArgs {
     #[arg(long = "from", alias = "archive", value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir", "data_log_dir"])]
     archive: Option<PathBuf>,
     #[command(flatten)]
-    pub data: DataArgs,
+    data: DataArgs,
+    /// Read the data directory of the member on this host, as --config with the installed zoo.cfg does
+    #[arg(long, conflicts_with_all = ["archive", "config", "data_dir", "data_log_dir", "live", "server"])]
+    local: bool,
     /// Connect to the ensemble that --config describes, instead of reading its data directory
     #[arg(long, conflicts_with_all = ["archive", "data_dir", "data_log_dir"], help_heading = HEADING)]
     live: bool,
@@ -61,7 +65,18 @@ impl TreeArgs {
     /// supplies the connection settings.
     fn reads_directory(&self) -> bool {
         let connects = self.live || self.connection.server.is_some();
-        self.data.data_dir.is_some() || (self.data.config.is_some() && !connects)
+        self.local || self.data.data_dir.is_some() || (self.data.config.is_some() && !connects)
+    }
+
+    /// Returns the `zoo.cfg` of the server that has this tree, if it is known.
+    pub(crate) fn config(&self) -> Option<PathBuf> {
+        if self.local {
+            installed_config()
+        } else if self.data.is_given() || self.archive.is_some() {
+            self.data.config.clone()
+        } else {
+            self.connection.config_of_default_server()
+        }
     }
 
     fn session(&self, property: &[String]) -> Result<Blocking, CommandError> {
@@ -123,7 +138,7 @@ impl TreeArgs {
             return visit_stored_tree(&archive.disk, &base, top, visit, &mut progress).map(|()| 0);
         }
         if self.reads_directory() {
-            let base = ReplayRange::newest(&disk, &self.data.dirs()?)?;
+            let base = ReplayRange::newest(&disk, &self.data.or_installed().dirs()?)?;
             return visit_stored_tree(&disk, &base, top, visit, &mut progress).map(|()| 0);
         }
         let session = self.session(property)?;

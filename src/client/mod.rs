@@ -70,5 +70,5 @@ pub(crate) use pipeline::pipeline;
 pub use reply::{OpResult, ReadResult};
 pub use sasl::ClientAuthenticator;
 pub use session::SessionState;
-pub(crate) use stream::{Connector, Tcp};
+pub(crate) use stream::{Connector, SaslClient, SaslSession, Tcp};
 pub use tls::{SECURE, TlsConnector};

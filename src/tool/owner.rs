@@ -43,14 +43,13 @@ impl Drop for OwnerGuard {
 }
 
 /// Takes the identity of the owner of `dirs` until the guard is dropped. Does nothing unless the caller is
-/// root and the owner is not.
+/// root and the owner is not, or after [`stay_root`].
 ///
 /// Files that root has left among the server's own, such as a snapshot from another backup tool, are first
 /// given to the owner.
 pub(crate) fn act_as_owner(dirs: &Dirs) -> Result<Option<OwnerGuard>, StorageError> {
     let directories = [dirs.data(), dirs.data_log()];
-    let Some(owner) = directories.into_iter().find_map(unprivileged_owner).filter(|_| geteuid().is_root())
-    else {
+    let Some(owner) = directories.into_iter().find_map(unprivileged_owner).filter(|_| must_switch()) else {
         return Ok(None);
     };
     for directory in directories {
@@ -64,6 +63,24 @@ pub(crate) fn act_as_owner(dirs: &Dirs) -> Result<Option<OwnerGuard>, StorageErr
             "run the command as the user that runs the server",
         )
     })
+}
+
+/// The units of a site that runs the server as root may write to anyone's files, but cannot change their user.
+fn must_switch() -> bool {
+    let relevant = CapabilitySet::DAC_OVERRIDE | CapabilitySet::SETUID;
+    let acts_as_server =
+        capabilities(None).is_ok_and(|sets| sets.effective & relevant == CapabilitySet::DAC_OVERRIDE);
+    geteuid().is_root() && !acts_as_server
+}
+
+/// Gives up the right to change the user, as the unit of a server that runs as root does. The owner of such a
+/// server's directory is often an account from a tarball, which has no claim to the data.
+pub(crate) fn stay_root() {
+    if let Ok(mut sets) = capabilities(None) {
+        sets.effective.remove(CapabilitySet::SETUID);
+        // After a failure, the command acts as the owner, who has fewer privileges.
+        let _ = set_capabilities(None, sets);
+    }
 }
 
 /// Runs `access` as the user who started the command, even while an [`OwnerGuard`] exists. This is for paths

@@ -12,6 +12,7 @@ mod image;
 mod links;
 mod log_levels;
 mod manager;
+mod migrated;
 mod openssl;
 mod sandbox;
 mod seccomp;

@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 /// 2 if the tree cannot be read at all.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper acl audit --live --config /etc/oxkeeper/zoo.cfg
+  oxkeeper acl audit --local
   oxkeeper acl audit /app --server zk1:2181 --plan close.jsonl --owner sasl:app")]
 pub(crate) struct AuditAclsArgs {
     /// The root of the subtree to audit
@@ -46,8 +46,8 @@ pub(crate) struct AuditAclsArgs {
     /// The identity that gets all permissions on the znodes in the plan, such as sasl:hbase
     #[arg(long, value_name = "SCHEME:ID")]
     owner: Option<String>,
-    /// Read the principal mapping rules and access policies from this zoo.cfg [default: the file given to
-    /// --config]
+    /// Read the principal mapping rules and access policies from this zoo.cfg [default: that of --config, or
+    /// of the local member]
     #[arg(long, value_name = "ZOO_CFG")]
     rules: Option<PathBuf>,
     /// Skip ephemeral znodes
@@ -67,8 +67,7 @@ pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, Com
     output::warn_if_redundant(args.owner.is_some() && args.plan.is_none(), "--owner", "without --plan");
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
-    let context =
-        DoctorContext::new(args.rules.clone().or_else(|| args.tree.data.config.clone()), property, None);
+    let context = DoctorContext::new(args.rules.clone().or_else(|| args.tree.config()), property, None);
     match context.require_rules() {
         // Without the policies, the audit can only find more problems.
         Err(why) if args.rules.is_none() && args.principals.is_none() => eprintln!("warning: {why}"),

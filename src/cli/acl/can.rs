@@ -21,7 +21,7 @@ use std::path::PathBuf;
 /// Exits with status 0 if the permission is granted, 1 if it is denied, and 2 if the ACL cannot be read.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper acl can hbase/h1@EXAMPLE.COM write /hbase --live --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper acl can hbase/h1@EXAMPLE.COM write /hbase --local")]
 pub(crate) struct CanArgs {
     /// A Kerberos principal, an identity in the form scheme:id, or "anyone"
     #[arg(value_name = "PRINCIPAL")]
@@ -30,8 +30,8 @@ pub(crate) struct CanArgs {
     permission: String,
     /// The path of the znode
     path: String,
-    /// Read the principal mapping rules, ACL settings and access policies from this zoo.cfg [default: the file
-    /// given to --config]
+    /// Read the principal mapping rules, ACL settings and access policies from this zoo.cfg [default: that of
+    /// --config, or of the local member]
     #[arg(long, value_name = "ZOO_CFG")]
     rules: Option<PathBuf>,
     /// The tree that contains the znode.
@@ -42,7 +42,7 @@ pub(crate) struct CanArgs {
 /// Prints the decision on each requested permission. Returns `true` if all of them are granted.
 pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandError> {
     let wanted = parse_permission(&args.permission)?;
-    let rules = args.rules.clone().or_else(|| args.tree.data.config.clone());
+    let rules = args.rules.clone().or_else(|| args.tree.config());
     let here = DoctorContext::new(rules, property, None);
     here.require_rules()?;
     let subject = AclSubject::parse(&args.who, &here).map_err(to_command_error)?;

@@ -29,7 +29,7 @@ use crate::types::Stat;
 /// members could not be determined.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper acl report --config /etc/oxkeeper/zoo.cfg --kerberos
+  oxkeeper acl report --kerberos
   oxkeeper acl report --lines --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub(crate) struct AclReportArgs {
     /// Print the result as JSON

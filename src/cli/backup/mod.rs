@@ -53,9 +53,9 @@ const BACKUP_NICENESS: i32 = 10;
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "Examples:
-  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/zk
-  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/daily --keep-days 7
-  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to - > zk.tar")]
+  oxkeeper backup --to /backup/zk
+  oxkeeper backup --to /backup/daily --keep-days 7
+  oxkeeper backup --to - > zk.tar")]
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     what: Option<BackupCommand>,

@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::full_names::{is_local, is_own_full_name};
 use crate::client::properties;
 use crate::client::{ClientError, LoginOptions};
 use crate::config::jaas::JaasSection;
@@ -39,7 +40,15 @@ pub(super) fn sasl_credentials(
     }
     let has_client_section = settings.jaas.as_ref().is_some_and(|jaas| jaas.section("Client").is_some());
     match (&settings.auth.login_config, &identity) {
-        (Some(file), _) if has_client_section => set_default(&mut login, JAAS_FILE, &file.to_string_lossy()),
+        (Some(file), _) if has_client_section => {
+            set_default(&mut login, JAAS_FILE, &file.to_string_lossy());
+            if let Some(principal) = identity.as_ref().and_then(ServerIdentity::readable_principal)
+                && is_shared(&principal, settings)
+                && host_of_principal(settings).is_some_and(|host| !is_local(&host))
+            {
+                set_default(&mut login, SERVER_PRINCIPAL, &principal);
+            }
+        }
         (_, Some(identity)) => identity.apply_to(&mut login, settings),
         (_, None) => {}
     }
@@ -117,9 +126,14 @@ impl ServerIdentity {
 pub(crate) fn is_shared(principal: &str, settings: &Settings) -> bool {
     let name = principal.split('@').next().unwrap_or_default();
     let Some((_, instance)) = name.split_once('/') else { return true };
+    let between_members = &settings.quorum.sasl;
+    if between_members.learner_require && between_members.service_principal.split('@').next() == Some(name) {
+        return true;
+    }
     let is_named_after = |host: &str| {
-        instance.eq_ignore_ascii_case(host) || instance.split('.').next().is_some_and(|short| short == host)
+        instance.eq_ignore_ascii_case(host)
+            || instance.split('.').next().is_some_and(|short| short.eq_ignore_ascii_case(host))
     };
     let mut addresses = settings.quorum.ensemble.members.values().flat_map(|member| &member.addresses);
-    !addresses.any(|address| is_named_after(&address.host))
+    !addresses.any(|address| is_named_after(&address.host)) && !is_own_full_name(instance, settings)
 }

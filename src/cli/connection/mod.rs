@@ -14,6 +14,7 @@
 
 mod addresses;
 mod credentials;
+mod full_names;
 mod own_name;
 pub(crate) mod probe;
 mod profile;
@@ -28,18 +29,19 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::configuration::{ConfigArgs, OnDisk, default_config, installed_config};
+use super::configuration::{ConfigArgs, OnDisk, announce, default_config, installed_config, member_config};
 use crate::client::properties;
 use crate::client::{
-    Blocking, ClientAuthenticator, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT,
-    HostPort, LoginOptions, SECURE, Tcp, TlsConnector,
+    Blocking, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT, HostPort, LoginOptions,
+    SECURE, Tcp, TlsConnector,
 };
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 pub(crate) use addresses::{Transport, identify, member_addresses};
 pub(crate) use credentials::is_shared;
-pub(crate) use own_name::{is_local, with_own_name};
+pub(crate) use full_names::is_local;
+pub(crate) use own_name::with_own_name;
 pub(crate) use tls::TlsArgs;
 
 /// The heading of these options in `--help`.
@@ -117,6 +119,27 @@ impl ConnectionArgs {
         (!self.names_servers()).then(default_config)
     }
 
+    /// Returns the installed `zoo.cfg` if a command without `--config` connects to the member that it describes.
+    pub(crate) fn config_of_default_server(&self) -> Option<PathBuf> {
+        let file = member_config().filter(|_| !self.names_servers())?;
+        let port = read_settings(&file).ok()?.client.client_port;
+        port.map_or_else(is_default_port_closed, |port| port == DEFAULT_PORT).then_some(file)
+    }
+
+    /// Returns the installed `zoo.cfg` if `servers` are TLS ports of its members, and nothing else configures TLS.
+    pub(crate) fn config_for_tls(&self, servers: &[HostPort], properties: &[String]) -> Option<PathBuf> {
+        if profile::path().is_some() || self.with_settings(None, properties).requested_tls().is_some() {
+            return None;
+        }
+        let file = member_config().filter(|_| !servers.is_empty())?;
+        let settings = read_settings(&file).ok()?;
+        let is_member = |server: &HostPort| {
+            Some(server.port) == settings.client.secure_client_port
+                && identify(&settings.quorum.ensemble, server).is_some()
+        };
+        servers.iter().all(is_member).then_some(file).inspect(|file| announce(file))
+    }
+
     /// Returns whether any of the options was given.
     pub(crate) fn is_given(&self) -> bool {
         *self != ConnectionArgs::default()
@@ -186,11 +209,11 @@ impl ConnectionConfig {
         let settings = read_settings(&file).ok()?;
         // A member with another plaintext port may share its host with a second ensemble, which is only down for now.
         let is_needed = match settings.client.client_port {
-            None => std::net::TcpStream::connect(("localhost", DEFAULT_PORT)).is_err(),
+            None => is_default_port_closed(),
             Some(DEFAULT_PORT) => credentials::requires_sasl(&settings) && !self.has_credentials(),
             Some(_) => false,
         };
-        is_needed.then_some(file).inspect(|file| eprintln!("Using config: {}", file.display()))
+        is_needed.then_some(file).inspect(|file| announce(file))
     }
 
     /// Loads the `zoo.cfg` at `config` or else the profile, and selects the `krb5.conf` given by the property
@@ -291,7 +314,10 @@ impl ConnectionConfig {
         // likely to be reachable.
         config.shuffle = self.server.is_some() || self.settings.is_none();
         let outward = credentials::sasl_credentials(&self.login, self.settings.as_ref())?;
-        config.sasl = outward.map(|outward| Arc::new(ClientAuthenticator::new(outward)) as Arc<_>);
+        config.sasl = outward.map(|outward| {
+            let own_name = self.settings().and_then(credentials::host_of_principal);
+            full_names::authenticator(outward, self.settings(), own_name, &config.servers.servers)
+        });
         Ok(config)
     }
 
@@ -355,6 +381,10 @@ impl ConnectionConfig {
         }
         Ok(session)
     }
+}
+
+fn is_default_port_closed() -> bool {
+    std::net::TcpStream::connect(("localhost", DEFAULT_PORT)).is_err()
 }
 
 /// Parses a positive number that fits into an `i32`, in decimal or, with the prefix `0x`, in hexadecimal.

@@ -1,8 +1,7 @@
 //! Finds the name of a member whose own server line has `0.0.0.0`, for which there is no certificate or principal.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
-
 use super::credentials::{host_of_principal, requires_sasl};
+use super::full_names::is_local;
 use crate::config::Settings;
 use crate::config::quorum::MemberAddress;
 
@@ -21,18 +20,4 @@ pub(crate) fn with_own_name(mut settings: Settings) -> Settings {
         own.addresses[index].host = name;
     }
     settings
-}
-
-pub(crate) fn is_local(host: &str) -> bool {
-    // Connecting a UDP socket sends nothing. It selects a source address, which equals a local destination.
-    let source_for = |to: SocketAddr| {
-        let socket = match to {
-            SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)),
-            SocketAddr::V6(_) => UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)),
-        }?;
-        socket.connect(to)?;
-        socket.local_addr()
-    };
-    let mut addresses = (host, 1).to_socket_addrs().into_iter().flatten();
-    addresses.any(|to| to.ip().is_loopback() || source_for(to).is_ok_and(|from| from.ip() == to.ip()))
 }

@@ -116,6 +116,7 @@ fn the_configuration_supplies_credentials_only_if_it_requires_them() {
     settings.auth.session_require_client_sasl_auth = true;
     assert_eq!(outward(&settings).unwrap().service.username, "zk");
     assert!(!credentials::is_shared("zk/zk2.example.com@R", &settings));
+    assert!(!credentials::is_shared("zk/ZK2.example.com@R", &settings));
     assert!(credentials::is_shared("zookeeper/hadoop.hadoop.com@HADOOP.COM", &settings));
 }
 

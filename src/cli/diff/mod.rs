@@ -18,7 +18,7 @@ use super::exit::ExitStatus;
 use super::progress::Progress;
 use super::walking::{Walk, WalkOptions};
 use crate::cli::output;
-use crate::client::Blocking;
+use crate::client::{Blocking, ConnectString};
 use clap::Args;
 use row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths, is_server_managed};
 use serde_json::json;
@@ -129,7 +129,11 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CommandError> {
         "--server",
         "here; name an ensemble as A or B",
     );
-    let connection = args.connection.with_settings(None, &args.property).load(args.config.as_deref())?;
+    let ensembles = [&args.a, &args.b].into_iter().filter(|name| !is_local_path(name));
+    let servers: Vec<_> =
+        ensembles.flat_map(|name| ConnectString::parse(name)).flat_map(|list| list.servers).collect();
+    let config = args.config.clone().or_else(|| args.connection.config_for_tls(&servers, &args.property));
+    let connection = args.connection.with_settings(None, &args.property).load(config.as_deref())?;
     let connect = |name: &String| -> Result<Option<Blocking>, CommandError> {
         if is_local_path(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
     };

@@ -29,7 +29,7 @@ const MAX_LISTED_IDS: usize = 40;
 /// Explain what a znode's ACL allows a principal to do, like oxkeeper acl can
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor acl /hbase --as sasl:hbase --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor acl /hbase --as sasl:hbase")]
 pub(crate) struct AclArgs {
     /// Path of the znode
     pub path: String,

@@ -31,7 +31,7 @@ const MAX_LISTED_PREFIXES: usize = 10;
 /// Find znodes that any client may modify, like oxkeeper acl audit
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor acl-audit --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor acl-audit")]
 pub(crate) struct AclAuditArgs {
     /// Root of the subtree to audit
     #[arg(default_value = "/")]

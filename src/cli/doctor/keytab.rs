@@ -24,7 +24,7 @@ const MAX_PRINCIPALS: usize = 32;
 /// Compare a keytab's principals, key version numbers and encryption types with the KDC
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor keytab --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor keytab")]
 pub(crate) struct KeytabArgs {
     /// The keytab to check [default: the keytab in the server's configuration]
     pub file: Option<PathBuf>,

@@ -13,7 +13,7 @@ use crate::kerberos::name_policy;
 /// Show which ACL id the auth_to_local rules map a principal to
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor map hbase/h1@EXAMPLE.COM --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor map hbase/h1@EXAMPLE.COM")]
 pub(crate) struct MapArgs {
     /// Full principal: name@REALM or name/host@REALM
     pub principal: String,

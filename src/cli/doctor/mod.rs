@@ -36,7 +36,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::configuration::ConfigArgs;
+use super::configuration::{ConfigArgs, announce, member_config};
+use super::connection::read_settings;
 use super::exit::ExitStatus;
 use super::service::{Assessment, ServiceArgs};
 use context::DoctorContext;
@@ -52,7 +53,8 @@ pub(crate) struct DoctorUsageError(pub String);
 /// 0 if no problem was found, 1 if a problem was found, and 2 if the arguments are invalid.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DoctorArgs {
-    /// Take the keytab, JAAS file, name mapping rules and ports from this zoo.cfg
+    /// Take the keytab, JAAS file, name mapping rules and ports from this zoo.cfg [default: the installed zoo.cfg,
+    /// unless other arguments say what to examine]
     #[arg(long, value_name = "ZOO_CFG", global = true)]
     config: Option<PathBuf>,
     /// Set a system property, as on the Java command line
@@ -84,6 +86,35 @@ enum DoctorCommand {
 }
 
 impl DoctorArgs {
+    /// Returns the local member's `zoo.cfg`, unless the user has chosen something else to examine.
+    fn default_config(&self) -> Option<PathBuf> {
+        let has_flags = |name| std::env::var(name).is_ok_and(|flags| flags.contains("-D"));
+        if !self.property.is_empty()
+            || self.service.has_unit()
+            || ["JVMFLAGS", "SERVER_JVMFLAGS"].into_iter().any(has_flags)
+        {
+            return None;
+        }
+        // These checks also serve the users of clients, who may not read the server's files.
+        let optional = || {
+            let has_own_realm = self.krb5_conf.is_some() || std::env::var_os("KRB5_CONFIG").is_some();
+            member_config().filter(|file| !has_own_realm && read_settings(file).is_ok())
+        };
+        match &self.what {
+            DoctorCommand::Keytab(args) => member_config().filter(|_| args.file.is_none()),
+            DoctorCommand::Jaas(args) => member_config().filter(|_| args.file.is_none()),
+            DoctorCommand::Tls(args) => member_config().filter(|_| args.server.is_none()),
+            DoctorCommand::Sessions(args) => member_config().filter(|_| args.socket.is_none()),
+            DoctorCommand::Kerberos(args) => {
+                optional().filter(|_| args.realm.is_none() && args.ccache.is_none())
+            }
+            DoctorCommand::Map(_) => optional(),
+            DoctorCommand::Acl(args) => args.link.config_of_default_server(),
+            DoctorCommand::AclAudit(args) => args.link.config_of_default_server(),
+            DoctorCommand::Client(_) => None,
+        }
+    }
+
     /// Judges the configuration as `oxkeeper check` does, if the subcommand examines the server's own files
     /// or `--unit` is given.
     fn assess(&self) -> Option<Assessment> {
@@ -104,6 +135,8 @@ impl DoctorArgs {
 
 /// Runs `oxkeeper doctor` and returns the exit status.
 pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
+    let config = args.config.clone().or_else(|| args.default_config().inspect(|file| announce(file)));
+    let args = &DoctorArgs { config, ..args.clone() };
     let mut report = DoctorReport::default();
     let here = match args.assess() {
         Some(assessment) => {

@@ -30,7 +30,7 @@ const MAX_LISTED_SESSIONS: usize = 200;
 /// List sessions and when their tickets expire (run as root on the server's host)
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor sessions --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor sessions")]
 pub(crate) struct SessionsArgs {
     /// Path of the server's rescue socket [default: rescue.socket in --config]
     #[arg(long, value_name = "PATH")]

@@ -43,7 +43,7 @@ const VERSIONS: [(SslVersion, &str); 2] = [(SslVersion::TLS1_2, "TLS 1.2"), (Ssl
 /// Check key stores and trust stores, and the certificate that each TLS port presents
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor tls --config /etc/oxkeeper/zoo.cfg")]
+  oxkeeper doctor tls")]
 pub(crate) struct TlsArgs {
     /// Server to check [default: the TLS ports in --config]
     #[arg(long, value_name = "HOST:PORT")]

@@ -35,7 +35,7 @@ use crate::types::text::escape;
 /// searched.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper history /hadoop-ha --since 2h --config /etc/oxkeeper/zoo.cfg --kerberos
+  oxkeeper history /hadoop-ha --since 2h --kerberos
   oxkeeper history 0x100000a1b2c0003 --server zk1:2281 --tls-ca ca.pem --kerberos
   oxkeeper history /hbase --until 2026-11-20T03:15:00+08:00 --data-dir /var/lib/zookeeper")]
 pub(crate) struct HistoryArgs {

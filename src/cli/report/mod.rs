@@ -52,7 +52,7 @@ const REPORT_LOG_MAX_MIB: u64 = 128;
 /// not written.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper report --config /etc/oxkeeper/zoo.cfg
+  oxkeeper report
   oxkeeper report --out zk1.tar.gz --log /var/log/zookeeper/server.log")]
 pub(crate) struct ReportArgs {
     /// The archive to create [default: oxkeeper-report-HOST-TIME.tar.gz]

@@ -28,8 +28,8 @@ const SHOWN_SPANS: usize = 8;
 
 const EXAMPLES: &str = "\
 Examples:
-  oxkeeper resolve --config /etc/oxkeeper/zoo.cfg
-  oxkeeper resolve --config /etc/oxkeeper/zoo.cfg --keep other";
+  oxkeeper resolve
+  oxkeeper resolve --keep other";
 
 /// Show why its data keeps a member out of service, and choose the history to keep
 ///
@@ -63,7 +63,8 @@ pub(crate) fn run(args: &ResolveArgs) -> ExitStatus {
 }
 
 fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
-    let dirs = args.data.or_installed().dirs()?;
+    let data = args.data.or_installed();
+    let dirs = if args.keep.is_some() { data.prepare_replacement() } else { data.dirs() }?;
     let disk = RealDisk::new();
     // A directory or a record that cannot be read must not look like the absence of a conflict.
     let folder = if args.force { dirs.data().to_owned() } else { dirs.snap() };

@@ -44,7 +44,7 @@ Examples:
 /// Restore a data directory to a point in time, or a subtree into a running ensemble
 ///
 /// Stop the server before you restore its data directory. Restore every member of an ensemble from the same
-/// archive and to the same point; see backup.md in the manual for the steps. With --subtree the ensemble
+/// archive and to the same point; the playbook restore does that (see backup.md). With --subtree the ensemble
 /// keeps running, and the command connects to it as a client to create the znodes.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]

@@ -6,7 +6,7 @@ use crate::backup::offline::older::{AcceptedState, accept_older};
 use crate::cli::error::CommandError;
 
 pub(super) fn accept(args: &RestoreArgs, report: &mut Report) -> Result<(), CommandError> {
-    let dirs = args.data.dirs()?;
+    let dirs = args.data.prepare_replacement()?;
     let older = accept_older(&dirs, args.epoch, args.dry_run)?;
     report.set("data_dir", dirs.data().to_string_lossy());
     report.set("older", older.is_some());

@@ -25,7 +25,7 @@ pub(super) fn restore(
     progress: &mut Progress,
     report: &mut Report,
 ) -> Result<(), CommandError> {
-    let dirs = args.data.dirs()?;
+    let dirs = args.data.prepare_replacement()?;
     // A dry run with --force may preview a restore while the server is still running.
     if !(args.dry_run && args.force) {
         refuse_if_in_use(&dirs)?;

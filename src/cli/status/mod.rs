@@ -39,9 +39,9 @@ const TIMEOUT_SECONDS: u64 = 5;
 /// determined.
 #[derive(Debug, Clone, Default, Args)]
 #[command(after_help = "Examples:
-  oxkeeper status --config /etc/oxkeeper/zoo.cfg
-  oxkeeper status --ensemble --config /etc/oxkeeper/zoo.cfg
-  oxkeeper status --safe-to-stop 2 --config /etc/oxkeeper/zoo.cfg
+  oxkeeper status
+  oxkeeper status --ensemble
+  oxkeeper status --safe-to-stop 2
   oxkeeper status --json --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub(crate) struct StatusArgs {
     /// The same as --config; without --ensemble, further words are ignored, as they are by zkServer.sh

@@ -40,8 +40,8 @@ const TRY_ELSEWHERE: &str = "run the command on another member, or pass a backup
 /// If it is interrupted, run it again. See incidents.md in the manual.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper undelete /hbase --config /etc/oxkeeper/zoo.cfg
-  oxkeeper undelete /hbase --config /etc/oxkeeper/zoo.cfg --keytab admin.keytab --principal zkadmin --apply")]
+  oxkeeper undelete /hbase
+  oxkeeper undelete /hbase --keytab admin.keytab --principal zkadmin --apply")]
 pub(crate) struct UndeleteArgs {
     /// The znode that was deleted, or whose descendants were
     path: String,

@@ -1,0 +1,68 @@
+//! Runs the cases of `migrated.sh`, each on a host of its own whose service reads a site's `zoo.cfg`.
+
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::geteuid;
+
+use crate::need;
+use crate::support::{ox, process};
+
+fn on_migrated_host(case: &str) -> Result<(), String> {
+    let mut command = Command::new("bwrap");
+    if !geteuid().is_root() {
+        command.args(["--unshare-user", "--uid", "0", "--gid", "0"]);
+    }
+    command.args(
+        "--unshare-net --unshare-pid --die-with-parent --ro-bind / / --dev /dev --proc /proc".split(' '),
+    );
+    for private in ["/etc", "/usr/share", "/var/lib", "/run"] {
+        command.args(["--tmpfs", private]);
+    }
+    command.args(["--ro-bind-try", "/etc/alternatives", "/etc/alternatives"]);
+    command.arg("--ro-bind").arg(ox::binary()).arg("/run/bin/oxkeeper");
+    command.args(["bash", "tests/packages/migrated.sh", case]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    let (status, output) = process::run(command, None, Duration::from_secs(600))?;
+    if status.success() { Ok(()) } else { Err(output) }
+}
+
+/// `requirement` is a case that fails if this machine lacks something.
+fn assert_passes(case: &str, requirement: &str) {
+    need!("commands on a migrated host", on_migrated_host(requirement));
+    on_migrated_host(case).unwrap_or_else(|output| panic!("{output}"));
+}
+
+#[test]
+fn commands_that_read_use_the_configuration_of_the_service() {
+    assert_passes("defaults", "has_kerberos");
+}
+
+#[test]
+fn commands_that_replace_data_refuse_the_unused_sample() {
+    assert_passes("sample", "true");
+}
+
+#[test]
+fn a_site_that_runs_as_root_keeps_the_owners_of_its_data() {
+    assert_passes("root_site", "has_accounts");
+}
+
+#[test]
+fn a_shared_keytab_is_rotated_and_keeps_the_keys_of_other_services() {
+    assert_passes("shared_keytab", "can_install");
+}
+
+#[test]
+fn a_new_member_keeps_the_credentials_that_its_host_has() {
+    assert_passes("unrecorded_credentials", "can_install");
+}
+
+#[test]
+fn the_ca_bundle_of_the_system_is_not_adopted() {
+    assert_passes("system_bundle", "has_kerberos");
+}
+
+#[test]
+fn commands_authenticate_to_members_that_are_listed_by_address() {
+    assert_passes("addresses", "has_kerberos");
+}
