@@ -12,7 +12,7 @@ PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
 
-.PHONY: help run run-secure run-standalone quick build docs setup package image package-test check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:       ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
@@ -55,6 +55,14 @@ image:      ## build the container image: an OCI layout in ./dist/image and oxke
 package-test: package ## test the packages under systemd, on emulated machines, in fresh roots and with the oldest libraries (needs root)
 	@packaging/setup.sh package-test
 	@tests/packages/run $(ARGS)
+
+rehearsal: package ## follow the guide from ZooKeeper to a restore, while HDFS, YARN and Kafka use the ensemble (needs root; 45 minutes)
+	@packaging/setup.sh rehearsal
+	@tests/packages/hosts.sh rehearsal
+
+layouts: package ## migrate, back up, secure, restart and restore sites with other layouts (needs root)
+	@packaging/setup.sh package-test
+	@tests/packages/hosts.sh layouts
 
 setup:      ## install what building and testing need, as far as this machine allows
 	@packaging/setup.sh all

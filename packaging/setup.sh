@@ -12,6 +12,7 @@
 #   packaging/setup.sh advisories     cargo-deny, for `make advisories`; `test` and `all` include it
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
 #   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
+#   packaging/setup.sh rehearsal      package-test, and Hadoop's daemons for `make rehearsal`
 #
 # System packages are installed as root or through sudo. If neither works, micromamba installs what `build`, `run` and
 # `core` need from conda-forge into the cache, where with-tools.sh finds it. For anything else the script prints the
@@ -40,12 +41,12 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|run|core|test|all|bench|realms|docs|advisories|package|package-test) ;; *) sed -n '4,14p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|run|core|test|all|bench|realms|docs|advisories|package|package-test|rehearsal) ;; *) sed -n '4,15p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
 # The list concerns only the tests, so the other modes leave it unchanged.
-for_all_tests() { [[ $MODE =~ ^(test|all|bench|realms|package-test)$ ]]; }
+for_all_tests() { [[ $MODE =~ ^(test|all|bench|realms|package-test|rehearsal)$ ]]; }
 for_tests() { [ "$MODE" = core ] || for_all_tests; }
 ! for_tests || : > "$NOT_HAD"
 
@@ -135,11 +136,11 @@ find_lacking() {
     pkgs=()
     [ "$MODE" = test ] || lacking_for_build
     [ "$MODE" != run ] || lacking_for_kerberos
-    [[ $MODE != package* ]] || lacking_for_packages
+    [[ ! $MODE =~ ^(package|package-test|rehearsal)$ ]] || lacking_for_packages
     required=${#pkgs[@]}
     ! for_tests || { lacking_for_kerberos; lacking_for_java; }
     ! for_all_tests || lacking_for_tests
-    [ "$MODE" != package-test ] || lacking_for_package_tests
+    [[ ! $MODE =~ ^(package-test|rehearsal)$ ]] || lacking_for_package_tests
 }
 lacks() { # lacks GROUP
     local pkgs=()
@@ -585,6 +586,8 @@ if for_all_tests; then
     old_kerberos
     [ "$MODE" != bench ] || etcd_server
     [ "$MODE" != realms ] || samba_server
+    [ "$MODE" != rehearsal ] ||
+        java_set hadoop-daemons-3.4.1 =org.apache.hadoop:hadoop-{hdfs,yarn-server-timelineservice}:3.4.1
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"
     [ -x /usr/lib/zookeeper/bin/cli_mt ]     || not_had c-client "Debian's zookeeper-bin package is not installed"
 fi

@@ -8,6 +8,7 @@ LONGEST_ELECTION_SECONDS=10
 watcher=
 
 # start_elector PREPARATION: runs the elector on the administration host. The script must set HDFS_ZKFC_OPTS and $quorum.
+# As in ZKFC, the ACL comes from the generated core-site.xml if that is installed, and otherwise from Hadoop's defaults.
 start_elector() {
     local home=$work/admin/root/opt/elector
     [ -d "$work/elector" ] ||
@@ -15,8 +16,8 @@ start_elector() {
             tests/interop/clients/hadoop/{Actor,Zkfc}.java || return 1
     cp -r "$work/elector" "$home" && cp "$HADOOP"/*.jar "$home" && on admin "$1"'
         echo "{ echo format; echo join; sleep infinity; } | java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC \
-            $HDFS_ZKFC_OPTS -cp /opt/elector:/opt/elector/\* Zkfc name=nn1 parent=/hadoop-ha/cluster \
-            ha.zookeeper.quorum=$quorum ha.zookeeper.acl=world:anyone:cdrwa ha.zookeeper.session-timeout.ms=30000" > elector.sh
+            $HDFS_ZKFC_OPTS -cp /etc/oxkeeper-clients/zkfc:/opt/elector:/opt/elector/\* Zkfc name=nn1 parent=/hadoop-ha/cluster \
+            ha.zookeeper.quorum=$quorum ha.zookeeper.session-timeout.ms=30000" > elector.sh
         systemd-run --unit=elector -p StandardOutput=file:/root/elector.out -p StandardError=file:/root/elector.log \
             sh /root/elector.sh' &&
         eventually on admin 'grep -x active elector.out' && lock_owner > "$work/session"
