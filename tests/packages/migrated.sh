@@ -199,6 +199,14 @@ addresses() {
     serve
     accepts '\[zookeeper\]' oxkeeper shell -waitforconnection --config $CONFIG -server 127.0.0.12:2181 ls /
     accepts '\[zookeeper\]' oxkeeper shell -waitforconnection --config second/zoo.cfg -server 127.0.0.11:2181 ls /
+
+    install -D $CONFIG draft$CONFIG
+    printf '%s\n' quorum.auth.{enableSasl=true,{server,learner}.saslLoginContext=Server,kerberos.servicePrincipal=zookeeper/_HOST} \
+        kerberos.canonicalizeHostNames=true >> draft$CONFIG
+    accepts server.2 oxkeeper check --rolling-to draft
+    lacks 'stage 2' said
+    sed -i /zk1.test/d /etc/hosts
+    accepts '^note +stage 2 would fail.*reverse DNS' oxkeeper check --rolling-to draft
 }
 
 create_host
