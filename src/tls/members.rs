@@ -62,9 +62,12 @@ pub(super) fn purposes(side: &TlsSide) -> &'static [Purpose] {
 }
 
 /// Notices that a certificate that used to pass no longer does, for example because its issuer or a revocation
-/// list has expired. One that has never passed may be trusted by the other members all the same.
+/// list has expired. One that has never passed may be trusted by the other members all the same, unless only
+/// its key usage is at fault.
 pub(super) struct LapseDetector {
     purposes: &'static [Purpose],
+    /// An observer needs no certificate for the server's role, because it never leads.
+    is_voter: bool,
     has_passed: bool,
     /// The verifier for the stores that were last checked, because revocation lists are expensive to parse.
     verifier: Option<(Arc<Material>, Arc<Trust>)>,
@@ -77,8 +80,8 @@ impl std::fmt::Debug for LapseDetector {
 }
 
 impl LapseDetector {
-    pub(super) fn new(purposes: &'static [Purpose]) -> LapseDetector {
-        LapseDetector { purposes, has_passed: false, verifier: None }
+    pub(super) fn new(purposes: &'static [Purpose], is_voter: bool) -> LapseDetector {
+        LapseDetector { purposes, is_voter, has_passed: false, verifier: None }
     }
 
     pub(super) fn check(&mut self, material: Arc<Material>) -> Option<String> {
@@ -86,11 +89,27 @@ impl LapseDetector {
             Some((checked, trust)) if Arc::ptr_eq(&checked, &material) => trust,
             _ => Trust::new(&material).ok()?,
         };
-        let reason = rejection_reason(&material, &trust, self.purposes, clock::wall_ms() / 1000);
-        self.verifier = Some((material, trust));
+        let now = clock::wall_ms() / 1000;
+        let reason = rejection_reason(&material, &trust, self.purposes, now);
         self.has_passed |= reason.is_none();
-        reason.filter(|_| self.has_passed)
+        let reason =
+            reason.filter(|_| self.has_passed || self.is_voter && is_client_only(&material, &trust, now));
+        self.verifier = Some((material, trust));
+        reason
     }
+}
+
+/// A voter with such a certificate can follow and be elected, but no member can then connect to it.
+fn is_client_only(material: &Material, trust: &Trust, now: i64) -> bool {
+    let wrong_purpose = rustls::CertificateError::InvalidPurpose.into();
+    own_chain_error(material, trust, Purpose::CLIENT, now).is_none()
+        && own_chain_error(material, trust, Purpose::SERVER, now) == Some(wrong_purpose)
+}
+
+fn own_chain_error(material: &Material, trust: &Trust, purpose: Purpose, now: i64) -> Option<rustls::Error> {
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
+    let (own, issuers) = material.chain_for(purpose).split_first()?;
+    trust.verify(own, issuers, now, purpose).err()
 }
 
 /// Returns why a peer with the same trust store would reject the certificate of `material` at `now`, which is
@@ -103,12 +122,7 @@ pub(super) fn chain_defect(material: &Material, purposes: &[Purpose], now: i64) 
 }
 
 fn rejection_reason(material: &Material, trust: &Trust, purposes: &[Purpose], now: i64) -> Option<String> {
-    let now = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
-    let mut verdicts = purposes.iter().filter_map(|purpose| {
-        let (own, issuers) = material.chain_for(*purpose).split_first()?;
-        Some(trust.verify(own, issuers, now, *purpose))
-    });
-    verdicts.find_map(Result::err).map(|error| {
+    purposes.iter().find_map(|purpose| own_chain_error(material, trust, *purpose, now)).map(|error| {
         let refusal = refusal::from_tls_error(&error);
         let detail = match error {
             rustls::Error::InvalidCertificate(rustls::CertificateError::InvalidPurpose) => {

@@ -91,9 +91,10 @@ impl QuorumTls {
         let hosts = own.iter().flat_map(|own| &own.addresses).map(|address| address.host.clone()).collect();
         let purposes = members::purposes(side);
         let timeout = settings.member_handshake_timeout();
+        let is_voter = quorum.ensemble.participants().any(|id| Some(id) == quorum.my_id);
         let tls = QuorumTls {
             audience: Mutex::new(Audience::Members { purposes, hosts }),
-            lapse: Mutex::new(LapseDetector::new(purposes)),
+            lapse: Mutex::new(LapseDetector::new(purposes, is_voter)),
             acceptor: Arc::new(acceptor.with_timeout(timeout)),
             connector: connector.map(|(connector, _)| connector.with_timeout(timeout)),
             accepts_plaintext: quorum.port_unification,

@@ -57,6 +57,7 @@ fn of_member_certificates() -> Vec<State> {
         fault("the highest id has a client-only certificate", restart_client_only, |lab| {
             expire_in(lab, LEADER, 365 * DAY)
         })
+        .reported_by(LEADER, "member_certificate_invalid")
         .unknown(&[OTHER_MEMBERS]),
         fault("a certificate of another CA", install_foreign, renew)
             .reports("certificate_rejected")
