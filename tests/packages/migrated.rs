@@ -66,3 +66,8 @@ fn the_ca_bundle_of_the_system_is_not_adopted() {
 fn commands_authenticate_to_members_that_are_listed_by_address() {
     assert_passes("addresses", "has_kerberos");
 }
+
+#[test]
+fn a_recreated_directory_takes_the_authority_from_the_members() {
+    assert_passes("lost_directory", "has_kerberos");
+}

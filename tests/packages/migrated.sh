@@ -187,6 +187,20 @@ system_bundle() {
     lacks trust.pem $FOLDER/install.sh ensemble/setup.json
 }
 
+lost_directory() {
+    mkdir /etc/oxkeeper-keys
+    sed -i /^clientPort=/d $CONFIG
+    for authority in /etc/oxkeeper{,-keys}/ca.pem; do
+        add_tls "$authority"
+        write_directory
+        cmp "$authority" ensemble/clients/ca.pem
+        serve
+        accepts '\[zookeeper\]' sh ensemble/shell.sh ls /
+        stop
+        rm -r described ensemble
+    done
+}
+
 addresses() {
     add_kerberos
     add_key /etc/zk/second.keytab zookeeper/zk2.test

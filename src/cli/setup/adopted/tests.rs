@@ -268,18 +268,6 @@ fn clients_of_a_site_with_its_own_tls_do_not_get_the_authority_of_the_members() 
 }
 
 #[test]
-fn a_recreated_directory_takes_the_authority_from_the_members() {
-    for folder in ["/etc/oxkeeper-keys", "/etc/oxkeeper"] {
-        let site = with_kerberos(&OWN_TLS.replace("/own", folder));
-        site.edit("clientPort=2181\n", "");
-        site.add_file(&format!("{folder}/ca.pem"), "credentials", "authority");
-        setup(&site.out, "").unwrap();
-        assert_eq!(site.read("clients/ca.pem"), "authority");
-        assert!(site.read("admin/profile").contains("tls-ca=../clients/ca.pem"));
-    }
-}
-
-#[test]
 fn a_copy_of_the_ca_bundle_of_the_system_is_not_installed() {
     let site = with_kerberos("");
     for (path, is_installed) in
