@@ -1,0 +1,132 @@
+# shellcheck shell=bash disable=SC2317 # the members' scripts call these functions
+# host.sh: stands in for systemd, dpkg, install.sh and the running server of the host in $ROOT. Bash reads it as BASH_ENV.
+#
+# The files in $ROOT/active and $ROOT/enabled are the states of the units. $ROOT/../events lists what has happened to the servers.
+
+event() { echo "$1 ${ROOT##*/}" >> "$ROOT/../events"; }
+unexpected() { echo "$*" >> "$ROOT/../unexpected"; return 1; }
+host_serves() { [ -e "$1/active/oxkeeper" ] || [ -e "$1/active/zookeeper" ]; }
+
+sleep() { SECONDS=$((SECONDS + $1)); }
+timeout() { "${@:2}"; }
+journalctl() { :; }
+
+# The power fails at the call whose number is in $ROOT/fuse.
+sync() {
+    local left
+    [ -e "$ROOT/fuse" ] || return 0
+    read -r left < "$ROOT/fuse"
+    echo $((left - 1)) > "$ROOT/fuse"
+    [ "$left" != 1 ] || kill -KILL -- -$$
+}
+
+start_unit() { # start_unit UNIT EVENT
+    local file line
+    for file in "$ROOT/etc/systemd/system/$1"{,.service}.d/*.conf; do
+        [ -e "$file" ] || continue
+        while read -r line; do [[ $line != *PathExists=!* || ! -e ${line#*!} ]] || return 1; done < "$file"
+    done
+    if [ "$1" = oxkeeper ] && [ -e "$ROOT/fails-once" ]; then
+        rm -f "$ROOT/fails-once" "$ROOT/active/oxkeeper"
+        return 1
+    fi
+    : > "$ROOT/active/$1"
+    [[ $1 = *backup* ]] || event "$2"
+}
+
+show_property() { # show_property NAME UNIT
+    case $1 in
+        ExecStart) echo "$1={ argv[]=oxkeeper serve $ROOT/etc/oxkeeper/zoo.cfg ; }" ;;
+        ActiveState) if [ -e "$ROOT/active/$2" ]; then echo "$1=active"; else echo "$1=inactive"; fi ;;
+        LoadState) echo "$1=loaded" ;;
+        MainPID) echo "$1=1" ;;
+        User) echo "$1=$UID" ;;
+        Group) echo "$1=${GROUPS[0]}" ;;
+        *) echo "$1=" ;;
+    esac
+}
+
+systemctl() {
+    local unit
+    [ "$1" != show ] || { show_property "$3" "${4%.service}"; return; }
+    for unit in "${@:2}"; do
+        [[ $unit != -* ]] || continue
+        unit=${unit%.service}
+        case $1 in
+            is-active | is-enabled) [ -e "$ROOT/${1#is-}/$unit" ] ;;
+            enable) : > "$ROOT/enabled/$unit" ;;
+            disable) rm -f "$ROOT/enabled/$unit" ;;
+            start) [ -e "$ROOT/active/$unit" ] || start_unit "$unit" start ;;
+            restart | reload) start_unit "$unit" "$1" ;;
+            stop) [ ! -e "$ROOT/active/$unit" ] || { rm "$ROOT/active/$unit" && { [[ $unit = *backup* ]] || event stop; }; } ;;
+            reset-failed | cat) ;;
+            *) unexpected systemctl "$@" ;;
+        esac || return 1
+    done
+}
+
+ensemble_status() {
+    local host role znodes
+    for host in "$ROOT"/../zk?; do
+        host_serves "$host" || continue
+        read -r role < "$host/role"
+        read -r znodes < "$host/znodes"
+        printf '      "%s": %s,\n' id "${host: -1}" address "\"${host##*/}:2281\"" role "\"$role\"" znodes "$znodes" \
+            version '"3.9.5"' in_sync true lag 0
+        echo '    }'
+    done
+}
+
+two_others_serve() {
+    local host count=0
+    for host in "$ROOT"/../zk?; do [ "$host" -ef "$ROOT" ] || ! host_serves "$host" || count=$((count + 1)); done
+    [ $count -ge 2 ]
+}
+
+oxkeeper() {
+    case $* in
+        restore\ * | backup\ * | --version) command oxkeeper "$@" ;;
+        'status --config '*) host_serves "$ROOT" && echo "Mode: $(< "$ROOT/role")" ;;
+        'status --json '* | 'status --ensemble '*) ensemble_status ;;
+        'status --safe-to-stop '*) two_others_serve ;;
+        'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
+        check\ *) [ ! -e "$ROOT/fails-check" ] ;;
+        shell\ *' sync /') echo 'Sync is OK' ;;
+        'setup --describe' | fsck\ * | dump\ * | doctor\ *) ;;
+        *) unexpected oxkeeper "$@" ;;
+    esac
+}
+
+# sh install.sh OPTION...: only a change of zoo.cfg needs a restart.
+sh() {
+    local name old new installed=$ROOT/etc/oxkeeper
+    case $2 in
+        --dry-run)
+            for name in zoo.cfg ca.pem server.crt session.secret; do
+                read -rd '' old < "$installed/$name"
+                read -rd '' new < "$FILES/$name"
+                [ "$old" != "$new" ] || continue
+                echo "would change: $installed/$name"
+                [ $name != zoo.cfg ] || echo 'Restart needed'
+            done
+            ;;
+        --save) { [ -d "$3" ] || cp -r "$installed" "$3"; } && cp "$FILES"/* "$installed" && sync ;;
+        --undo) cp "$3"/* "$installed" ;;
+        --adopt) ;;
+        *) unexpected sh "$@" ;;
+    esac
+}
+
+# A package is a file that holds its version.
+dpkg-query() { echo "install ok installed $(< "$ROOT/version")"; }
+apt-get() { cp "${!#}" "$ROOT/version" && sync; }
+
+dpkg-deb() {
+    case ${!#} in
+        Package) echo oxkeeper ;;
+        Version) cat "$2" ;;
+        *) cp "$ROOT/version" "${!#}" ;;
+    esac
+}
+
+dpkg() { [ "$1" != -i ] || cp "${!#}" "$ROOT/version"; }

@@ -1,0 +1,34 @@
+"""Ansible loads each playbook, and passes it the inventory and the options."""
+
+import os
+import shutil
+import subprocess
+import unittest
+
+from lab import REPOSITORY, Lab
+
+PLAYBOOKS = REPOSITORY / "packaging/ansible/playbooks"
+
+
+@unittest.skipUnless(shutil.which("ansible-playbook"), "ansible-core is not installed")
+class Playbooks(Lab):
+    def failure_of(self, playbook, inventory="ensemble/inventory"):
+        ssh = self.path / "ssh"
+        ssh.write_text("#!/bin/sh\necho no route >&2\nexit 255\n")
+        ssh.chmod(0o700)
+        settings = {"ANSIBLE_HOME": self.path, "ANSIBLE_SSH_EXECUTABLE": ssh}
+        command = ["ansible-playbook", "-i", inventory, playbook, "-e", "oxkeeper_rotate=ca"]
+        result = subprocess.run(
+            command, cwd=self.path, env={**os.environ, **settings}, input="", capture_output=True, text=True, check=False
+        )
+        self.assertEqual(result.returncode, 2, result.stdout + result.stderr)
+        return result.stdout
+
+    def test_each_playbook_stops_at_an_unreachable_member(self):
+        outputs = {playbook.stem: self.failure_of(playbook) for playbook in PLAYBOOKS.glob("*.yml")}
+        for output in outputs.values():
+            self.assertRegex(output, "zk1.example.com: .*no route")
+        self.assertIn("Restore an ensemble by hand", outputs["restore"])
+
+    def test_a_missing_inventory_is_named(self):
+        self.assertIn("other/inventory does not exist", self.failure_of(PLAYBOOKS / "apply.yml", "other/inventory"))

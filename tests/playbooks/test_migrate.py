@@ -1,0 +1,46 @@
+"""The playbook migrate."""
+
+from lab import REPOSITORY, Lab
+
+
+class Migration(Lab):
+    def setUp(self):
+        super().setUp()
+        for host in self.hosts.values():
+            host.write("usr/share/oxkeeper/systemd/zookeeper.conf", (REPOSITORY / "systemd/zookeeper.conf").read_text())
+            servers = [line for line in host.read("etc/oxkeeper/zoo.cfg").splitlines() if line.startswith("server.")]
+            host.write("etc/oxkeeper/zoo.cfg", "\n".join(servers))
+            for state in ("active", "enabled"):
+                host.remove(f"{state}/oxkeeper")
+                host.write(f"{state}/zookeeper")
+
+    def running(self):
+        return [path.name for path in sorted(self.path.glob("zk?/active/*"))]
+
+    def test_both_directions_continue_with_the_leader_last(self):
+        self.shows_plan("plan: write the setup directory", "migrate", directory=self.path / "new")
+        self.assertRegex(self.said, "zk1: plan: replace ZooKeeper.*\nzk3: plan: .*\nzk2: plan: ")
+        self.interrupt("change zk3", "migrate")
+        self.play("migrate")
+        self.assertEqual(self.events(), "stop zk1, restart zk1, stop zk3, restart zk3, stop zk2, restart zk2")
+        self.assertEqual(self.running(), ["oxkeeper"] * 3)
+        self.interrupt("change zk2", "migrate", to="zookeeper")
+        self.play("migrate", to="zookeeper")
+        self.assertEqual(self.events(), "stop zk1, start zk1, stop zk3, start zk3, stop zk2, start zk2")
+        self.assertEqual(self.running(), ["zookeeper"] * 3)
+
+    def test_the_report_of_the_last_member_protects_the_first(self):
+        self.zk2.write("fails-check")
+        self.refuses("No server was replaced", "migrate")
+        self.assertEqual(self.events(), "")
+
+    def test_zookeeper_returns_if_oxkeeper_does_not_start(self):
+        self.zk1.write("fails-once")
+        self.refuses("was put back", "migrate")
+        self.assertEqual(self.running(), ["zookeeper"] * 3)
+
+    def test_the_plan_names_hosts_that_setup_cannot_manage(self):
+        for host in self.hosts.values():
+            config = host.read("etc/oxkeeper/zoo.cfg").replace("=zk1.", "=zk_1.").replace("=zk2.example.com", "=[2001:db8::2]")
+            host.write("etc/oxkeeper/zoo.cfg", config)
+        self.shows_plan("can be written for [2001:db8::2], zk_1, and", "migrate", directory=self.path / "new")

@@ -1,0 +1,27 @@
+"""The playbook upgrade."""
+
+from lab import Lab
+
+
+class Upgrade(Lab):
+    def setUp(self):
+        super().setUp()
+        (self.path / "new.deb").write_text("2")
+        self.package = str(self.path / "new.deb")
+
+    def test_a_second_run_restarts_a_member_that_has_only_got_the_package(self):
+        self.shows_plan("zk1, zk3, zk2: plan: replace 1 with 2", "upgrade", package=self.package)
+        self.cut_power(self.zk3, "upgrade", package=self.package)
+        self.assertEqual(self.each("version"), ["2", "1", "2"])
+        self.play("upgrade", package=self.package)
+        self.assertEqual(self.events(), "restart zk1, restart zk3, restart zk2")
+        self.assertFalse(self.play("upgrade", package=self.package))
+
+    def test_a_package_that_does_not_start_is_taken_back(self):
+        self.zk1.write("fails-once")
+        self.refuses("was put back", "upgrade", package=self.package)
+        self.assertEqual(self.each("version"), ["1", "1", "1"])
+
+    def test_observers_restart_first(self):
+        self.zk3.write("role", "observer")
+        self.shows_plan("zk3, zk1, zk2: plan: restart", "upgrade")
