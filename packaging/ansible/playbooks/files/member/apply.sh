@@ -139,6 +139,8 @@ plan() {
     test_keytab
     if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
     names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
+    # An edit on this host that has been carried over to the setup directory must not block the next change.
+    if [ "$need" = nothing ] && [ -d "$FILES" ] && ! $DRY_RUN; then run_installer --adopt || exit 1; fi
     ! would_boot_zookeeper || say "plan: keep $ZOOKEEPER_UNIT.service from starting"
     reply_plan "$need" "$need${names:+ (${names//$'\n'/, })}"
 }
