@@ -3,7 +3,6 @@
 
 # shellcheck disable=SC2004 # the array is associative
 ADDRESS[nn1]=192.0.2.20
-ENSEMBLE_CLIENTS=(zkfc-{1,2} resourcemanager-{1,2} kafka-1)
 
 start_open_member() {
     create_hadoop_host "$1" && unpack_zookeeper "$1" 3.6.3 /opt/zookeeper &&
@@ -36,7 +35,7 @@ start_applications() {
     on nn1 '/opt/rehearsal/daemon.sh namenode-1 -format -force
         cp -r /srv/hadoop/{1,2}
         /opt/rehearsal/daemon.sh zkfc-1 -formatZK -nonInteractive
-        systemctl start daemon@client-1' && restart_daemons namenode-{1,2} "${ENSEMBLE_CLIENTS[@]}"
+        systemctl start daemon@client-1' && restart_programs namenode zkfc resourcemanager kafka
 }
 
 # ask_daemon PROGRAM-N ACTION: see ClusterClient.java.
@@ -63,4 +62,15 @@ restart_daemons() {
         eventually daemon_is_ready "$daemon" || eventually daemon_is_ready "$daemon" ||
             { on nn1 "grep -HE 'ERROR|FATAL|Exception' $log"; return 1; }
     done
+}
+
+# restart_programs PROGRAM...: all at once, but the two processes of a pair in turn.
+restart_programs() {
+    local program job jobs=() status=0
+    for program; do
+        if [ "$program" = kafka ]; then restart_daemons kafka-1; else restart_daemons "$program"-{1,2}; fi &
+        jobs+=($!)
+    done
+    for job in "${jobs[@]}"; do wait "$job" || status=1; done
+    return $status
 }

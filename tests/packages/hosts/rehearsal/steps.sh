@@ -25,7 +25,7 @@ move_hadoop() {
         step nn1 tutorial configure-zkfc && on nn1 'cd /etc/hadoop/conf
             echo ". /etc/oxkeeper-clients/yarn/env.sh" >> yarn-env.sh
             sed -i "\$i $(grep xi:include core-site.xml | sed s,zkfc/core,yarn/yarn,)" yarn-site.xml' &&
-        restart_daemons zkfc-{1,2} resourcemanager-{1,2}
+        restart_programs zkfc resourcemanager
 }
 
 # This broker has no chroot to append to the new connect string.
@@ -44,7 +44,11 @@ plaintext_connections() (
 )
 
 has_plaintext_clients() { [ "$(plaintext_connections | grep -cF "${ADDRESS[nn1]}")" = "$1" ]; } # has_plaintext_clients COUNT
-finds_remaining_client() { step admin securing list-anonymous | grep -F "${ADDRESS[nn1]}" && has_plaintext_clients 1; }
+
+finds_remaining_client() {
+    step admin securing list-anonymous | tee "$work/anonymous" && grep "ip:${ADDRESS[nn1]}: .* in /brokers" "$work/anonymous" &&
+        ! grep -E '/hadoop-ha|/yarn|/rmstore' "$work/anonymous" && has_plaintext_clients 1
+}
 
 # is_closed_to USER ZNODE...
 is_closed_to() {
@@ -81,9 +85,9 @@ note_restore_point() { backup_point > "$work/point" && mkdir "$work/at-point" &&
 # Both pairs have failed over since the point. That round's topic and application are lost, but HDFS keeps its directory.
 restore_cluster() {
     ensemble_shell deleteall /brokers/topics/round-1 && restore_ensemble '' "$(cat "$work/point")" &&
-        cp "$work"/at-point/* "$work" && restart_daemons "${ENSEMBLE_CLIENTS[@]}"
+        cp "$work"/at-point/* "$work" && eventually active_instance namenode && restart_programs zkfc resourcemanager kafka
 }
 
 reopen_znodes() { apply_securing reopen && step admin securing reopen-acls SUBTREE=/hadoop-ha; }
 undo_stage() { step admin securing undo "STAGE=$1" && play apply; }
-move_clients_back() { on nn1 'cp old-conf/* /etc/hadoop/conf' && restart_daemons "${ENSEMBLE_CLIENTS[@]}"; }
+move_clients_back() { on nn1 'cp old-conf/* /etc/hadoop/conf' && restart_programs zkfc resourcemanager kafka; }
