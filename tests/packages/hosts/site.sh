@@ -19,8 +19,12 @@ make_site_files() {
 [domain_realm]
   .example.com = EXAMPLE.COM
 X
-    # By default, Ansible polls its workers every millisecond, which takes the processors from the members.
-    printf '[defaults]\ninternal_poll_interval = 0.05\n' > "$site/root/.ansible.cfg"
+    # By default, Ansible polls its workers every millisecond, which takes the processors from the members. So does its
+    # compression of the package.
+    printf '%s\n' '[defaults]' 'internal_poll_interval = 0.05' \
+        '[ssh_connection]' 'ssh_args = -o ControlMaster=auto -o ControlPersist=60s' > "$site/root/.ansible.cfg"
+    # The default key exchange costs more processor time than most commands that follow it.
+    printf '%s\n' 'KexAlgorithms curve25519-sha256' 'Ciphers aes128-gcm@openssh.com' 'GSSAPIAuthentication no' > "$site/root/.ssh/config"
     # All hosts share the host key of the cached root, which also serves as root's key.
     cp -p "$ROOT"/etc/ssh/ssh_host_* "$site/etc/ssh"
     cp -p "$ROOT/etc/ssh/ssh_host_ed25519_key" "$site/root/.ssh/id_ed25519"
@@ -55,7 +59,7 @@ step() {
     on "$1" "${4:-}"$'\n'"$commands"
 }
 
-install_package() { on "$1" "apt-get install -y --allow-downgrades /test/$2/*_$ARCH.deb"; } # install_package HOST old|new
+install_package() { on "$1" "dpkg -i /test/$2/*_$ARCH.deb"; } # install_package HOST old|new
 journal() { on "$1" 'journalctl --no-pager -o cat -n 8 -u "oxkeeper*"'; }
 process_id() { on "$1" 'systemctl show --value -p MainPID oxkeeper'; }
 has_joined() { eventually on "$1" 'oxkeeper status | grep -E "^Mode: (leader|follower)"' || { journal "$1"; return 1; }; }
