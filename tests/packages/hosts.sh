@@ -5,6 +5,9 @@
 #   DIST                         the directory of the packages to test (default: dist)
 #   OXKEEPER_PREVIOUS_PACKAGES   a directory with the previous release's deb and RPM (default: built from git history)
 #   OXKEEPER_ANSIBLE             a conda environment with another release of ansible-core (default: Debian's)
+#   OXKEEPER_LAYOUTS             the rows of the scenario layouts (default: all)
+#
+# The long scenarios layouts and rehearsal run only if they are named.
 # shellcheck disable=SC2317 # the trap calls clean_up
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
@@ -23,8 +26,14 @@ umask 022
 . tests/packages/hosts/playbook_faults.sh
 . tests/packages/hosts/hand_built.sh
 . tests/packages/hosts/adoption.sh
+. tests/packages/hosts/restore.sh
+. tests/packages/hosts/rehearsal.sh
+. tests/packages/hosts/layouts.sh
+. tests/packages/hosts/mistakes.sh
+. tests/packages/hosts/recipes.sh
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
-    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} adoption_{tarball,kerberos,other_tree}
+    playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} \
+    adoption_{tarball,kerberos,other_tree,mistakes} restore recipes recipes_migrated
 
 clean_up() {
     local host

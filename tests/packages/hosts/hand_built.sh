@@ -8,8 +8,8 @@ create_login() {
         printf "ops ALL=(ALL) NOPASSWD: ALL\nDefaults umask=077\n" > /etc/sudoers.d/ops'
 }
 
-# unpack_zookeeper HOST VERSION DIRECTORY: Apache's jars, with the zkServer.sh of Debian's package.
-unpack_zookeeper() {
+# unpack_release HOST VERSION DIRECTORY: Apache's jars, with the zkServer.sh of Debian's package.
+unpack_release() {
     local home=$work/$1/root$3
     mkdir -p "$home"/{bin,conf,lib,logs} && cp "$RELEASES/zookeeper-$2"/*.jar "$home/lib" &&
         dpkg-deb --fsys-tarfile "$ROOT"/opt/zookeeper_*.deb | tar -xO ./usr/share/zookeeper/bin/zkServer.sh > "$home/bin/zkServer.sh" &&
@@ -20,6 +20,11 @@ ZOOCFG=\$ZOOCFGDIR/zoo.cfg
 JVMFLAGS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
 [ ! -e \$ZOOCFGDIR/java.env ] || . \$ZOOCFGDIR/java.env
 X
+}
+
+unpack_zookeeper() { # unpack_zookeeper HOST VERSION DIRECTORY
+    local home=$work/$1/root$3
+    unpack_release "$@" || return 1
     printf '%s\n' $'# \xca\xfd\xbe\xdd' tickTime=2000 'initLimit = 10' syncLimit=30 dataDir=/data1/zookeeper clientPort=2181 \
         preAllocSize=1024 server.{11=zk1,12=zk2,13=zk3}.example.com:2888:3888 > "$home/conf/zoo.cfg"
     on "$1" "mkdir -p /data1/zookeeper && echo 1${1#zk} > /data1/zookeeper/myid"
