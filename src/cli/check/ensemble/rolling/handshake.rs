@@ -92,7 +92,14 @@ impl Endpoint {
     /// Asks a running member for its status, as the console does. Such an inquiry passes the same checks as an
     /// election connection, but does not replace the one that the local server has open.
     pub(super) async fn reach(&self, member: &ConfiguredMember) -> Result<(), HandshakeError> {
-        self.ask_status(member).await.map(drop)
+        match self.ask_status(member).await {
+            // On a busy host, `portUnification` can take a late first byte for plaintext. Unlike a rejected login, a
+            // handshake can be repeated without harm.
+            Err(HandshakeError::Refused(refusal)) if refusal.reason == Reason::TlsHandshake => {
+                self.ask_status(member).await.map(drop)
+            }
+            result => result.map(drop),
+        }
     }
 
     /// Returns the keys that a running member has reloaded, but cannot apply without a restart.
