@@ -53,6 +53,16 @@ fn a_shared_keytab_is_rotated_and_keeps_the_keys_of_other_services() {
 }
 
 #[test]
+fn only_the_servers_own_settings_decide_which_keys_it_may_replace() {
+    assert_passes("shared_jaas_file", "can_install");
+}
+
+#[test]
+fn an_unrelated_name_in_reverse_dns_is_not_used() {
+    assert_passes("unrelated_name", "has_kerberos");
+}
+
+#[test]
 fn a_new_member_keeps_the_credentials_that_its_host_has() {
     assert_passes("unrecorded_credentials", "can_install");
 }

@@ -161,6 +161,23 @@ shared_keytab() {
     accepts yarn/zk1.test klist -k $KEYTAB
 }
 
+shared_jaas_file() {
+    add_kerberos
+    for name in kafka quorum HTTP; do add_key $KEYTAB $name/zk1.test; done
+    { login KafkaServer kafka/zk1.test; echo '/* For members. */'; login Peers quorum/zk1.test; } >> /etc/zk/jaas.conf
+    configure quorum.auth.server.saslLoginContext=Peers admin.auth.kerberos.keytab=$KEYTAB
+    write_directory
+    installer --adopt
+    rm $COPY
+    for name in zookeeper quorum HTTP; do add_key $COPY $name/zk1.test; done
+    refuses 'installed: hdfs/[^,]*, kafka/[^,]*$' installer --force
+
+    cp $KEYTAB $COPY
+    kadmin.local ktremove -k $KEYTAB kafka/zk1.test all
+    add_key $COPY $OWN
+    refuses 'may have been edited' installer
+}
+
 unrecorded_credentials() {
     add_kerberos
     add_tls /etc/zk/trust.pem
@@ -199,6 +216,15 @@ lost_directory() {
         stop
         rm -r described ensemble
     done
+}
+
+unrelated_name() {
+    add_kerberos
+    sed -i 's/=127.0.0.11:/=zk1:/' $CONFIG
+    printf '%s\n' '127.0.0.1 localhost' '127.0.0.11 ip-11.internal' '127.0.0.11 zk1.test zk1' > /etc/hosts
+    configure sessionRequireClientSASLAuth=true
+    serve
+    accepts '\[zookeeper\]' oxkeeper shell -waitforconnection --config $CONFIG -server zk1:2181 ls /
 }
 
 addresses() {

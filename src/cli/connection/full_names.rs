@@ -60,7 +60,12 @@ pub(super) fn authenticator(
         let unnamed = hosts.filter(|host| {
             has_aliases || (own.contains('.') && !host.contains('.')) || host.parse::<IpAddr>().is_ok()
         });
-        names.extend(unnamed.filter_map(|host| Some((host.clone(), full_name(host)?))));
+        let found = unnamed.filter_map(|host| Some((host.clone(), full_name(host)?)));
+        // A cloud's reverse DNS often has names that are unrelated to those of the hosts.
+        names.extend(found.filter(|(host, full)| {
+            let completes_host = full.split('.').next().is_some_and(|short| short.eq_ignore_ascii_case(host));
+            has_aliases || completes_host || host.parse::<IpAddr>().is_ok()
+        }));
     }
     Arc::new(FullNameAuthenticator { inner: ClientAuthenticator::new(config), names })
 }

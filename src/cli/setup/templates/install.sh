@@ -155,12 +155,33 @@ protect_rotation() {
     fi
 }
 
-# is_own_principal NAME PRINCIPAL: whether the server uses the principal. A Client section is for other programs.
-is_own_principal() {
-    case $1:$2 in *:"$service"[/@]* | http.keytab:HTTP/*) return 0 ;; esac
-    LC_ALL=C sed -E '/^[[:space:]]*[[:alnum:]]*Client\>/{:more;/\}[[:space:]]*;/d;$d;N;bmore;}' jaas.conf 2> /dev/null |
-        grep -aqF -e "\"$2\"" -e "\"${2%@*}\""
+# Prints the sections of the JAAS file that the server uses, without comments. Other programs may share the file.
+own_sections() {
+    configured=$(cat zoo.cfg site-java.env 2> /dev/null | grep -aoE '(saslLoginContext|sasl\.serverconfig) *= *[[:alnum:]_]+' |
+        sed 's/.*[= ]/|/' | tr -d '\n')
+    LC_ALL=C sed -E 's,(^|[[:space:]])//.*,,' jaas.conf 2> /dev/null | tr '\r\n' '  ' |
+        LC_ALL=C sed -E 's,(^|[[:space:]])/\*([^*]|\*+[^*/])*\*+/,,g; s/\}[[:space:]]*;/\n/g' |
+        LC_ALL=C grep -aE "^[[:space:]]*(Server|QuorumServer|QuorumLearner$configured)[[:space:]]*\{"
 }
+
+# is_own_principal PATH PRINCIPAL: whether the server uses the principal from that keytab.
+is_own_principal() {
+    case $2 in
+        "$service"[/@]*) ;;
+        HTTP/*) grep -a '^[^#]*admin\.auth\.kerberos\.keytab' zoo.cfg | grep -aqF "$1" ;;
+        *) own_sections | grep -aqF -e "\"$2\"" -e "\"${2%@*}\"" ;;
+    esac
+}
+
+# missing_other_keys FROM IN PATH: lists the keys of other services that IN lacks.
+missing_other_keys() {
+    missing_keys "$1" "$2" | while read -r principal version _; do
+        is_own_principal "$3" "$principal" || echo "$principal $version"
+    done | list_keys
+}
+
+# Another service's key that only the new file has may have been removed from this host on purpose.
+only_adds_own_keys() { only_adds_keys "$1" && [ -z "$(missing_other_keys "$new/$1" "$old/$1" "$2")" ]; }
 
 # Other services may use the same keytab. Their keys stay, even with --force.
 protect_other_keys() {
@@ -170,9 +191,7 @@ protect_other_keys() {
     # ktadd appends, so the urgent step of a rotation works without klist.
     [ "$(head -c "$(wc -c < "$old/$1")" "$new/$1" | sha256sum)" != "$(sha256sum < "$old/$1")" ] || return 0
     command -v klist > /dev/null || fail "$2 may have the keys of other services, so nothing was installed. Install klist on $host."
-    lost=$(missing_keys "$old/$1" "$new/$1" | while read -r principal version _; do
-        is_own_principal "$1" "$principal" || echo "$principal $version"
-    done | list_keys)
+    lost=$(missing_other_keys "$old/$1" "$new/$1" "$2")
     [ -n "$lost" ] || return 0
     [ -n "$undo" ] || fail "$2 has keys that hosts/$host/$1 lacks, so nothing was installed: $lost.
 Add them to that file with ktutil (rkt, wkt). If no service needs them, remove them on $host yourself."
@@ -233,7 +252,7 @@ protect_edits() {
     if [ "$wanted" = "$recorded" ]; then
         [ "$present" = "$wanted" ] || echo "kept: $2, which was edited on this host"
         rm "$new/$1"
-    elif [ "$present" != "$recorded" ] && [ "$present" != "$wanted" ] && ! only_adds_keys "$1"; then
+    elif [ "$present" != "$recorded" ] && [ "$present" != "$wanted" ] && ! only_adds_own_keys "$1" "$2"; then
         fail "$2 may have been edited on this host, so nothing was installed.$(differing_keys "$1")
 Carry your changes over to the setup directory (settings go into site.cfg), and then run this with --force.
 To install only certificates, use --certificates."
@@ -337,6 +356,7 @@ create_directories() {
             while read -r directory; do create_directory "$directory" 0700; done
         create_directory "${config%/*}" 0755
     fi
+    $adopted || create_directory "$data" 0700
     if $linked; then as service mkdir -p "$data/conf"; fi
 }
 
