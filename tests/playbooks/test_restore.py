@@ -122,6 +122,16 @@ class Restore(Lab):
         self.refuses("Mount their disk", "restore", **options)
         self.play("restore", abandon=True, force=True)
         self.assertEqual(self.each(EPOCH), ["5"] * 3)
+        self.assertEqual(self.events(), f"{STOPS}, start zk2, start zk3")
+
+    def test_abandoning_needs_the_previous_data_and_the_records(self):
+        self.interrupt("start_restored zk1", "restore", **self.planned())
+        shutil.rmtree(next(self.zk2.root.glob("logs/version-2.before-restore-*")))
+        data = self.data()
+        self.refuses("previous data of zk2.* is gone", "restore", abandon=True, force=True)
+        shutil.rmtree(self.zk1.root / "var/lib/oxkeeper-ansible")
+        self.refuses("zk1.* no record of the restore", "restore", abandon=True)
+        self.assertEqual((self.events(), self.data()), (STOPS, data))
 
     def test_a_restore_that_was_ended_by_hand_does_not_continue(self):
         options = self.planned()

@@ -46,10 +46,10 @@ class Archive:
         return f"{self._host}:{self._path}" if self._host else self._path
 
     def verify(self) -> str:
-        """Loads the tree at the point, and returns the verdict."""
+        """Loads the tree at the point, and returns the verdict with the sizes of the snapshots."""
         path = f"{self._path}/manifest.json" if self._manifest else self._path
         output = self._run(join(["oxkeeper", "backup", "verify", path, "--at", self._point])).decode(errors="replace")
-        contents = ("archive: ", "created ", "snapshot ", "log ", "digest ")
+        contents = ("archive: ", "created ", "log ", "digest ")
         return "\n".join(line for line in output.splitlines() if not line.startswith(contents))
 
     def chunks(self) -> Iterator[bytes]:

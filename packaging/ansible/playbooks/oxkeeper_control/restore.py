@@ -72,12 +72,23 @@ class Restore:
         self._require_whole_ensemble()
         code = min(unfinished, default=self._confirmation)
         records = [member for member in self._members if code and member.get("code") == code]
+        if unfinished and Phase.STARTED not in map(phase_of, records):
+            self._require_records(code)
         if is_true(self._site.option("oxkeeper_abandon")):
             self._abandon(records or [member for member in self._members if phase_of(member) is Phase.ABANDONED])
         elif records:
             self._continue(records)
         else:
             self._begin()
+
+    def _require_records(self, code: str) -> None:
+        """A reinstalled host may have kept its data disk. Without a record, its restored data would pass for the previous."""
+        for member in self._members:
+            if member.get("code") != code and code in member.all("replaced_by"):
+                raise Failure(
+                    f"{member.host} has the restored data, but no record of the restore. Stop it, and put each of its folders "
+                    f"NAME.before-restore-{code} in the place of NAME. Then repeat the command."
+                )
 
     def _identity(self, host: str) -> dict[str, object]:
         return {"LISTED_ID": self._site.host_option(host, "oxkeeper_id", "")}
@@ -213,9 +224,7 @@ class Restore:
             for action in ("start_restored", "verify_restored", "compare_tree"):
                 self._ensemble.call_each(action, self._ensemble.members)
         except Failure as failure:
-            raise Failure(
-                f"{failure}\nAll members have the restored data. Repeat the command to start and verify them."
-            ) from None
+            raise Failure(f"{failure}\nRepeating the command only starts and verifies the members.") from None
         self._site.say(f"The ensemble was restored to {zxid}, and is serving.\n{AFTERWARDS}")
 
     def _abandon(self, records: list[Reply]) -> None:
@@ -225,6 +234,11 @@ class Restore:
                 f"Complete it with -e oxkeeper_confirm={records[0].get('code')} instead."
             )
         unfinished = [member.host for member in records if member.has("unfinished")]
+        if lacking := [member.host for member in records if member.has("unfinished") and member.has("lacks_previous")]:
+            raise Failure(
+                f"The previous data of {', '.join(lacking)} is gone, so nothing was changed. Put the folders *.before-restore-* "
+                f"back, or complete the restore with -e oxkeeper_confirm={records[0].get('code')}."
+            )
         self._site.say(
             f"plan: return {', '.join(unfinished)} to the previous data" if unfinished else "No restore is unfinished."
         )

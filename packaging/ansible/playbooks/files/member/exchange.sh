@@ -101,8 +101,11 @@ stage_marks() {
 # stage_folders OPTION...: `oxkeeper restore` writes as the owner of the directories that it is given.
 stage_folders() {
     create_staging "$snapshots" && create_staging "$logs" && stage_marks &&
-        oxkeeper restore "$@" --data-dir "$snapshots.$STAGING" --data-log-dir "$logs.$STAGING"
+        oxkeeper restore "$@" --data-dir "$snapshots.$STAGING" --data-log-dir "$logs.$STAGING" && for_folders note_existence
 }
+
+note_existence() { [ ! -e "$1" ] || { mkdir "$1.$STAGING/existed" && flush "$1.$STAGING"; }; }
+has_previous() { [[ ! -e $1.$STAGING/existed || -e $1.$PREVIOUS || (-e $(staged "$1") && -e $1) ]]; }
 
 exchange_folder() {
     [ -e "$(staged "$1")" ] || return 0

@@ -53,7 +53,7 @@ refuse_tampered_restore() {
 }
 
 inspect() {
-    local id
+    local id kept
     refuse_unsuitable_member
     find_folders
     [ ! -e "$RESTORING" ] || { refuse_tampered_restore; reply unfinished true; }
@@ -63,6 +63,10 @@ inspect() {
     reply present_epoch "$(epoch_in "$snapshots")"
     reply archive "$ARCHIVE"
     reply phase "$(phase)"
+    for_folders has_previous || reply lacks_previous true
+    for kept in "$snapshots".before-restore-*; do
+        [ ! -e "$kept" ] || reply replaced_by "${kept##*.before-restore-}"
+    done
     read_record | grep -v ^phase= || true
 }
 
@@ -147,7 +151,10 @@ put_back() {
     find_folders
     record phase=abandoning
     # The epoch is recorded once the staged files are complete. No folder is exchanged before that.
-    [ -z "$(recorded epoch)" ] || { require_unused && for_folders put_folder_back; }
+    [ -n "$(recorded epoch)" ] || return 0
+    # A disk that is only unmounted may still hold the restored data.
+    for_folders has_staging || record running= lost=true
+    require_unused && for_folders put_folder_back
 }
 
 # Ends the restore on this member, and starts the units that it has stopped. The server's drop-in is removed last, and so
@@ -172,6 +179,11 @@ unblock_units() {
 start_as_before() {
     [ -e "$RESTORING" ] || [ -e "$(block_of oxkeeper.service)" ] || return 0
     unblock_units || exit 1
+    if [ -n "$(recorded lost)" ]; then
+        say "warning: This member stays stopped, because its files are missing. If their disk returns, it may hold the restored" \
+            "data: run oxkeeper resolve --keep other --force before you start the member."
+        return
+    fi
     say "has its previous data, and $([[ $(recorded running) = *.service* ]] && echo is starting || echo is stopped as before)"
 }
 
