@@ -23,10 +23,14 @@ takes_back_a_replacement() {
         on admin 'echo 3 > ensemble/hosts/zk3.example.com/myid && sed -i s/^server.5/server.3/ ensemble/site.cfg'
 }
 
-replaces_machine_with_zookeeper() {
+create_machine_with_zookeeper() {
     create zk3 && install_package zk3 new &&
         append_to zk3 /etc/systemd/system/zookeeper.service '[Service]' 'ExecStart=/bin/sleep infinity' '[Install]' WantedBy=multi-user.target &&
-        on zk3 'useradd zookeeper && systemctl enable zookeeper' && play apply && said 'keep zookeeper.service from starting' &&
+        on zk3 'useradd zookeeper && systemctl enable zookeeper'
+}
+
+suspends_zookeeper() {
+    play apply && said 'keep zookeeper.service from starting' &&
         reboot_host zk3 && has_joined zk3 && on zk3 '! systemctl is-active zookeeper'
 }
 
@@ -36,7 +40,7 @@ appoint_super_user() {
 }
 
 removes_member_once_reconfig_is_on() {
-    setup --remove zk3.example.com && stops_no_server is_refused 'Add reconfigEnabled=true' apply &&
+    setup --remove zk3.example.com && with_setting snapCount=50000 stops_no_server is_refused 'Add reconfigEnabled=true' apply &&
         set_site reconfigEnabled=true && each configure_member reconfigEnabled=true &&
         on admin "ansible-playbook -i $(each listed_name | paste -sd,) oxkeeper.ensemble.upgrade" && play apply && has_voters zk1 zk2
 }
@@ -52,10 +56,10 @@ scenario_adoption_mistakes() {
     holds 'the refusal of an edit names no option that the playbook lacks' names_only_its_own_options
     holds 'the way back warns of a unit that is not enabled' warns_of_disabled_unit
     requires 'a super user is added' appoint_super_user || return
-    destroy zk3
+    requires 'an empty machine takes the name of a dead one' create_machine_with_zookeeper || return
     MEMBERS=(zk1 zk2)
     requires 'a dead member that is added again must get its old ID' takes_back_a_replacement || return
     MEMBERS+=(zk3)
-    requires "its new machine's ZooKeeper does not start at boot" replaces_machine_with_zookeeper || return
+    requires "its new machine's ZooKeeper does not start at boot" suspends_zookeeper || return
     holds 'the members change only after reconfig has been enabled' removes_member_once_reconfig_is_on
 }

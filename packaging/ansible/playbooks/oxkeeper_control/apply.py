@@ -117,7 +117,7 @@ class Apply:
                 self._site.has_changed = True
             if self._site.is_dry_run and number > 1:
                 continue
-            inputs = {**self._inputs(servers), "ALLOW_OUTAGE": needs_outage}
+            inputs = {**self._inputs(servers), "ALLOW_OUTAGE": needs_outage, "CHANGES_MEMBERS": self._changes_members()}
             order = self._ensemble.plan(self._ensemble.members + [reply.host for reply in leaving], inputs)
             if self._directory.state["reconfig"] and self._changes_members() and not self._site.is_dry_run:
                 run_locally("bash", FILES / "reconfigure.sh", self._directory.path, *map(str, sorted(servers)))

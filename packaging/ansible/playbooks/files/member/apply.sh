@@ -117,7 +117,7 @@ would_boot_zookeeper() {
 
 # A dynamicConfigFile does not imply that the server accepts `reconfig`.
 require_reconfig() {
-    $RECONFIG && [ "$(present_servers)" != "$(wanted_servers)" ] && is_serving || return 0
+    $RECONFIG && ${CHANGES_MEMBERS:-false} && is_serving || return 0
     grep -qaiE ' reconfigEnabled=true( |$)' <<< "$(oxkeeper check "$CONFIG" 2>&1)" ||
         fail "The members are listed in $(members_file), but reconfig is disabled, so they were not changed." \
             "Add reconfigEnabled=true to site.cfg, and to $CONFIG on each running member." \
