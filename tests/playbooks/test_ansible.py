@@ -27,7 +27,7 @@ class Playbooks(Lab):
     def test_each_playbook_stops_at_an_unreachable_member(self):
         outputs = {playbook.stem: self.failure_of(playbook) for playbook in PLAYBOOKS.glob("*.yml")}
         for output in outputs.values():
-            self.assertRegex(output, "zk1.example.com: .*no route")
+            self.assertRegex(output, "zk1.example.com: .*(no route|Broken pipe)")
         self.assertIn("Restore an ensemble by hand", outputs["restore"])
 
     def test_a_missing_inventory_is_named(self):

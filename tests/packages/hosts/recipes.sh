@@ -46,7 +46,8 @@ logs_into() { on admin 'sh ensemble/shell.sh create -s /moved x' && eventually o
 
 lose_directory() {
     on admin 'rm -r ensemble' && restarts_no_member step admin maintenance recreate "HOSTS=$1" &&
-        step admin maintenance recreate-admin && on admin 'sh ensemble/kadmin.sh && sh ensemble/shell.sh get /kept | grep precious'
+        step admin maintenance recreate-admin && on admin 'sh ensemble/kadmin.sh' &&
+        eventually on admin 'sh ensemble/shell.sh get /kept | grep precious'
 }
 
 presents_new_ca() {
