@@ -45,7 +45,7 @@ const MIN_REPLY_ROOM_BYTES: usize = 48 << 20;
 /// The two results of [`OutputBudget::unsent_limit`]. The smaller one costs a client that is 20 ms away about a
 /// fifth of its throughput for large pipelined reads.
 const SCARCE_UNSENT_BYTES: u32 = 128 << 10;
-const AMPLE_UNSENT_BYTES: u32 = 1 << 20;
+const AMPLE_UNSENT_BYTES: u32 = 2 << 20;
 
 /// Interval between two checks while connections are throttled.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -427,7 +427,7 @@ mod tests {
     #[test]
     fn only_as_many_sockets_get_the_larger_limit_as_the_memory_affords() {
         let budget = OutputBudget::new(ALLOWANCE);
-        assert_eq!([1, 5, 6, 100_000].map(|open| budget.unsent_limit(open) >> 10), [1024, 1024, 128, 128]);
+        assert_eq!([1, 2, 3, 100_000].map(|open| budget.unsent_limit(open) >> 10), [2048, 2048, 128, 128]);
     }
 
     #[test]

@@ -237,13 +237,13 @@ fn a_paused_reader_holds_little_memory_in_the_kernel_and_loses_no_reply() {
             .is_some_and(|bytes| bytes != "0")
     });
     let queued = longest_send_queue(server.port());
-    assert!(queued < 1536 << 10, "{queued}");
+    assert!(queued < 3 << 20, "{queued}");
     assert!((0..READS).all(|_| client.reply().expect("a reply").body.len() > 50_000));
 }
 
 #[test]
 fn a_long_answer_to_a_word_survives_a_pause_of_its_reader() {
-    const WATCHES: usize = 1600;
+    const WATCHES: usize = 2400;
     let server = start(&Spec::new().cfg("nio.sessionlessCnxnTimeout=3000"));
     let mut watcher = Wire::connect(server.port(), 40_000).expect("a session");
     for n in 0..WATCHES {
