@@ -6,7 +6,7 @@
 //! poll several of their futures at once. [`Blocking`] wraps the client for callers that have no tokio
 //! runtime.
 //!
-//! TLS and SASL plug in through the [`Connector`] and [`SaslClient`](stream::SaslClient) traits, so the
+//! TLS and SASL plug in through the [`Connector`] and [`SaslClient`] traits, so the
 //! session logic is the same with or without them.
 //!
 //! ```no_run
