@@ -44,7 +44,7 @@ impl DataArgs {
     }
 
     /// Like [`Self::dirs`], for a command that replaces the data. It refuses the package's unused sample. If the service
-    /// runs as root, the command stays root too, whoever owns the directories.
+    /// runs as root, the command stays root too, even if another user owns the directories.
     pub(crate) fn prepare_replacement(&self) -> Result<Dirs, CommandError> {
         let dirs = self.dirs()?;
         let Some(config) = &self.config else { return Ok(dirs) };

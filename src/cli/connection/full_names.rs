@@ -56,7 +56,7 @@ pub(super) fn authenticator(
     {
         let has_aliases = is_own_full_name(&own, settings);
         let hosts = servers.iter().map(|server| &server.host);
-        // The own line says nothing about the others if it has `0.0.0.0`, or if this member was added by its name.
+        // Other server lines may have aliases even if this member's line has `0.0.0.0` or its full name.
         let unnamed = hosts.filter(|host| {
             has_aliases || (own.contains('.') && !host.contains('.')) || host.parse::<IpAddr>().is_ok()
         });
