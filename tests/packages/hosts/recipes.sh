@@ -6,7 +6,9 @@ CHDB_VERSION=26.11.1
 CHDB=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/chdb-$CHDB_VERSION
 
 install_clickhouse() {
-    [ -d "$CHDB/chdb" ] || python3 -m pip install --quiet --no-deps --target "$CHDB" "chdb-core==$CHDB_VERSION" || return 1
+    # The wheel must fit the Python of the hosts, and not that of this machine.
+    [ -d "$CHDB/chdb" ] || "${CHDB%/*}/venv/bin/python" -m pip install --quiet --no-deps --python-version 3.11 \
+        --target "$CHDB" "chdb-core==$CHDB_VERSION" || return 1
     cp -r "$CHDB" "$work/admin/root/opt/chdb"
 }
 
