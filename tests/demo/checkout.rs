@@ -142,6 +142,12 @@ pub struct Demo {
 }
 
 impl Demo {
+    /// A transfer is complete once a quorum follows the new leader. The remaining member can take a moment longer, and
+    /// a command that happens to connect to it fails, as `zkCli.sh` does.
+    pub fn wait_for_all_members(&self) {
+        wait::eventually("all members serve", || self.ports.clone().take(MEMBERS.into()).all(fourlw::serves));
+    }
+
     /// Stops the demo, checks that it leaves no server running, and returns its output.
     pub fn stop(mut self) -> String {
         self.process.signal(Signal::TERM);

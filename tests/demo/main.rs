@@ -33,6 +33,7 @@ fn try_ensemble(checkout: &mut Checkout, demo: &Demo) {
     }
     let leader = checkout.run("run/bin/demo leader address");
     run_printed_commands(checkout, demo);
+    demo.wait_for_all_members();
     assert_ne!(checkout.run("demo leader address"), leader, "the leadership was not transferred");
     assert!(checkout.run("oxkeeper shell get /hello").contains("world"));
 
