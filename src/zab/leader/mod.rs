@@ -25,6 +25,7 @@
 
 mod broadcast;
 mod catch_up;
+mod check;
 mod clock;
 mod discovery;
 mod flow_control;

@@ -25,6 +25,7 @@
 //!   history would be ahead of its epoch files.
 
 mod broadcast;
+mod check;
 mod io;
 mod owners;
 mod pings;

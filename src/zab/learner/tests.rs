@@ -64,7 +64,9 @@ impl Rig {
     }
 
     pub(super) fn out(&mut self) -> Vec<String> {
-        std::iter::from_fn(|| self.learner.poll_output()).map(show).collect()
+        let outputs = std::iter::from_fn(|| self.learner.poll_output()).map(show).collect();
+        self.learner.check();
+        outputs
     }
 
     pub(super) fn bare(&mut self, kind: PacketKind, zxid: Zxid) -> Vec<String> {

@@ -155,6 +155,10 @@ impl Leading {
         matches!(self.stage, LeadingStage::Serving).then(|| self.leader.epoch())
     }
 
+    pub(super) fn check(&self) {
+        self.leader.check();
+    }
+
     pub(crate) fn established_epoch(&self) -> Option<u32> {
         self.leader.is_serving().then(|| self.leader.epoch())
     }

@@ -158,6 +158,10 @@ impl Learning {
         self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
     }
 
+    pub(super) fn check(&self) {
+        self.learner.check();
+    }
+
     /// Returns the epoch if this member is serving clients and may keep their connections open when the role
     /// ends.
     ///

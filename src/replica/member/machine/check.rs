@@ -1,16 +1,41 @@
-//! Verifies that a member's descriptions of its history agree with each other.
+//! Verifies a member's invariants. The simulator calls this after every step; a server does not.
 
-use super::Member;
+use super::{Member, MemberPhase};
+use crate::replica::StorageState;
 use crate::types::invariant;
 
 impl Member {
-    /// Relates the epochs, the end of the log, the lineage and the committed bound. Different inputs update each
-    /// of them, and elections go wrong if they drift apart. The simulator calls this after every step.
+    /// Verifies the invariants of this member and of its current role.
     ///
     /// # Panics
     ///
-    /// Panics if they contradict each other.
+    /// Panics if one of them does not hold.
     pub fn check(&self) {
+        self.check_history();
+        match &self.phase {
+            MemberPhase::Electing(electing) if electing.is_looking() => self.check_candidate(),
+            MemberPhase::Electing(_) => {}
+            MemberPhase::Leading(leading) => leading.check(),
+            MemberPhase::Learning(learning) => learning.check(),
+        }
+        invariant!(
+            self.storage.state != StorageState::Failed || self.has_withdrawn(),
+            "{} takes part in the ensemble although its storage has failed",
+            self.cx.config.me
+        );
+    }
+
+    /// The winner of an election must serve exactly the history that it has voted with.
+    fn check_candidate(&self) {
+        let me = self.cx.config.me;
+        let logged = *self.cx.promises.last_zxid.get();
+        let held = self.cx.node.history_end();
+        invariant!(held == logged, "{me} votes with {logged}, but its node's history ends at {held}");
+    }
+
+    /// Relates the epochs, the end of the log, the lineage and the committed bound. Different inputs update each
+    /// of them, and elections go wrong if they drift apart.
+    fn check_history(&self) {
         let me = self.cx.config.me;
         let accepted = *self.cx.promises.accepted_epoch.get();
         let current = *self.cx.promises.current_epoch.get();

@@ -101,7 +101,9 @@ impl Rig {
     }
 
     fn out(&mut self) -> Vec<String> {
-        std::iter::from_fn(|| self.leader.poll_output()).map(show).collect()
+        let outputs = std::iter::from_fn(|| self.leader.poll_output()).map(show).collect();
+        self.leader.check();
+        outputs
     }
 
     fn introduce(&mut self, link: LinkId, id: i64, accepted: u32) -> Vec<String> {
