@@ -228,8 +228,8 @@ async fn refusals_have_their_reasons() {
         bench.write(file, &ca.issue("client", &[LOOPBACK], |p| change(p)));
         bench.side(file)
     };
-    let stranger = issue("stranger.pem", &authority("another authority"), &|_| ());
-    assert_eq!(reason(handshake(&server, &stranger).await.0), Reason::TlsUnknownCa);
+    let untrusted = issue("untrusted.pem", &authority("another authority"), &|_| ());
+    assert_eq!(reason(handshake(&server, &untrusted).await.0), Reason::TlsUnknownCa);
     let past = issue("past.pem", &bench.ca, &|p| p.not_after = date_time_ymd(2024, 1, 1));
     assert_eq!(reason(handshake(&server, &past).await.0), Reason::TlsExpired);
     let nameless = issue("nameless.pem", &bench.ca, &|p| p.distinguished_name = Default::default());
@@ -306,9 +306,9 @@ fn the_refusal_of_a_weak_certificate_names_it() {
     assert_eq!(old.reason, Reason::TlsWeak);
     assert_eq!(old.detail, "the certificate CN=old is signed with SHA-1");
     assert!(material.notices.is_empty(), "{:?}", material.notices);
-    let stranger = authority("another authority").issue("old", &[], |_| ());
-    let stranger = CertificateDer::from_pem_slice(stranger.as_bytes()).unwrap();
-    assert_eq!(refused(&stranger).reason, Reason::TlsUnknownCa);
+    let untrusted = authority("another authority").issue("old", &[], |_| ());
+    let untrusted = CertificateDer::from_pem_slice(untrusted.as_bytes()).unwrap();
+    assert_eq!(refused(&untrusted).reason, Reason::TlsUnknownCa);
 }
 
 #[tokio::test]
@@ -550,13 +550,29 @@ async fn sessions_are_resumed_with_their_identity_until_a_reload() {
 
 #[tokio::test]
 async fn a_session_is_not_resumed_after_the_revocation_list_has_expired() {
+    for lifetime in [2, 8, 32, 128] {
+        if let Some((before, after)) = handshakes_around_expiry(lifetime).await {
+            assert_eq!(before, [(Ok(()), HandshakeKind::Full), (Ok(()), HandshakeKind::Resumed)]);
+            assert_eq!(after, (Err(Reason::TlsRevoked), HandshakeKind::Resumed));
+            return;
+        }
+    }
+    panic!("two handshakes take minutes");
+}
+
+type HandshakeOutcome = (Result<(), Reason>, HandshakeKind);
+
+/// Makes two handshakes under a revocation list that is accepted for `lifetime` seconds, and one afterwards. Returns
+/// `None` if the machine was too slow for the first two.
+async fn handshakes_around_expiry(lifetime: i64) -> Option<([HandshakeOutcome; 2], HandshakeOutcome)> {
     let bench = TlsFixture::new();
     let connector = resuming_connector(&bench.client(), None);
     let side = bench.server();
     let now = || crate::os::clock::wall_ms() / 1000;
-    let expiry = now() + 4;
+    let expiry = now() + lifetime;
     let list = bench.write("list.pem", &bench.ca.revoke_until(8, expiry - 15 * 60));
-    let server = ServerTls::new(&TlsSide { crl_path: vec![list], ..side }, TlsRole::Client).unwrap().0;
+    let server = ServerTls::new(&TlsSide { crl_path: vec![list], ..side }, TlsRole::Client);
+    let server = (now() < expiry).then_some(server)?.unwrap().0;
     let handshake = async || {
         let (ours, theirs) = tokio::io::duplex(64 << 10);
         let accept = async {
@@ -573,10 +589,10 @@ async fn a_session_is_not_resumed_after_the_revocation_list_has_expired() {
         };
         tokio::join!(accept, connect)
     };
-    assert_eq!(handshake().await, (Ok(()), HandshakeKind::Full));
-    assert_eq!(handshake().await, (Ok(()), HandshakeKind::Resumed));
-    tokio::time::sleep(Duration::from_secs((expiry - now()).max(0).unsigned_abs() + 1)).await;
-    assert_eq!(handshake().await, (Err(Reason::TlsRevoked), HandshakeKind::Resumed));
+    let before = [handshake().await, handshake().await];
+    let left = u64::try_from(expiry - now()).ok().filter(|seconds| *seconds > 0)?;
+    tokio::time::sleep(Duration::from_secs(left + 1)).await;
+    Some((before, handshake().await))
 }
 
 #[tokio::test]

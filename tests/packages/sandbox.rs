@@ -20,7 +20,7 @@ use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::pki::{PASSWORD, Pki};
 use crate::support::process::{self, Process};
-use crate::support::{fourlw, ox, ports};
+use crate::support::{fourlw, ox, ports, wait};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -227,11 +227,7 @@ fn exercise_server_in_sandbox(unit: &str) {
         // The process that was started is bwrap. The signal must go to the server, which is its descendant.
         let child = child_of(server.pid());
         signal(child, Signal::HUP);
-        let deadline = Instant::now() + LIMIT;
-        while !server.log().contains("reloaded") {
-            assert!(Instant::now() < deadline, "{}", server.log());
-            sleep(Duration::from_millis(20));
-        }
+        assert!(wait::within(LIMIT, || server.log().contains("reloaded")), "{}", server.log());
         assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
         for refused in ["Operation not permitted", "EPERM", "Read-only file system", "os error 1)"] {
             assert!(

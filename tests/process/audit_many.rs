@@ -15,20 +15,11 @@ use crate::audit_script::{create, delete, plain, set};
 use crate::support::dirs::Dir;
 use crate::support::ox;
 use crate::support::raw_client::Wire;
+use crate::support::rng::Rng;
 use crate::support::server::Spec;
 
 /// The session, operation, znode (empty if there is none) and result of an audit record.
 type Record = (String, String, String, String);
-
-/// A deterministic random number generator, so that every run is the same.
-struct Rng(u64);
-
-impl Rng {
-    fn next(&mut self, below: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % below
-    }
-}
 
 /// A client session, together with the audit records that are expected for the operations so far.
 struct Script {
@@ -77,9 +68,9 @@ impl Script {
     }
 
     fn step(&mut self, dice: &mut Rng, n: usize) {
-        let some = format!("/t/{}", dice.next(n.max(1)));
+        let some = format!("/t/{}", dice.below(n.max(1)));
         let new = format!("/t/{n}");
-        match dice.next(12) {
+        match dice.below(12) {
             0..=4 => self.one(OpCode::Create, &plain(&new, (n % 2) as i32), "create", &new),
             5 => self.one(OpCode::Create, &plain(&some, 0), "create", &some),
             6 => self.one(OpCode::SetData, &set(&some, -1), "setData", &some),
@@ -88,7 +79,7 @@ impl Script {
                 let acl = Request::SetAcl { path: some.as_str().into(), acl: vec![Acl::open()], version: -1 };
                 self.one(OpCode::SetAcl, &acl, "setAcl", &some);
             }
-            9 => self.multi(n, dice.next(3) == 0),
+            9 => self.multi(n, dice.below(3) == 0),
             10 => {
                 let read = Request::GetData { path: "/closed".into(), watch: false };
                 self.one(OpCode::GetData, &read, "getData", "/closed");
@@ -174,7 +165,7 @@ fn every_operation_is_recorded_once_and_every_changed_byte_is_found() {
     let closed = vec![Acl { perms: perms::READ, id: Id::new("ip", "10.255.255.255") }];
     script.one(OpCode::Create, &plain("/t", 0), "create", "/t");
     script.one(OpCode::Create, &create(CreateKind::Create, "/closed", 0, closed), "create", "/closed");
-    let mut dice = Rng(9);
+    let mut dice = Rng::new(9);
     let wanted = operations();
     let mut n = 0;
     while script.done < wanted {
@@ -209,10 +200,10 @@ fn every_operation_is_recorded_once_and_every_changed_byte_is_found() {
 fn check_corruption_is_detected(folder: &Path, dice: &mut Rng) {
     let files = files(folder);
     for _ in 0..40 {
-        let file = &files[dice.next(files.len())];
+        let file = &files[dice.below(files.len())];
         let mut bytes = std::fs::read(file).expect("bytes");
-        let at = dice.next(bytes.len());
-        let flip = 1 + dice.next(255) as u8;
+        let at = dice.below(bytes.len());
+        let flip = 1 + dice.below(255) as u8;
         bytes[at] ^= flip;
         std::fs::write(file, &bytes).expect("written");
         let found = verify(&[folder.to_owned()]).expect("read").findings;

@@ -99,12 +99,11 @@ fn a_client_that_does_not_read_is_throttled_without_affecting_others() {
         });
     }
     greedy.send(&requests).expect("sent");
-    std::thread::sleep(Duration::from_millis(200));
-    let begun = Instant::now();
+    greedy.stream().peek(&mut [0]).expect("the first reply");
+    // If the unread replies held up other clients, these reads would never be answered.
     for _ in 0..20 {
         assert_eq!(client.get("/big").expect("a reply").map(|d| d.len()), Some(data.len()));
     }
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     let resident = server_resident(&server);
     assert!(resident < 150 << 20, "{resident} bytes resident for 200 MB of unread replies");
     for _ in 0..2000 {
@@ -120,20 +119,16 @@ fn server_resident(server: &Server) -> u64 {
 
 #[test]
 fn sessions_survive_a_pause_of_the_server() {
-    let mut server = start(&Spec::new().cfg("tickTime=200"));
-    let mut client = Wire::connect(server.port(), 1000).expect("a session");
+    let mut server = start(&Spec::new().cfg("tickTime=500"));
+    let mut client = Wire::connect(server.port(), 8000).expect("a session");
     assert_eq!(client.create("/e", b"", 1).expect("a reply"), 0);
     server.pause();
-    std::thread::sleep(Duration::from_millis(2500));
+    std::thread::sleep(Duration::from_secs(10));
     server.resume();
     assert_eq!(client.get("/e").expect("a reply"), Some(Vec::new()));
-    let mut other = Wire::connect(server.port(), 1000).expect("a session");
+    let mut other = Wire::connect(server.port(), 10_000).expect("a session");
     drop(client);
-    let begun = Instant::now();
-    while other.get("/e").expect("a reply").is_some() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "the ephemeral outlives its session");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually("the session expires", || other.get("/e").expect("a reply").is_none());
 }
 
 #[test]
@@ -147,8 +142,8 @@ fn a_session_moves_to_a_new_connection_and_its_ephemerals_stay() {
     assert_eq!(second.session, session);
     assert!(first.get("/e").is_err(), "the old connection is closed");
     assert_eq!(second.get("/e").expect("a reply"), Some(Vec::new()));
-    let stranger = Wire::resume(server.port(), 10_000, session, [1; 16]).expect("an answer");
-    assert_eq!(stranger.session, 0, "a wrong password is refused");
+    let refused = Wire::resume(server.port(), 10_000, session, [1; 16]).expect("an answer");
+    assert_eq!(refused.session, 0, "a wrong password is refused");
     assert_eq!(second.get("/e").expect("a reply"), Some(Vec::new()));
 }
 

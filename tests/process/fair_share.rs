@@ -13,7 +13,7 @@ use oxkeeper::types::Acl;
 use rustix::process::Signal;
 
 use crate::support::raw_client::{Wire, set_record};
-use crate::support::{Server, Spec, fourlw, ox};
+use crate::support::{Server, Spec, fourlw, ox, wait};
 
 const EPHEMERAL: i32 = 1;
 const BATCH: &str = "batch:a secret";
@@ -70,11 +70,10 @@ fn with_write_limit(writes: u32, more: &[&str]) -> (Server, Wire) {
 }
 
 fn wait_until_deleted(wire: &mut Wire, path: &str) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while wire.get(path).unwrap().is_some() {
-        assert!(Instant::now() < deadline, "{path} still exists");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    assert!(
+        wait::within(Duration::from_secs(30), || wire.get(path).unwrap().is_none()),
+        "{path} still exists"
+    );
 }
 
 #[test]

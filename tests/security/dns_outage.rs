@@ -1,11 +1,10 @@
 //! Checks that elections do not depend on name resolution.
 
-use std::time::{Duration, Instant};
-
 use crate::need;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::wait;
 
 #[test]
 fn members_elect_a_leader_after_their_names_have_stopped_resolving() {
@@ -35,11 +34,10 @@ fn members_elect_a_leader_after_their_names_have_stopped_resolving() {
     group.member(follower).kill();
     let survivor =
         group.ids().into_iter().find(|id| ![leader, follower].contains(id)).expect("a third member");
-    let deadline = Instant::now() + SETTLE;
-    while group.member(survivor).mode().is_some() {
-        assert!(Instant::now() < deadline, "a leader without followers keeps its role");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    assert!(
+        wait::within(SETTLE, || group.member(survivor).mode().is_none()),
+        "a leader without followers keeps its role"
+    );
     group.network().set_hosts(leader, &hosts).expect("a hosts file");
     group.join(leader).unwrap_or_else(|why| panic!("{why}"));
     assert_eq!(group.leader(SETTLE), Ok(survivor));

@@ -1,4 +1,4 @@
-//! Counts the runs in which each protective rule of `src/types/mark.rs` triggers. Without the feature `mutants`, there
+//! Counts the runs in which each protective rule of `src/types/rule_counts.rs` triggers. Without the feature `mutants`, there
 //! are no marks and the table is empty.
 
 use crate::plan::Plan;

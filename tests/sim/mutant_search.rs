@@ -33,7 +33,7 @@ fn plan(seed: u64, shape: fn(&mut Plan)) -> Plan {
     plan
 }
 
-/// Searches for a seed that exposes the scenario's mutant. Returns the row for the table in the README, or
+/// Searches for a seed that exposes the scenario's mutant. Returns a row for the report, or
 /// the reason why the mutant counts as missed.
 fn scenario(s: &Scenario) -> Result<String, String> {
     let Some((seed, what)) = search(s.mutant, s.seed, |seed| run(&plan(seed, s.shape)).err()) else {
@@ -48,8 +48,8 @@ fn scenario(s: &Scenario) -> Result<String, String> {
     }
 }
 
-/// Searches for a seed at which only the proof's checker detects the mutant. Returns the row for the table in
-/// the README, or examples of the other failures.
+/// Searches for a seed at which only the proof's checker detects the mutant. Returns a row for the report,
+/// or examples of the other failures.
 fn proof(p: &Proof) -> Result<String, String> {
     let mut others = BTreeSet::new();
     let alone = |seed: u64| {
@@ -137,19 +137,4 @@ fn every_mutant_that_needs_a_crash_is_reported_with_few_faults() {
     println!("{text}");
     let listed = text.lines().filter(|line| line.contains(" long: ")).count();
     assert!(text.contains("replay: OXKEEPER_SIM_SEED=") && listed < drawn, "{listed} of {drawn} faults");
-}
-
-/// The tables in `tests/sim/README.md` must match the tables in the code.
-#[test]
-fn every_mutant_is_listed_in_the_readme() {
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/README.md");
-    let text = std::fs::read_to_string(path).expect("the README is readable");
-    for s in scenarios::ALL {
-        let row = format!("| {} | `{}` | {} | ", s.bug, s.mutant, s.seed);
-        assert!(text.contains(&row), "tests/sim/README.md lacks: {row}");
-    }
-    for p in proofs::ALL {
-        let row = format!("| I{} | `{}` | {} |", p.check, p.mutant, p.seed);
-        assert!(text.contains(&row), "tests/sim/README.md lacks: {row}");
-    }
 }

@@ -290,7 +290,7 @@ fn confirmed_syncs(plan: &mut Plan) {
 /// The invariants that may be the first to fail when the histories of members diverge.
 const HISTORY: &[&str] = &["I1", "I2", "I4", "I5", "I6", "I7", "I8", "I9", "I15"];
 
-/// All known bugs. `tests/sim/README.md` has the same table.
+/// All known bugs.
 pub const ALL: &[Scenario] = &[
     // Durability before acknowledgement, and the order in which epochs and history are written.
     row("ZOOKEEPER-4646: a follower acknowledges before its log is synced", "ack-before-sync", &["I4"], 0)

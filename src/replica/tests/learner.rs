@@ -92,8 +92,8 @@ fn a_session_moves_only_after_the_leader_has_revalidated_it() {
     let id = a.session_id();
     let (_, refused) = e.connect_as(2, id.0, vec![9; 16]);
     assert_eq!(refused.unwrap().session_id, 0, "the password is wrong");
-    let stranger = SessionId(77);
-    let (_, refused) = e.connect_as(2, stranger.0, password(stranger).to_vec());
+    let unknown = SessionId(77);
+    let (_, refused) = e.connect_as(2, unknown.0, password(unknown).to_vec());
     assert_eq!(refused.unwrap().session_id, 0, "the leader does not know the session");
     let b = e.members[2].send_connect(id.0, password(id).to_vec(), false);
     e.collect();
@@ -337,11 +337,19 @@ fn touches_keep_a_session_alive_and_silence_ends_it() {
 #[test]
 fn unsolicited_revalidation_and_sync_responses_are_ignored() {
     let mut e = TestEnsemble::plain(2);
+    let c = e.connect(1);
+    e.send(1, &c, 1, OpCode::Create, &create("/a", 0));
     let now = e.members[1].now;
-    e.members[1]
-        .node
-        .handle_revalidation_response(Revalidation { session: SessionId(9), valid: true, moved: None }, now);
+    let unknown = Revalidation { session: SessionId(9), valid: true, moved: None };
+    e.members[1].node.handle_revalidation_response(unknown, now);
     e.members[1].node.handle_sync_response(now);
+    assert_eq!(e.headers(1, &c), vec![], "the pending write was answered");
+    e.send(1, &c, 2, OpCode::Sync, &Request::Sync { path: "/a".into() });
+    assert!(e.up(1) && e.down(1) && e.commit() && e.down(1));
+    assert_eq!(e.headers(1, &c), vec![(1, 0)], "the sync must wait for its own response");
+    e.settle();
+    assert_eq!(e.headers(1, &c), vec![(2, 0)]);
+    e.assert_equal();
 }
 
 /// One step of a random schedule: a request from a client, the delivery of one message on a link, or a

@@ -1,7 +1,7 @@
 //! An Oxkeeper leader expires a session with many ephemerals in several steps. This test checks that a
 //! ZooKeeper follower ends up with the same tree.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::limits::PARTS_AT_ONCE;
@@ -12,7 +12,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::turns::run_beside_others;
-use crate::support::{Kind, fourlw, java};
+use crate::support::{Kind, fourlw, java, wait};
 
 #[test]
 fn a_java_follower_applies_the_expiry_of_a_large_session() {
@@ -31,11 +31,14 @@ fn a_java_follower_applies_the_expiry_of_a_large_session() {
     let before = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     // The client knows no other server, so killing this one makes the session expire.
     group.member(2).kill();
-    let deadline = Instant::now() + SETTLE;
-    while fourlw::value(&group.member(1).ask("mntr").unwrap_or_default(), "zk_global_sessions") != Some("0") {
-        assert!(Instant::now() < deadline, "the session has not expired:\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    assert!(
+        wait::within(SETTLE, || fourlw::value(
+            &group.member(1).ask("mntr").unwrap_or_default(),
+            "zk_global_sessions"
+        ) == Some("0")),
+        "the session has not expired:\n{}",
+        group.logs()
+    );
     assert_eq!(group.wait_in_sync(), Ok(before + 1), "the close is one transaction");
     assert_eq!(
         fourlw::value(&group.member(1).ask("mntr").expect("an answer"), "zk_ephemerals_count"),

@@ -11,13 +11,14 @@ use oxkeeper::types::Acl;
 use super::session::{Expect, Session};
 use crate::support::ensemble::history::History;
 use crate::support::ensemble::{Group, Plan, state};
+use crate::support::rng::Rng;
 use crate::support::size::is_full;
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, ports, skip};
 
 const CLIENTS: u64 = 8;
 /// The maximum number of random requests that a client sends before it reads the replies.
-const PIPELINE: u64 = 12;
+const PIPELINE: usize = 12;
 
 const FOLLOWER: u64 = 1;
 const OBSERVER: u64 = 4;
@@ -106,26 +107,9 @@ impl Cell {
     }
 }
 
-/// A SplitMix64 random number generator.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-
-    fn pick<'a>(&mut self, addresses: &'a [String]) -> &'a str {
-        &addresses[self.below(addresses.len() as u64) as usize]
-    }
-}
-
 struct Client<'a> {
     session: Session,
-    random: Random,
+    random: Rng,
     addresses: &'a [String],
     has_create2: bool,
     /// The client's own znode.
@@ -137,15 +121,15 @@ struct Client<'a> {
 
 impl<'a> Client<'a> {
     fn new(number: u64, seed: u64, addresses: &'a [String], has_create2: bool) -> Result<Client<'a>, String> {
-        let mut random = Random(seed * CLIENTS + number);
-        let mut session = Session::open(random.pick(addresses), 0)?;
+        let mut random = Rng::new(seed * CLIENTS + number);
+        let mut session = Session::open(random.pick(addresses).as_str(), 0)?;
         let home = format!("/client{number}");
         session.send(OpCode::Create, &create(&home, PERSISTENT), OK)?;
         Ok(Client { session, random, addresses, has_create2, home, version: 0, replies: 0 })
     }
 
     fn run(mut self, rounds: usize) -> Result<usize, String> {
-        let large_close = self.random.below(rounds as u64) as usize;
+        let large_close = self.random.below(rounds);
         for round in 0..rounds {
             for _ in 0..=self.random.below(PIPELINE) {
                 self.request()?;
@@ -224,7 +208,7 @@ impl<'a> Client<'a> {
             self.session.send(OpCode::SetData, &set("/", -1), Expect::Anything)?;
             self.session.send(OpCode::Sync, &Request::Sync { path: "/".into() }, Expect::Anything)?;
         }
-        self.session.move_to(self.random.pick(self.addresses))
+        self.session.move_to(self.random.pick(self.addresses).as_str())
     }
 
     /// Creates an ephemeral, closes the session, and checks from a new session that the ephemeral is gone.
@@ -232,7 +216,7 @@ impl<'a> Client<'a> {
         let ephemeral = format!("{}/ephemeral", self.home);
         self.session.send(OpCode::Create, &create(&ephemeral, EPHEMERAL), OK)?;
         self.close()?;
-        self.session = Session::open(self.random.pick(self.addresses), self.session.last_zxid())?;
+        self.session = Session::open(self.random.pick(self.addresses).as_str(), self.session.last_zxid())?;
         let request = Request::Exists { path: ephemeral.into(), watch: false };
         self.session.send(OpCode::Exists, &request, Expect::Code(Code::NoNode.number()))
     }

@@ -1,7 +1,5 @@
 //! Members that return with another history, and the operator's choice with `oxkeeper resolve`.
 
-use std::time::{Duration, Instant};
-
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::names;
@@ -11,7 +9,7 @@ use super::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
 use crate::support::turns::run_beside_others;
-use crate::support::{Kind, ox, process};
+use crate::support::{Kind, ox, process, wait};
 
 pub(super) const STRAY: u64 = 3;
 
@@ -71,11 +69,11 @@ fn after_standalone_start() -> Group {
     let mut group = start();
     run_standalone(&mut group);
     [STRAY, 1, 2].into_iter().for_each(|id| group.launch(id).unwrap());
-    let deadline = Instant::now() + SETTLE;
-    while !group.member(STRAY).log().contains("a copy of them is in") {
-        assert!(Instant::now() < deadline, "the leader is not refused:\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    assert!(
+        wait::within(SETTLE, || group.member(STRAY).log().contains("a copy of them is in")),
+        "the leader is not refused:\n{}",
+        group.logs()
+    );
     assert_history(&mut group, &[1, 2], "/ensemble0", "/stray0");
     group
 }
@@ -166,11 +164,11 @@ fn a_stray_zookeeper_member_does_not_replace_the_trees_that_mismatch_it() {
     run_standalone(&mut group);
     // The first member can elect only the stray one.
     [STRAY, 1].into_iter().for_each(|id| group.launch(id).unwrap());
-    let deadline = Instant::now() + SETTLE;
-    while !group.member(1).log().contains("ignoring a wrong digest") {
-        assert!(Instant::now() < deadline, "no mismatch is noticed:\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    assert!(
+        wait::within(SETTLE, || group.member(1).log().contains("ignoring a wrong digest")),
+        "no mismatch is noticed:\n{}",
+        group.logs()
+    );
     group.launch(2).unwrap();
     for id in [1, 2] {
         let zk = connect(&mut group, id);

@@ -25,13 +25,14 @@ mod upgrade;
 pub mod wan;
 
 use std::fmt::Write as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::history::{History, now};
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::wait;
 
 /// Returns the number of rounds for a scenario: `few` in CI, and `many` under `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
@@ -76,11 +77,11 @@ impl LoadedGroup {
     /// Waits until a write that was sent after this call began has been acknowledged.
     fn wait_for_progress(&self) {
         let from = now();
-        let deadline = Instant::now() + SETTLE;
-        while self.load.so_far().gap_after(from).is_none() {
-            assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", self.group.logs());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        assert!(
+            wait::within(SETTLE, || self.load.so_far().gap_after(from).is_some()),
+            "no write is acknowledged any more:\n{}",
+            self.group.logs()
+        );
     }
 
     fn leader(&mut self) -> u64 {

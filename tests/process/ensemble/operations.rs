@@ -9,7 +9,7 @@ use crate::need;
 use crate::support::ensemble::site::{REALM, USER, available};
 use crate::support::ensemble::{Group, Plan};
 use crate::support::turns::run_beside_others;
-use crate::support::{ox, process};
+use crate::support::{ox, process, wait};
 
 #[test]
 fn ensemble_rolling_restarts_lose_no_session() {
@@ -87,11 +87,11 @@ fn ensemble_reconfiguration_moves_ports_and_all_members_use_them() {
         loaded.record_event(format!("the ports of server {id} move"));
         reconfig(&loaded.group, &format!("reconfig -add server.{id}={line}"), &|text| text.contains(&client));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        let deadline = Instant::now() + super::SETTLE;
-        while before.iter().any(|port| loaded.group.member(id).listens(*port)) {
-            assert!(Instant::now() < deadline, "an old port is open:\n{}", loaded.group.logs());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        assert!(
+            wait::within(super::SETTLE, || !before.iter().any(|port| loaded.group.member(id).listens(*port))),
+            "an old port is open:\n{}",
+            loaded.group.logs()
+        );
         loaded.wait_for_progress();
         // Restart the leader, to check that a member that starts now uses the new ports, both in the election
         // and for the connection between leader and follower.

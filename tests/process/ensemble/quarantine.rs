@@ -2,13 +2,13 @@
 //! and synchronizes again from scratch.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use super::{LoadedGroup, plan, rounds};
 use crate::need;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
 use crate::support::turns::run_beside_others;
+use crate::support::wait;
 
 /// Length of the header of a log record, which consists of a checksum and the length of the body.
 const RECORD_HEADER_LEN: usize = 8 + 4;
@@ -29,11 +29,11 @@ fn ensemble_a_diverged_member_writes_a_report_and_repairs_itself() {
         let before = loaded.group.member(id).log().len();
         loaded.join(id);
         loaded.wait_for_progress();
-        let deadline = Instant::now() + super::SETTLE;
-        while divergence_reports(loaded.group.member(id)).len() == known {
-            assert!(Instant::now() < deadline, "no divergence report was written:\n{}", loaded.group.logs());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        assert!(
+            wait::within(super::SETTLE, || divergence_reports(loaded.group.member(id)).len() != known),
+            "no divergence report was written:\n{}",
+            loaded.group.logs()
+        );
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
         loaded.wait_for_progress();
         let log = loaded.group.member(id).log();

@@ -44,8 +44,8 @@ const CASES: [Case; 6] = [
 fn members(case: &Case) -> Group {
     let mut group = two_members(Security::TLS).expect("two members");
     let pki = group.site.pki().expect("an authority");
-    let stranger = Authority::new("a stranger");
-    let authority = if case.untrusted_ca { &stranger } else { &pki.ca };
+    let untrusted = Authority::new("another authority");
+    let authority = if case.untrusted_ca { &untrusted } else { &pki.ca };
     let mut files = Vec::new();
     for member in &mut group.members {
         if !case.shared || files.is_empty() {

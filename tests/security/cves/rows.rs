@@ -219,7 +219,7 @@ pub const ROWS: &[Row] = &[
         "Consul CVE-2020-7219",
         "Unauthenticated connections are limited in number, bytes and lifetime.",
         &[
-            "tests/security/login/strangers.rs:places_time_and_bytes_of_strangers_are_bounded",
+            "tests/security/login/unauthenticated.rs:their_number_lifetime_and_bytes_are_bounded",
             "tests/process/clients.rs:a_connection_without_a_session_is_closed_after_its_time",
         ],
     ),

@@ -80,7 +80,7 @@ fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
     diagnosis.assert_no_finding("DOC_STRANGER").assert_finding("14", "DOC_TICKET_ENDED", "useKeyTab=true");
     assert!(diagnosis.text().contains("alice@ZK.TEST"), "{}", diagnosis.text());
 
-    let _stranger = Shell::start(&env, &["-server", &at]);
+    let _unauthenticated = Shell::start(&env, &["-server", &at]);
     doctor_until(&env, &look, "DOC_STRANGER").assert_finding("11", "DOC_STRANGER", "doctor jaas");
     let nowhere = doctor(&env, &["sessions", "--socket", "/nonexistent/rescue.sock"]);
     nowhere.assert_finding("14", "DOC_SERVER_UNREACHABLE", "as root");

@@ -152,7 +152,7 @@ fn logins_that_are_refused() {
     realm.principals(&["zookeeper/elsewhere"]).unwrap();
     realm.trust(&mut other).unwrap();
     let clients = realm.keytab(&["alice", "a/b/c"]).unwrap();
-    let strangers = other.keytab(&["alice"]).unwrap();
+    let other_keytab = other.keytab(&["alice"]).unwrap();
     let tickets = |principal: &str, services: &[&str]| {
         let cache = realm.kinit_keytab(principal, &clients, &[]).unwrap();
         services.iter().for_each(|service| realm.service_ticket(&cache, service).unwrap());
@@ -162,14 +162,14 @@ fn logins_that_are_refused() {
     let ahead = tickets("alice", &[SERVICE]);
     shift_clock(&ahead, 400);
     let three = tickets("a/b/c", &[SERVICE]);
-    let stranger = other.kinit_keytab("alice", &strangers, &[]).unwrap();
+    let of_other_realm = other.kinit_keytab("alice", &other_keytab, &[]).unwrap();
     let replays = realm.path("replays");
     let given: [(&str, &Path); 6] = [
         ("KEYTAB", &keytab),
         ("ALICE", &alice),
         ("AHEAD", &ahead),
         ("THREE", &three),
-        ("STRANGER", &stranger),
+        ("OTHER_REALM", &of_other_realm),
         ("REPLAYS", &replays),
     ];
     run_child("kerberos::acceptor::logins_that_are_refused", &realm, &given);
@@ -203,9 +203,9 @@ fn refusals() {
         &["one or two non-empty components"],
     );
     assert_eq!(three.who.as_deref(), Some("a/b/c@ZK.TEST"));
-    use_tickets(&path_from_parent("STRANGER"));
-    let stranger = refused(login(&mut exchange, options.clone().mutual()), Reason::NameRealm, &[]);
-    assert_eq!(stranger.who.as_deref(), Some("alice@OTHER.TEST"));
+    use_tickets(&path_from_parent("OTHER_REALM"));
+    let of_other_realm = refused(login(&mut exchange, options.clone().mutual()), Reason::NameRealm, &[]);
+    assert_eq!(of_other_realm.who.as_deref(), Some("alice@OTHER.TEST"));
 
     replays(&server, options.clone());
     broken_tokens(&server, options);

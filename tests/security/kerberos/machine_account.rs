@@ -30,11 +30,11 @@ fn a_service_that_shares_its_key_is_found() {
     let own = corp.keytab(&["alice"]).unwrap();
     let alice = corp.kinit_keytab("alice", &own, &[]).unwrap();
     let others = users.keytab(&["alice"]).unwrap();
-    let stranger = users.kinit_keytab("alice", &others, &[]).unwrap();
-    users.service_ticket(&stranger, SERVICE).unwrap();
+    let foreign = users.kinit_keytab("alice", &others, &[]).unwrap();
+    users.service_ticket(&foreign, SERVICE).unwrap();
     let replays = corp.path("replays");
     let given: [(&str, &Path); 4] =
-        [("KEYTAB", keytab), ("ALICE", &alice), ("STRANGER", &stranger), ("REPLAYS", &replays)];
+        [("KEYTAB", keytab), ("ALICE", &alice), ("FOREIGN", &foreign), ("REPLAYS", &replays)];
     run_child("kerberos::machine_account::a_service_that_shares_its_key_is_found", corp, &given);
 }
 
@@ -70,6 +70,6 @@ fn logins() {
     // the unencrypted service name in the ticket is ignored.
     let other = logged_in(login(&mut server.exchange(), LoginOptions::of("host/localhost@CORP.TEST")));
     assert_eq!(other.service.as_deref(), Some(SERVICE));
-    use_tickets(&path_from_parent("STRANGER"));
+    use_tickets(&path_from_parent("FOREIGN"));
     assert_eq!(logged_in(login(&mut server.exchange(), LoginOptions::of(SERVICE))).id, "alice@USERS.TEST");
 }

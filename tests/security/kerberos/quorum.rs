@@ -2,7 +2,7 @@
 //! keys, and while the KDC is down.
 
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::need;
 use crate::support::Kind;
@@ -15,16 +15,17 @@ use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::kdc::Realm;
 use crate::support::platform::give_to_server;
+use crate::support::wait;
 use crate::support::wait::eventually;
 
 /// Waits until a write that was issued after this call is acknowledged.
 fn wait_for_progress(group: &Group, load: &Load) {
     let from = now();
-    let deadline = Instant::now() + SETTLE;
-    while load.so_far().gap_after(from).is_none() {
-        assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
-        sleep(Duration::from_millis(20));
-    }
+    assert!(
+        wait::within(SETTLE, || load.so_far().gap_after(from).is_some()),
+        "no write is acknowledged any more:\n{}",
+        group.logs()
+    );
 }
 
 #[test]
@@ -117,11 +118,11 @@ fn a_member_that_starts_while_the_kdc_is_down_joins_when_it_is_back() {
     group.site.realm_mut().expect("a realm").kdc_stop();
     let logged_before = group.member(follower).log().matches("KDC").count();
     group.launch(follower).expect("a process");
-    let deadline = Instant::now() + SETTLE;
-    while group.member(follower).log().matches("KDC").count() <= logged_before {
-        assert!(Instant::now() < deadline, "the member does not name the cause:\n{}", group.logs());
-        sleep(Duration::from_millis(20));
-    }
+    assert!(
+        wait::within(SETTLE, || group.member(follower).log().matches("KDC").count() > logged_before),
+        "the member does not name the cause:\n{}",
+        group.logs()
+    );
     assert!(group.member(follower).is_running());
     assert_eq!(group.member(follower).mode(), None);
     group.leader(SETTLE).expect("the other members keep serving");

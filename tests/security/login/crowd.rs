@@ -102,8 +102,8 @@ fn an_authenticated_session_survives_many_unauthenticated_clients() {
             refused.fetch_add(1, Ordering::Relaxed);
         }
         assert!(half_open.len() > HALF_OPEN / 2, "too few connections could be opened on this machine");
-        let strangers: Vec<_> = (0..UNAUTHENTICATED).map(|_| Wire::connect(server.port(), 40_000)).collect();
-        closed.fetch_add(strangers.iter().filter(|s| s.is_err()).count() as u32, Ordering::Relaxed);
+        let anonymous: Vec<_> = (0..UNAUTHENTICATED).map(|_| Wire::connect(server.port(), 40_000)).collect();
+        closed.fetch_add(anonymous.iter().filter(|s| s.is_err()).count() as u32, Ordering::Relaxed);
     };
     thread::scope(|scope| {
         scope.spawn(crowd);
@@ -116,7 +116,7 @@ fn an_authenticated_session_survives_many_unauthenticated_clients() {
     let closed = closed.into_inner();
     let answered = answered.into_inner();
     println!(
-        "{HALF_OPEN} half open, {} bad logins, {closed} strangers without a place, {answered} gets answered",
+        "{HALF_OPEN} half open, {} bad logins, {closed} refused without a slot, {answered} gets answered",
         refused.into_inner()
     );
     assert!(closed as usize >= UNAUTHENTICATED - 64, "unauthenticated sessions over the limit are rejected");

@@ -10,4 +10,4 @@ mod identity;
 mod realms;
 mod replies;
 pub mod site;
-mod strangers;
+mod unauthenticated;

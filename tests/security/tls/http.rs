@@ -80,7 +80,7 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
     for (name, serial) in [("admin", 2), ("metrics", 3)] {
         pki.write(&format!("{name}.pem"), &pki.ca.issue(name, serial, |_| ()));
     }
-    pki.write("stranger.pem", &Authority::new("another authority").issue("stranger", 9, |_| ()));
+    pki.write("untrusted.pem", &Authority::new("another authority").issue("untrusted", 9, |_| ()));
     let (mut server, ports) = start(&pki, &[]);
 
     let (status, text) = scrape(&pki, ports.metrics, Some("client.pem"));
@@ -88,7 +88,7 @@ fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
     for port in ["client", "admin", "metrics"] {
         assert!(days_left(&text, port).is_some_and(|days| days > 100_000.0), "{port}: {text}");
     }
-    for key in [None, Some("stranger.pem")] {
+    for key in [None, Some("untrusted.pem")] {
         let (status, said) = scrape(&pki, ports.metrics, key);
         assert!(status == 0 && !said.contains("znode_count"), "{key:?}: {said}");
     }

@@ -39,14 +39,14 @@ fn wrong_authorities_dates_and_names_are_refused() {
     let make = |file: &str, ca: &Authority, change: &dyn Fn(&mut CertificateParams)| {
         pki.write(file, &ca.issue("client", 9, |p| change(p)));
     };
-    make("stranger.pem", &Authority::new("another authority"), &|_| ());
+    make("untrusted.pem", &Authority::new("another authority"), &|_| ());
     make("past.pem", &pki.ca, &|p| p.not_after = date_time_ymd(2024, 1, 1));
     make("future.pem", &pki.ca, &|p| p.not_before = date_time_ymd(2090, 1, 1));
     make("nameless.pem", &pki.ca, &|p| p.distinguished_name = Default::default());
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let server = start(&spec);
     for (key, reason) in
-        [("stranger.pem", "TLS_UNKNOWN_CA"), ("past.pem", "TLS_EXPIRED"), ("future.pem", "TLS_EXPIRED")]
+        [("untrusted.pem", "TLS_UNKNOWN_CA"), ("past.pem", "TLS_EXPIRED"), ("future.pem", "TLS_EXPIRED")]
     {
         expect_refusal(&pki, key, port);
         wait_for_logged_refusal(&server, reason);

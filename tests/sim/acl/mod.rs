@@ -132,9 +132,10 @@ fn ops_of_the_server_itself_are_refused_to_everybody() {
 
 #[test]
 fn replay() {
-    let Some(seed) = env_number("OXKEEPER_ACL_SEED") else { return };
+    let seed = env_number("OXKEEPER_ACL_SEED").unwrap_or(1);
     let seen = run_in_process(seed).unwrap_or_else(|why| panic!("{why}"));
     println!("seed {seed}: {} decisions, every one equal", seen.decisions);
+    assert!(seen.decisions > 0);
 }
 
 /// Shows that the comparison can fail: it must detect each mutant of the ACL check and of the policies.

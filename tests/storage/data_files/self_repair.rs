@@ -8,6 +8,7 @@ use crate::support::Kind;
 use crate::support::ensemble::history::now;
 use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
 use crate::support::ensemble::{Group, Plan};
+use crate::support::wait;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -72,11 +73,11 @@ const DAMAGES: &[Damage] = &[
 /// Waits until a write that was issued after this call is acknowledged.
 fn wait_for_progress(load: &Load, group: &Group) {
     let from = now();
-    let deadline = Instant::now() + TIMEOUT;
-    while load.so_far().gap_after(from).is_none() {
-        assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    assert!(
+        wait::within(TIMEOUT, || load.so_far().gap_after(from).is_some()),
+        "no write is acknowledged any more:\n{}",
+        group.logs()
+    );
 }
 
 #[test]

@@ -10,6 +10,7 @@
 
 use crate::need;
 use crate::support;
+use crate::support::rng::Rng;
 
 mod workload;
 
@@ -23,7 +24,7 @@ use std::path::Path;
 use std::process::Command;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
-use workload::{OperationSet, Rng, Session};
+use workload::{OperationSet, Session};
 
 /// The tree as clients see it. Maps each path to the znode's data and stat in wire format, followed by its
 /// ACL.
@@ -98,7 +99,7 @@ fn take_turn(
     };
     held.log_in();
     held.make_ephemerals(seed);
-    session.churn(&mut Rng(seed), 900, stage);
+    session.churn(&mut Rng::new(seed), 900, stage);
     let carried = ExpectedState { view: session.view(), holder: (held.id(), held.password()) };
     // Kill the server while its sessions are open, so that it cannot shut down cleanly.
     server.kill();

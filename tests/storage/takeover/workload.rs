@@ -10,6 +10,7 @@ use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id};
 
 use crate::support::raw_client::{AUTH_XID, Wire};
+use crate::support::rng::Rng;
 
 /// The session timeout in milliseconds. It is long enough for a session to survive a change of servers.
 const SESSION_TIMEOUT: i32 = 600_000;
@@ -21,16 +22,6 @@ pub enum OperationSet {
     V34,
     /// All operations of ZooKeeper 3.9.
     V39,
-}
-
-/// A deterministic pseudo-random number generator.
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
 }
 
 /// A session on a single connection.
@@ -109,10 +100,10 @@ impl Session {
     pub fn churn(&mut self, rng: &mut Rng, n: usize, stage: OperationSet) {
         for _ in 0..n {
             let path = random_path(rng);
-            let data = vec![b'd'; rng.below(300) as usize];
+            let data = vec![b'd'; rng.below(300)];
             let acl = [open_acl(), creator_only_acl(), vec![Acl::read_only(), creator_only_acl().remove(0)]]
-                [rng.below(3) as usize]
-                .clone();
+                [rng.below(3)]
+            .clone();
             match rng.below(if stage == OperationSet::V39 { 13 } else { 9 }) {
                 0..=2 => self.ask(OpCode::Create, &create(CreateKind::Create, &path, &data, 0, acl)),
                 3 => self.ask(
@@ -152,7 +143,7 @@ impl Session {
 
     /// Sets a quota on a top-level znode, in the way that zkCli.sh does.
     fn quota(&mut self, rng: &mut Rng) -> (i32, Vec<u8>) {
-        let top = format!("/zookeeper/quota/{}", ["a", "b", "c"][rng.below(3) as usize]);
+        let top = format!("/zookeeper/quota/{}", ["a", "b", "c"][rng.below(3)]);
         self.ask(OpCode::Create, &create(CreateKind::Create, &top, b"", 0, open_acl()));
         let limits = format!("{top}/zookeeper_limits");
         let stats = format!("{top}/zookeeper_stats");
@@ -170,9 +161,9 @@ fn creator_only_acl() -> Vec<Acl> {
 }
 
 fn random_path(rng: &mut Rng) -> String {
-    let mut path = format!("/{}", ["a", "b", "c", "d"][rng.below(4) as usize]);
+    let mut path = format!("/{}", ["a", "b", "c", "d"][rng.below(4)]);
     for _ in 0..rng.below(3) {
-        path += ["/x", "/y", "/\u{e9}\u{4e2d}", "/node"][rng.below(4) as usize];
+        path += ["/x", "/y", "/\u{e9}\u{4e2d}", "/node"][rng.below(4)];
     }
     path
 }

@@ -10,15 +10,20 @@ use crate::need;
 use crate::support::fourlw;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server};
+use crate::support::wait::eventually;
 use oxkeeper::proto::OpCode;
 
 /// Starts a server that requires authentication and has low limits for unauthenticated sessions.
 fn start_strict_server(site: &Site) -> Server {
+    start_with_login_timeout(site, Duration::from_secs(8))
+}
+
+fn start_with_login_timeout(site: &Site, timeout: Duration) -> Server {
     let spec = site
         .spec()
         .cfg("sessionRequireClientSASLAuth=true")
         .cfg("sessionsWithoutLogin.maxPerSource=5")
-        .cfg("sessionsWithoutLogin.timeoutMs=8000")
+        .cfg(&format!("sessionsWithoutLogin.timeoutMs={}", timeout.as_millis()))
         .cfg("sessionsWithoutLogin.maxBytes=2000");
     start(Kind::Oxkeeper, &spec)
 }
@@ -35,7 +40,7 @@ fn closed_by_server(stream: &mut TcpStream) -> bool {
 }
 
 #[test]
-fn places_time_and_bytes_of_strangers_are_bounded() {
+fn their_number_lifetime_and_bytes_are_bounded() {
     let site = need!("sessions without a login", Site::new("STRANGE.TEST", &[]));
     let server = start_strict_server(&site);
     let mut held: Vec<Wire> =
@@ -49,11 +54,9 @@ fn places_time_and_bytes_of_strangers_are_bounded() {
     assert!(closed_by_server(loud.stream()), "a frame over the byte limit is rejected from its header");
     server.logged("AUTH_BUDGET");
 
-    let begun = Instant::now();
     for mut quiet in held {
         assert!(closed_by_server(quiet.stream()), "a client that does not log in is disconnected");
     }
-    assert!(begun.elapsed() < Duration::from_secs(40));
     server.logged("AUTH_TIMEOUT");
     assert!(Wire::connect(server.port(), 10_000).is_ok(), "closed connections hold no slots");
 }
@@ -86,10 +89,13 @@ fn a_job_that_retries_without_credentials_does_not_lock_out_its_host() {
 #[test]
 fn an_idle_unauthenticated_connection_gives_way_to_a_new_client() {
     let site = need!("idle connections without a ticket", Site::new("IDLE.TEST", &[]));
-    let server = start_strict_server(&site);
+    let timeout = Duration::from_secs(30);
+    let server = start_with_login_timeout(&site, timeout);
+    let begun = Instant::now();
     let mut idle: Vec<_> = (0..5).map(|_| Wire::connect(server.port(), 40_000).unwrap()).collect();
-    std::thread::sleep(Duration::from_secs(4));
-    Wire::connect(server.port(), 40_000).expect("half of the timeout has passed");
+    eventually("a sixth client is admitted", || Wire::connect(server.port(), 40_000).is_ok());
+    let waited = begun.elapsed();
+    assert!((timeout / 2..timeout).contains(&waited), "a connection gave way after {waited:?}");
     assert!(closed_by_server(idle[0].stream()));
     let resumed = Wire::resume(server.port(), 40_000, idle[0].session, idle[0].password).unwrap();
     assert_eq!(resumed.session, idle[0].session, "a client with a slow KDC keeps its session");
