@@ -21,8 +21,8 @@ mod peer;
 mod requests;
 mod sites;
 mod steps;
+mod storage;
 mod threads;
-mod timeline;
 mod watches;
 
 use crate::types::Frequency;
@@ -40,8 +40,8 @@ pub use peer::*;
 pub(crate) use requests::*;
 pub(crate) use sites::*;
 pub(crate) use steps::*;
+pub(crate) use storage::*;
 pub use threads::*;
-pub(crate) use timeline::*;
 pub(crate) use watches::*;
 
 /// Default of `jute.maxbuffer`, in bytes. It limits the size of a client's request, and of a reply that the

@@ -36,7 +36,7 @@ use crate::error::Code;
 use crate::limits::AUDIT_LINE;
 use crate::os::clock;
 use crate::os::log::{numbered, rotate};
-use crate::types::decision::{AuditSubject, Decision, Operation};
+use crate::types::audit_event::{AuditSubject, Decision, Operation};
 
 /// Number of bytes of records after which a batch is written to the audit file. This bounds the memory that a
 /// batch takes.

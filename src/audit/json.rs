@@ -10,7 +10,7 @@ use std::fmt::{Display, Write as _};
 
 use super::values::{push_entry, redacted_id, result, znode_type};
 use crate::types::Acl;
-use crate::types::decision::Decision;
+use crate::types::audit_event::Decision;
 use crate::types::java::{java_ip, rfc3339};
 use crate::types::text::{is_control, is_printable_ascii};
 

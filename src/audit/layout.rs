@@ -14,7 +14,7 @@ use std::fmt::{Display, Write as _};
 use super::json;
 use super::values::{push_entry, result, znode_type};
 use crate::os::zone::LocalTime;
-use crate::types::decision::{Decision, Operation};
+use crate::types::audit_event::{Decision, Operation};
 use crate::types::java::java_ip;
 use crate::types::text::{is_control, is_printable_ascii};
 

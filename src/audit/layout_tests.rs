@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::error::Code;
-use crate::types::decision::{AuditSubject, AuditedPart, Operation, Outcome};
+use crate::types::audit_event::{AuditSubject, AuditedPart, Operation, Outcome};
 use crate::types::{Acl, CreateMode, Id, SessionId, Zxid, perms};
 
 /// Audit records written by Apache ZooKeeper 3.9.5, without the logger's prefix.

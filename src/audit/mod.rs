@@ -1,6 +1,6 @@
 //! The audit log (`audit.enable`), which records who did what.
 //!
-//! The code that handles a request describes its outcome as a `Decision` (see [`crate::types::decision`]).
+//! The code that handles a request describes its outcome as a `Decision` (see [`crate::types::audit_event`]).
 //! This module turns each decision into a record. Records go either to the server's main log, as in
 //! ZooKeeper, or to separate files that are protected by a hash chain (`audit.file`).
 //!

@@ -15,7 +15,7 @@ use super::fields::RecordFields;
 use super::files::{kept_path, path_by_age};
 use super::layout::{Layout, escaped};
 use super::shorten;
-use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
+use crate::types::audit_event::{ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::iso8601_to_rfc3339;
 
 /// Number of bytes at the end of the audit files that the console searches for the records of one znode. This
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
     use crate::audit::files::{AuditFiles, FilesConfig};
     use crate::error::Code;
-    use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation};
+    use crate::types::audit_event::{AuditSubject, AuditedPart, Decision, Operation};
 
     #[test]
     fn records_are_found_in_every_layout_and_in_rotated_files() {

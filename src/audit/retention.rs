@@ -18,7 +18,7 @@ use std::path::Path;
 use super::chain::{ChainLink, ChainedLine, for_each_line};
 use super::fields::RecordFields;
 use crate::limits::AUDIT_TEXT;
-use crate::types::decision::Operation;
+use crate::types::audit_event::Operation;
 
 /// Threshold for identifying the source of a flood of audit records. A user whose records take up at most 1/N
 /// of an audit file, where N is this value, is not considered the source.

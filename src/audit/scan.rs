@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256};
 use super::chain::{ChainLink, ChainedLine};
 use super::fields::RecordFields;
 use crate::limits::AUDIT_LINE;
-use crate::types::decision::Operation;
+use crate::types::audit_event::Operation;
 
 /// Maximum number of problems reported for one audit file. Listing more would not help the operator.
 const AUDIT_PROBLEMS: usize = 100;

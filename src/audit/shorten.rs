@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use sha2::{Digest as _, Sha256};
 
 use crate::limits::{AUDIT_DIGEST_IDENTITIES, AUDIT_PATH, AUDIT_TEXT};
-use crate::types::decision::{AuditedPart, Decision};
+use crate::types::audit_event::{AuditedPart, Decision};
 use crate::types::text::{hex, is_control};
 use crate::types::{Acl, Id};
 
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
     use crate::audit::Layout;
     use crate::error::Code;
-    use crate::types::decision::{AuditSubject, Operation};
+    use crate::types::audit_event::{AuditSubject, Operation};
 
     #[test]
     fn the_size_of_a_record_is_bounded_for_any_input() {

@@ -34,7 +34,7 @@ use crate::disk::is_full;
 use crate::error::Code;
 use crate::metrics::Metrics;
 use crate::os::clock;
-use crate::types::decision::{AuditSubject, Decision, Operation};
+use crate::types::audit_event::{AuditSubject, Decision, Operation};
 
 /// Interval between two attempts to write to an audit file after a failure, in milliseconds.
 const AUDIT_RETRY_MS: u64 = 500;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::types::decision::Outcome;
+use crate::types::audit_event::Outcome;
 use crate::types::{Acl, CreateMode, perms};
 
 /// Returns the value of the `result` field. ZooKeeper does not distinguish an operation that was denied from

@@ -1,13 +1,17 @@
-//! Limits for transaction logs and snapshots: indexing, loading, and the copies kept of discarded history.
+//! Limits for `oxkeeper history`, and for the session journal that it reads.
 
-/// Distance between two entries of the in-memory index of a log segment, in bytes. A lookup reads about this
-/// much at most, which takes a few milliseconds. The index of a 4 GB segment takes 128 KiB of memory.
-pub(crate) const LOG_INDEX_BYTES: u64 = 1 << 20;
+/// Size at which a file of the session journal is rotated. There are four files. One holds the records of about
+/// 12,000 short sessions, or about 25,000 session ends.
+pub(crate) const JOURNAL_FILE_BYTES: u64 = 8 << 20;
 
-/// Maximum number of child IDs that a snapshot copies from one parent at a time while it holds the tree's
-/// lock.
-pub(crate) const SNAPSHOT_CHILDREN_AT_ONCE: usize = 4096;
+/// Maximum number of events in a timeline. With [`TIMELINE_PATH_CHARS`], they always fit into one reply.
+pub(crate) const TIMELINE_EVENTS: u16 = 10_000;
 
-/// Maximum number of entries in a discarded table, such as znodes or sessions, that the calling thread frees
-/// itself. This takes less than a millisecond. Larger tables are freed on a background thread.
-pub(crate) const FREED_AT_ONCE: usize = 1 << 14;
+/// Length to which a path in a timeline is shortened.
+pub(crate) const TIMELINE_PATH_CHARS: usize = 1024;
+
+/// Maximum size of an encoded request, which the server decodes on a thread that serves clients.
+pub(crate) const TIMELINE_REQUEST_BYTES: usize = 64 << 10;
+
+/// Sessions per request, so that it stays below [`TIMELINE_REQUEST_BYTES`].
+pub(crate) const TIMELINE_REQUEST_SESSIONS: usize = 1000;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::kinds::Counter;
 use super::slots::Pool;
 use crate::error::Code;
-use crate::types::decision::{Operation, Outcome};
+use crate::types::audit_event::{Operation, Outcome};
 
 /// The name of the metric.
 pub(crate) const NAME: &str = "oxkeeper_decisions";

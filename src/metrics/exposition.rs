@@ -265,7 +265,7 @@ mod tests {
     use super::super::table::Provider;
     use super::*;
     use crate::error::Code;
-    use crate::types::decision::Operation;
+    use crate::types::audit_event::Operation;
 
     #[test]
     fn the_exposition_has_zookeepers_names_types_and_quantiles() {

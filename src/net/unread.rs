@@ -75,7 +75,7 @@ pub(crate) struct OutputBudget {
 
 struct BudgetState {
     allowance: OutputAllowance,
-    backlogs: HashMap<ConnId, Backlog>,
+    backlogs: HashMap<ConnId, BudgetEntry>,
     total: BacklogSize,
     queue: VecDeque<QueuedRequest>,
 }
@@ -114,7 +114,7 @@ impl BacklogSize {
     }
 }
 
-struct Backlog {
+struct BudgetEntry {
     size: BacklogSize,
     /// The checks since the socket last accepted bytes. Unlike a time, this does not grow while the server
     /// itself is paused.
@@ -122,7 +122,7 @@ struct Backlog {
     waker: Arc<TaskWaker>,
 }
 
-impl Backlog {
+impl BudgetEntry {
     fn has_stalled(&self) -> bool {
         self.idle_checks >= STALLED_CHECKS
     }
@@ -238,7 +238,7 @@ impl OutputBudget {
     }
 
     pub(super) fn open_account(self: &Arc<Self>, id: ConnId, waker: &Arc<TaskWaker>) -> BudgetAccount {
-        let backlog = Backlog { size: BacklogSize::default(), idle_checks: 0, waker: Arc::clone(waker) };
+        let backlog = BudgetEntry { size: BacklogSize::default(), idle_checks: 0, waker: Arc::clone(waker) };
         let earlier = self.state.lock().backlogs.insert(id, backlog);
         assert!(earlier.is_none(), "a connection has only one account");
         BudgetAccount { budget: Arc::clone(self), id }
@@ -308,7 +308,7 @@ impl OutputBudget {
 }
 
 impl BudgetState {
-    fn remove(&mut self, id: ConnId) -> Option<Backlog> {
+    fn remove(&mut self, id: ConnId) -> Option<BudgetEntry> {
         self.backlogs.remove(&id).inspect(|backlog| self.total.replace(backlog.size, BacklogSize::default()))
     }
 
@@ -344,7 +344,7 @@ impl BudgetState {
 
     /// If stalled connections hold seven eighths of `room`, closes them until they hold half.
     fn limit_stalled(&mut self, room: usize, bytes: impl Fn(BacklogSize) -> usize) {
-        let stalled = |backlog: &Backlog| if backlog.has_stalled() { bytes(backlog.size) } else { 0 };
+        let stalled = |backlog: &BudgetEntry| if backlog.has_stalled() { bytes(backlog.size) } else { 0 };
         let held: usize = self.backlogs.values().map(stalled).sum();
         if held > room / 8 * 7 {
             self.close_largest(held - room / 2, stalled);
@@ -377,7 +377,7 @@ impl BudgetState {
     }
 
     /// Closes connections until their `bytes` add up to `excess`: stalled ones first, and then by size.
-    fn close_largest(&mut self, mut excess: usize, bytes: impl Fn(&Backlog) -> usize) {
+    fn close_largest(&mut self, mut excess: usize, bytes: impl Fn(&BudgetEntry) -> usize) {
         let all = self.backlogs.iter().map(|(id, backlog)| (backlog.has_stalled(), bytes(backlog), *id));
         let mut candidates: BinaryHeap<_> = all.filter(|(_, bytes, _)| *bytes > 0).collect();
         while excess > 0

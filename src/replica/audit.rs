@@ -24,7 +24,7 @@ use crate::proto::{CreateKind, EventKind, MultiCursor, MultiOp, OpCode, Request 
 use crate::tree::{AclList, NodeChange, Tree, TxnResult};
 use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
 use crate::types::SessionId;
-use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
+use crate::types::audit_event::{AuditSubject, Decision, Operation, Outcome};
 
 /// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
 /// lists a range that includes the failed operation.

@@ -23,7 +23,7 @@ use crate::error::Code;
 use crate::limits::AUDITED_PARTS_PER_RECORD;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 use crate::types::CreateMode;
-use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation, Outcome};
+use crate::types::audit_event::{AuditSubject, AuditedPart, Decision, Operation, Outcome};
 
 /// Returns the operation under which a request with this op code is audited.
 pub(crate) fn operation_of(op: OpCode) -> Operation {

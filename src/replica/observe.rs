@@ -11,7 +11,7 @@ use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::proto::{EventKind, OpCode};
 use crate::tree::QuotaExceeded;
-use crate::types::decision::Decision;
+use crate::types::audit_event::Decision;
 use crate::types::stages::StageTimes;
 use crate::types::{Id, Instant, ServerId, ServerRole, SessionEnd, SessionId, Zxid};
 use std::sync::Arc;

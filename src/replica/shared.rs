@@ -28,7 +28,7 @@ use crate::auth::sasl::SaslLogin;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
 use crate::session::SessionTracker;
-use crate::types::decision::Decision;
+use crate::types::audit_event::Decision;
 use crate::types::{ConnId, Instant, SessionId, mutant};
 use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};

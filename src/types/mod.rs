@@ -4,11 +4,11 @@
 //! they are parsed once, where the input arrives, and cannot be mixed up afterwards.
 
 pub(crate) mod acl;
+pub(crate) mod audit_event;
 pub(crate) mod backup;
 pub(crate) mod calendar;
 pub(crate) mod capacity;
 pub(crate) mod charset;
-pub(crate) mod decision;
 pub(crate) mod der;
 pub(crate) mod generation;
 pub(crate) mod headroom;
@@ -16,7 +16,6 @@ pub(crate) mod ids;
 pub(crate) mod invariant;
 pub mod java;
 pub(crate) mod load;
-mod mark;
 pub(crate) mod mode;
 pub mod mutant;
 pub mod path;
@@ -25,6 +24,7 @@ pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod rate_limit;
 pub(crate) mod role;
+mod rule_counts;
 pub(crate) mod session_end;
 pub(crate) mod stages;
 pub(crate) mod stat;
@@ -40,13 +40,13 @@ pub use charset::Charset;
 pub use generation::Generation;
 pub use ids::{ConnId, LinkId, ServerId, SessionId};
 pub(crate) use invariant::invariant;
-pub(crate) use mark::Rule;
-#[cfg(feature = "mutants")]
-pub use mark::take_marks;
 pub use mode::CreateMode;
 pub(crate) use mode::Owner;
 pub(crate) use rate_limit::{Frequency, IntervalLimiter, Rate, TokenBucket};
 pub use role::ServerRole;
+pub(crate) use rule_counts::Rule;
+#[cfg(feature = "mutants")]
+pub use rule_counts::take_marks;
 pub(crate) use session_end::SessionEnd;
 pub use stat::{Stat, StatPersisted};
 pub use time::{Instant, Now};

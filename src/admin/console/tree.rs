@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use super::html::{Cell, encode, facts, note, pager, table};
 use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, CONSOLE_ROWS};
-use crate::types::decision::ZnodeAuditRecords;
+use crate::types::audit_event::ZnodeAuditRecords;
 use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
 /// Maximum total length of the paths in the links to a znode's ancestors, in bytes. Beyond it, only the

@@ -21,7 +21,7 @@ use crate::os::disk::RealDisk;
 use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs};
 use crate::txn::{Change, TxnHeader};
-use crate::types::decision::{Operation, ParsedAuditRecord, ZnodeAuditRecords};
+use crate::types::audit_event::{Operation, ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::rfc3339;
 use crate::types::{SessionId, Zxid};
 

@@ -181,7 +181,7 @@ codes! {
          when it reconnects",
         "no action is needed if the client renews its tickets; otherwise give it a keytab: useKeyTab=true, \
          useTicketCache=false";
-    Stranger "DOC_STRANGER"
+    Unauthenticated "DOC_STRANGER"
         "a session has not authenticated with SASL: its client has no usable Client section and silently \
          continued without authenticating",
         "oxkeeper doctor jaas <the client's JAAS file>";

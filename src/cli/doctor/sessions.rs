@@ -123,7 +123,7 @@ fn check_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Docto
     }
     if row.mechanism.is_none() && logins {
         let what = format!("{} from {} has not authenticated with SASL", row.session, row.peer);
-        report.add_finding(Finding::warning(Doc::Stranger, what));
+        report.add_finding(Finding::warning(Doc::Unauthenticated, what));
     }
     value
 }

@@ -127,10 +127,10 @@ mod tests {
         let asked = ask(silent.local_addr().unwrap(), KdcTransport::Udp, b"?", limit);
         assert_eq!(asked.answer, Err("no answer within 100 ms".to_owned()));
 
-        let stranger = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let address = stranger.local_addr().unwrap();
+        let other_service = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let address = other_service.local_addr().unwrap();
         let talk = std::thread::spawn(move || {
-            let (mut stream, _) = stranger.accept().unwrap();
+            let (mut stream, _) = other_service.accept().unwrap();
             let mut asked = [0; 5];
             stream.read_exact(&mut asked).unwrap();
             stream.write_all(&[0, 0, 0, 1, 9]).unwrap();

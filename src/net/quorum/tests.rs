@@ -328,9 +328,9 @@ async fn observers_come_to_a_follower_at_a_port_of_their_own() {
     follower.links.send(link, commit(1));
     assert_eq!(observer.packets().await[0].zxid, Zxid(1));
     // The observer port refuses followers, and the follower's quorum port stays closed.
-    let mut stranger = TcpStream::connect(("127.0.0.2", follower.observers)).await.unwrap();
-    stranger.write_all(&hello(1)).await.unwrap();
-    assert_eq!(timeout(LIMIT, stranger.read_to_end(&mut Vec::new())).await.expect("in time").unwrap_or(0), 0);
+    let mut unknown = TcpStream::connect(("127.0.0.2", follower.observers)).await.unwrap();
+    unknown.write_all(&hello(1)).await.unwrap();
+    assert_eq!(timeout(LIMIT, unknown.read_to_end(&mut Vec::new())).await.expect("in time").unwrap_or(0), 0);
     assert!(TcpStream::connect(("127.0.0.2", follower.port)).await.is_err());
     follower.links.serve_observers(false).unwrap();
     follower.links.send(link, commit(2));

@@ -81,8 +81,8 @@ pub(super) fn with_long_acls(paths: &[String]) -> (NodeHarness, Arc<Conn>) {
     let mut w = NodeHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
     let conn = w.connect();
     for path in paths {
-        let strangers = (0..8000).map(|n| Id::new("digest", format!("{path}{n}:x")));
-        let ids = strangers.chain([Id::new("ip", "127.0.0.1")]);
+        let others = (0..8000).map(|n| Id::new("digest", format!("{path}{n}:x")));
+        let ids = others.chain([Id::new("ip", "127.0.0.1")]);
         let acl = ids.map(|id| Acl { perms: perms::ALL, id }).collect();
         let request =
             Request::Create { kind: CreateKind::Create, path: path.into(), data: None, acl, flags: 0 };

@@ -4,7 +4,7 @@
 use super::ensemble::TestEnsemble;
 use super::*;
 use crate::limits::{CHANGES_AT_ONCE, OUTGOING_HARD, PARTS_AT_ONCE, STEP_WORK};
-use crate::types::decision::Decision;
+use crate::types::audit_event::Decision;
 use crate::zab::Proposal;
 use proptest::prelude::*;
 

@@ -5,8 +5,8 @@ use super::policies::configure;
 use super::*;
 use crate::proto::ErrorCodes;
 use crate::txn::{Record, Txn, TxnHeader, encode, kind};
+use crate::types::audit_event::{Decision, Operation};
 use crate::types::capacity::{DataCapacity, MemoryDivision};
-use crate::types::decision::{Decision, Operation};
 use crate::zab::Proposal;
 
 const LATER: Code = Code::RuntimeInconsistency;

@@ -227,8 +227,8 @@ fn looking_ends_every_connection_and_the_tree_becomes_the_durable_log() {
     assert!(found(w, "/a") && found(w, "/b") && !found(w, "/c"));
     assert_eq!((w.node.last_proposed(), w.node.in_process()), (Zxid(last.0 + 2), 0));
     assert!(w.frames(&c).is_empty(), "the client got no reply");
-    let stranger = w.send_connect(0, vec![], false);
-    assert_eq!(stranger.phase(), ConnPhase::Closed);
+    let refused = w.send_connect(0, vec![], false);
+    assert_eq!(refused.phase(), ConnPhase::Closed);
     w.node.lead(2, w.now);
     let again = w.send_connect(0, vec![], false);
     assert_eq!(take_records(w)[0].header.zxid, Zxid::new(2, 1));

@@ -49,7 +49,7 @@ use crate::os::clock;
 use crate::replica::Shared;
 use crate::server::auth::tree_reader::TreeReader;
 use crate::server::telemetry::load::load_report;
-use crate::types::decision::ZnodeAuditRecords;
+use crate::types::audit_event::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
 
 /// Time after which the console's search stops, because a segment can have several gigabytes.

@@ -43,7 +43,7 @@ use crate::server::runtime::CoreMessage;
 use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::{Auditor, Unrecorded};
 use crate::server::telemetry::sessions::Sessions;
-use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
+use crate::types::audit_event::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{ServerId, SessionId};
 use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 

@@ -22,7 +22,7 @@ use crate::peer::Packet;
 use crate::replica::member::{Member, MemberInput, MemberOutput};
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
 use crate::server::failure::ConfigNotSaved;
-use crate::server::runtime::backlog::TimeSlice;
+use crate::server::runtime::lanes::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
 

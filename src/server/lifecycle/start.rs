@@ -78,7 +78,7 @@ use crate::server::telemetry::scrape::port::MetricsPorts;
 use crate::server::tls::clients::SecureClients;
 use crate::server::tls::keys::TlsKeys;
 use crate::storage::{Dirs, StorageError, StorageErrorKind, StorageRules, set_aside};
-use crate::types::decision::{Operation, Outcome};
+use crate::types::audit_event::{Operation, Outcome};
 
 /// Interval at which a slow startup logs its progress, in milliseconds.
 const PROGRESS_LOGGED_MS: u64 = 5000;

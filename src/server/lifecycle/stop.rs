@@ -45,7 +45,7 @@ use crate::server::runtime::snapshots::LogService;
 use crate::server::runtime::state::ServerState;
 use crate::server::runtime::vital::VitalThread;
 use crate::server::telemetry::audit::Auditor;
-use crate::types::decision::{Operation, Outcome};
+use crate::types::audit_event::{Operation, Outcome};
 use crate::types::{Instant, ServerRole};
 
 /// How long a leader tries to transfer its leadership after SIGTERM, in milliseconds. It then shuts down

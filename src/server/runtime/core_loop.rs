@@ -31,10 +31,10 @@ use std::time::Duration;
 
 use tracing::error;
 
-use super::backlog::{Backlog, TimeSlice};
 use super::batch_timing::BatchTiming;
 use super::disk_thread::{DiskService, DiskWork};
 use super::executor::{EventLoop, LoopThread};
+use super::lanes::{MessageLanes, TimeSlice};
 use super::log_activity::update_storage_state;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
@@ -92,7 +92,7 @@ pub(crate) struct CoreLoop<M, D: Disk> {
     /// Reusable buffer for the messages taken from the inbox.
     batch: Vec<CoreMessage>,
     /// Messages left over from earlier batches.
-    backlog: Backlog,
+    backlog: MessageLanes,
     ops: Vec<DiskOp>,
     /// Reusable buffer for passing `ops` to the disk thread.
     work: Vec<DiskWork<D>>,
@@ -123,7 +123,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             core,
             timing,
             batch: Vec::new(),
-            backlog: Backlog::default(),
+            backlog: MessageLanes::default(),
             ops: Vec::new(),
             work: Vec::new(),
             unwritten: 0,
@@ -160,14 +160,14 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             // New messages must not overtake the backlog. Each lane gets half of the time slice, and the
             // ensemble lane goes first.
             messages.for_each(|message| self.backlog.push(message));
-            handled += self.process_lane(now, Backlog::pop_ensemble);
-            handled += self.process_lane(clock::now(), Backlog::pop_client);
+            handled += self.process_lane(now, MessageLanes::pop_ensemble);
+            handled += self.process_lane(clock::now(), MessageLanes::pop_client);
         }
         handled
     }
 
     /// Handles messages from one lane for up to half a time slice, and returns how many were handled.
-    fn process_lane(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
+    fn process_lane(&mut self, now: Now, next: fn(&mut MessageLanes) -> Option<CoreMessage>) -> usize {
         let mut handled = 0;
         let budget = TimeSlice::half(now.mono);
         while let Some(message) = next(&mut self.backlog) {

@@ -38,7 +38,7 @@
 //! | [`state_machine`] | the interface that the core loop drives |
 //! | [`standalone`] | its standalone implementation; the one for a member is in [`super::ensemble`] |
 //! | [`core_loop`], [`message`] | one iteration of the core loop, and the messages that it receives |
-//! | [`backlog`] | the time limit of a batch, and the messages left over for the next one |
+//! | [`lanes`] | the time limit of a batch, and the messages left over for the next one |
 //! | [`executor`] | decides which thread runs the core loop |
 //! | [`disk_thread`] | writes the transaction log and executes other disk operations |
 //! | [`snapshots`] | the snapshot thread |
@@ -55,7 +55,6 @@
 //! * Only one thread at a time runs the core loop.
 
 mod append_timing;
-pub(crate) mod backlog;
 mod batch_timing;
 pub(crate) mod core_loop;
 pub(crate) mod disk_thread;
@@ -63,6 +62,7 @@ pub(crate) mod dispose;
 pub(crate) mod ensemble_status;
 pub(crate) mod executor;
 pub(crate) mod handles;
+pub(crate) mod lanes;
 pub(crate) mod listeners;
 mod log_activity;
 pub(crate) mod message;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::vec::IntoIter;
 
-use super::backlog::TimeSlice;
+use super::lanes::TimeSlice;
 use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;

@@ -30,7 +30,7 @@ use crate::limits::FLUSH_MS;
 use crate::os::clock;
 use crate::replica::{AfterSend, Conn, Input, SessionEvent, describe_write};
 use crate::server::runtime::{CoreMessage, Queue};
-use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
+use crate::types::audit_event::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{Id, SessionId};
 
 /// How long an administrative action waits for its audit record to become durable, in milliseconds. After it,

@@ -32,7 +32,7 @@ use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
-use crate::types::decision::Decision;
+use crate::types::audit_event::Decision;
 use crate::types::{Frequency, IntervalLimiter, SessionId};
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in

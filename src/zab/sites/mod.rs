@@ -20,10 +20,10 @@
 //!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
 //!   lost.
 
-mod backlog;
 mod confirmation;
 mod lag;
 mod promotion;
+mod queued_heartbeats;
 #[cfg(test)]
 mod tests;
 
@@ -35,9 +35,9 @@ use crate::config::quorum::Ensemble;
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, STANDBY_ANSWER_WAIT_MS, SWITCH_HEARTBEAT_MS};
 use crate::peer::{Evidence, Heartbeat, HistoryPosition, OtherSite, ReplicationLag, Stamp};
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, invariant, mutant};
-use backlog::Backlog;
 use lag::LagTracker;
 use promotion::TakeOver;
+use queued_heartbeats::QueuedHeartbeats;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ pub(crate) struct Sites {
     relied_on_until: Instant,
     /// The last heartbeat of each reachable member, including this one.
     members: BTreeMap<ServerId, Report>,
-    backlog: Backlog,
+    backlog: QueuedHeartbeats,
     lag: LagTracker,
     /// When this member started, or entered the current generation.
     entered: Instant,
@@ -125,7 +125,7 @@ impl Sites {
             // The previous process may have answered a voter just before it ended.
             relied_on_until: now + STANDBY_ANSWER_WAIT,
             members: BTreeMap::new(),
-            backlog: Backlog::default(),
+            backlog: QueuedHeartbeats::default(),
             lag: LagTracker::new(now),
             entered: now,
             next_heartbeat: now,

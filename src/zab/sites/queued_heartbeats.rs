@@ -24,13 +24,13 @@ const EXTENSION_MS: u64 = 50;
 const _: () = assert!(1000 / ELECTION_NOTES_PER_SECOND < EXTENSION_MS && EXTENSION_MS < HEARTBEAT_MS);
 
 #[derive(Debug, Default)]
-pub(super) struct Backlog {
+pub(super) struct QueuedHeartbeats {
     last_run: Option<Instant>,
     /// For each sender that may have a backlog, the time from which its heartbeats count as current.
     distrusted: BTreeMap<ServerId, Instant>,
 }
 
-impl Backlog {
+impl QueuedHeartbeats {
     /// Records that the process is running. If it has stalled since the last call, distrusts all `senders`.
     pub(super) fn running(&mut self, senders: impl Iterator<Item = ServerId>, now: Instant) {
         let gap = now.since(self.last_run.replace(now).unwrap_or(now));
@@ -57,7 +57,7 @@ mod tests {
 
     /// Receives one heartbeat after each of the `gaps`, in milliseconds. Returns how many are distrusted.
     fn distrusted(gaps: &[&[u64]]) -> usize {
-        let (mut backlog, mut now, sender) = (Backlog::default(), Instant::default(), ServerId(1));
+        let (mut backlog, mut now, sender) = (QueuedHeartbeats::default(), Instant::default(), ServerId(1));
         backlog.running([sender].into_iter(), now);
         let receive = |gap: &u64| {
             now = now + Duration::from_millis(*gap);

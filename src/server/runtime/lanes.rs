@@ -42,14 +42,14 @@ impl TimeSlice {
 
 /// Messages that the core loop has taken from its inbox but not yet handled.
 #[derive(Default)]
-pub(crate) struct Backlog {
+pub(crate) struct MessageLanes {
     /// Messages from other members and from the disk.
     ensemble: VecDeque<CoreMessage>,
     /// Messages from clients and from the server itself.
     clients: VecDeque<CoreMessage>,
 }
 
-impl Backlog {
+impl MessageLanes {
     /// Appends a message to its lane.
     pub(crate) fn push(&mut self, message: CoreMessage) {
         match message {
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn lanes_keep_their_order_and_do_not_wait_for_each_other() {
-        let mut backlog = Backlog::default();
+        let mut backlog = MessageLanes::default();
         backlog.push(CoreMessage::Finish);
         backlog.push(CoreMessage::Disk(Vec::new()));
         backlog.push(CoreMessage::Member(MemberInput::Stop));
