@@ -389,21 +389,21 @@ etcd_server() {
     rm -rf "$tmp"
 }
 
-# --- Samba's domain controller: Debian's packages, unpacked into the cache, because installing them starts services ---
+# --- Samba and KCM: Debian's packages, unpacked into the cache, because installing them starts services ---
 
-samba_server() {
-    local tmp
-    [ -d "$CACHE/samba/usr" ] && return 0
-    [ $FAMILY = debian ] || { not_had samba "it is fetched as Debian packages"; return 0; }
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had samba "offline"; return 0; }
-    say "fetching Samba"
-    tmp=$(mktemp -d "$CACHE/.samba.XXXXXX") || return 1
+unpack_debs() { # unpack_debs NAME PACKAGE...
+    local name=$1 tmp
+    [ -d "$CACHE/$name/usr" ] && return 0
+    [ $FAMILY = debian ] || { not_had "$name" "it is fetched as Debian packages"; return 0; }
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had "$name" "offline"; return 0; }
+    say "fetching $name"
+    tmp=$(mktemp -d "$CACHE/.$name.XXXXXX") || return 1
     if (cd "$tmp" && mkdir partial &&
         timeout 600 apt-get -qy install --download-only --reinstall --no-install-recommends -o Dir::Cache::Archives="$tmp" \
-            samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldb-tools &&
-        for package in ./*.deb; do dpkg -x "$package" all || exit 1; done) < /dev/null > "$CACHE/samba.log" 2>&1
-    then rm -rf "$CACHE/samba" && mv "$tmp/all" "$CACHE/samba"
-    else not_had samba "its packages could not be fetched, see $CACHE/samba.log"
+            "${@:2}" &&
+        for package in ./*.deb; do dpkg -x "$package" all || exit 1; done) < /dev/null > "$CACHE/$name.log" 2>&1
+    then rm -rf "$CACHE/$name" && mv "$tmp/all" "$CACHE/$name"
+    else not_had "$name" "its packages could not be fetched, see $CACHE/$name.log"
     fi
     rm -rf "$tmp"
 }
@@ -584,8 +584,9 @@ if for_all_tests; then
     go_client
     prometheus_tools
     old_kerberos
+    unpack_debs kcm heimdal-kcm
     [ "$MODE" != bench ] || etcd_server
-    [ "$MODE" != realms ] || samba_server
+    [ "$MODE" != realms ] || unpack_debs samba samba samba-ad-provision samba-{dsdb,vfs}-modules winbind ldb-tools
     [ "$MODE" != rehearsal ] ||
         java_set hadoop-daemons-3.4.1 =org.apache.hadoop:hadoop-{hdfs,yarn-server-timelineservice}:3.4.1
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"

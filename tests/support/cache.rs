@@ -78,6 +78,11 @@ pub fn kazoo_source() -> Result<PathBuf, String> {
         .ok_or_else(|| why_not("kazoo"))
 }
 
+/// Returns the prefix of Heimdal's KCM daemon and its libraries.
+pub fn kcm() -> Result<PathBuf, String> {
+    Some(root().join("kcm/usr")).filter(|path| path.is_dir()).ok_or_else(|| why_not("kcm"))
+}
+
 /// Finds `prometheus` or `promtool` on the `PATH`, or else in the copy of Debian's package in the cache.
 pub fn prometheus(tool: &str) -> Result<PathBuf, String> {
     installed_or_cached("prometheus", tool)

@@ -19,7 +19,7 @@ use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::size::is_full;
-use crate::support::{Kind, cache, ox, process, skip};
+use crate::support::{Kind, cache, ox, process};
 
 /// Returns the number of JVMs that run tests in parallel. The tests spend most of their time waiting.
 fn parts() -> usize {
@@ -114,10 +114,8 @@ fn list(name: &str) -> Vec<String> {
 #[test]
 fn curators_upstream_tests_pass_as_against_java() {
     let suite = need!("Curator's upstream tests", Suite::prepare());
-    skip::not_run(
-        "Curator: *Cluster, TestReconfiguration, TestReadOnly",
-        "they start an ensemble in their own process",
-    );
+    // The lists omit `*Cluster`, `TestReconfiguration` and `TestReadOnly`. These start ZooKeeper in their own process,
+    // and so cannot test another server.
     let full = is_full();
     let tests = list(if full { "all.txt" } else { "core.txt" });
     let limit = Duration::from_secs(if full { 1200 } else { 200 });

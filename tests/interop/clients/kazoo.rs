@@ -26,7 +26,7 @@ use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::size::is_full;
-use crate::support::{Kind, cache, java, ox, ports, process, skip};
+use crate::support::{Kind, cache, java, ox, ports, process};
 
 /// Matches the harness's settings to drop for tests without SASL: those of the TLS port and of the `sasl`
 /// scheme.
@@ -64,7 +64,7 @@ const PARTS: [&[&str]; 4] = [
         "test_security.py",
     ],
 ];
-/// A pytest filter that excludes the tests in [`NOT_RUN`] and those that need an ensemble. Against a single
+/// A pytest filter that excludes the tests that need a TLS port or an ensemble. Against a single
 /// server they fail on Java too, after a long wait.
 const STANDALONE_FILTER: &str =
     "not TestSSLClient and not TestReconfig and not test_read_only and not update_host_list";
@@ -152,12 +152,6 @@ fn tail(output: &str) -> String {
     lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
-/// Tests that are never run, each with the reason.
-const NOT_RUN: [(&str, &str); 1] = [(
-    "kazoo: TestSSLClient",
-    "the servers of this suite have no TLS port; tests/security/tls covers kazoo over TLS",
-)];
-
 /// Runs the parts on both servers and returns Java's outcomes. Tests that pass only on Java are retried once,
 /// and must then pass.
 fn compare(name: &str, suite: &Suite, parts: &[Vec<String>], limit: Duration) -> Outcomes {
@@ -184,12 +178,18 @@ fn part(files: &[&str], which: &str) -> Vec<String> {
 #[test]
 fn kazoos_upstream_tests_pass_as_against_java() {
     let suite = need!("kazoo's upstream tests", Suite::find(WITHOUT_LOGINS));
-    for (part, why) in NOT_RUN {
-        skip::not_run(part, why);
-    }
     let parts = PARTS.map(|files| part(files, STANDALONE_FILTER));
     let control = compare("kazoo", &suite, &parts, Duration::from_secs(400));
     assert!(control.count(Outcome::Passed) >= 470, "too few tests passed on Java");
+}
+
+#[test]
+fn kazoos_tls_test_passes_as_against_java() {
+    let suite = need!("kazoo's upstream test of TLS", Suite::find("^authProvider"));
+    for kind in [Kind::Java396, crate::clients::OURS] {
+        let outcomes = suite.run(kind, &part(&["test_client.py"], "TestSSLClient"), Duration::from_secs(200));
+        assert_eq!(outcomes.count(Outcome::Passed), 1, "{kind:?}: {outcomes:?}");
+    }
 }
 
 /// Covers DIGEST-MD5 in both of kazoo's configuration styles, with a correct and a wrong password. Also

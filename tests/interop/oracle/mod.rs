@@ -191,9 +191,11 @@ fn oxkeeper_answers_as_java_does() {
 }
 
 /// Shows that the oracle can fail: it must detect each mutant whose effect is visible to clients.
-#[cfg(feature = "mutants")]
 #[test]
 fn every_defect_that_clients_can_see_is_found() {
+    if !cfg!(feature = "mutants") {
+        return crate::support::skip::not_run("oracle: injected defects", "`make oracle` runs it");
+    }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     const SEEN_BY_CLIENTS: [&str; 12] = [
         "read-overtakes-write",

@@ -4,14 +4,17 @@
 //! The KDC limits ticket lifetimes to a few seconds, so that the tests can observe an expiry. A cache type
 //! that this machine does not support is reported as not run.
 
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use crate::need;
 use crate::outgoing_login::{child, line_value};
 use crate::support::kdc::Realm;
+use crate::support::process::{self, Process};
 use crate::support::server::{Kind, Server, Spec};
-use crate::support::{dirs::Dir, ox, process, skip};
+use crate::support::{cache, dirs::Dir, ox, skip, wait};
 
 const LIMIT: Duration = Duration::from_secs(150);
 
@@ -65,10 +68,28 @@ fn kinit(realm: &Realm, keytab: &Path, cache: &str) -> Result<(), String> {
     realm.run("kinit", &["-c", cache, "-k", "-t", &keytab.display().to_string(), "alice"], None).map(drop)
 }
 
+/// Starts a KCM daemon for `realm`. It always listens in `/run`, so `home` takes the place of that directory.
+fn start_kcm(realm: &Realm, home: &Dir) -> Result<Process, String> {
+    let socket = home.path().join(".heim_org.h5l.kcm-socket");
+    let settings = std::fs::read_to_string(realm.krb5_conf()).unwrap();
+    let section = format!("[libdefaults]\n kcm_socket = {}", socket.display());
+    std::fs::write(realm.krb5_conf(), settings.replacen("[libdefaults]", &section, 1)).unwrap();
+    let root = cache::kcm()?;
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", r#"mount --bind "$0" /run && exec "$1""#]);
+    command.arg(home.path()).arg(root.join("sbin/kcm"));
+    command.env("LD_LIBRARY_PATH", root.join(format!("lib/{}-linux-gnu", std::env::consts::ARCH)));
+    let mut daemon =
+        Process::start_on_real_kernel(command, &home.path().join("kcm.log")).map_err(|e| e.to_string())?;
+    wait::eventually("KCM starts", || daemon.ended().is_some() || UnixStream::connect(&socket).is_ok());
+    if daemon.ended().is_some() { Err(daemon.log()) } else { Ok(daemon) }
+}
+
 #[test]
 fn tickets_are_read_from_every_type_of_credential_cache() {
     let realm = need!("kinds of ticket caches", Realm::start("ZK.TEST"));
     let home = Dir::new("caches");
+    let _kcm = start_kcm(&realm, &home).inspect_err(|why| skip::not_run("ticket caches of type KCM", why));
     let server = server(&realm, &home);
     let keytab = realm.keytab(&["alice"]).expect("a keytab");
     let dir = home.path().join("many");
