@@ -11,25 +11,48 @@ OX      = $(OUT)/$(PROFILE)/oxkeeper
 PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
 SIM     = $(CARGO) test --release --locked --features mutants --test sim
+# Measurements use the packaged binary, unless the caller names another.
+PACKAGED = $(if $(OXKEEPER_TEST_BINARY),,package)
+TESTED   = $(or $(OXKEEPER_TEST_BINARY),$(CURDIR)/packaging/generated/oxkeeper)
 
-.PHONY: help run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help release-check run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
-help:       ## print this list
-	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, capacity, clients, faults, fuzz, package-test, realms, runbooks, verdicts)"
+help:
+	@sed -n -e 's/^### \(.*\)/\n\1:/p' -e 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
+	@printf '\nSettings: PORT=2181, RUN=run and PROFILE=release for make run; ARCH=arm64 for packages; ARGS=... for suites.\n'
+	@echo 'tests/variables.md lists the variables of the tests.'
 
 # What `quick` installs before it compiles.
 SETUP = build
 run run-secure: SETUP = run
 
+### Every day
+
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) exec packaging/run-ensemble.sh $(RUN) $(OX)
+
+check:      ## check formatting and lints, run unit and architecture tests; run before each commit
+	@packaging/setup.sh build
+	$(CARGO) fmt --check
+	$(CARGO) clippy --locked --lib --bins -- -D warnings
+	$(PLAIN) --lib --test architecture --test public_items
+
+test:       ## run the unit tests, simulator seeds, and real servers with Kerberos, TLS and ZooKeeper's client
+	@tests/run core
+
+fmt:        ## format the sources
+	$(CARGO) fmt
+
+### Other demos and builds
 
 run-secure: quick  ## build and start a standalone server secured by Kerberos, with a KDC of its own, in ./run
 	@PORT=$(PORT) exec packaging/run-secure.sh $(RUN) $(OX)
 
 run-standalone: quick  ## build and start a plain standalone server in the foreground, data in ./run
 	@PORT=$(PORT) exec packaging/run.sh $(RUN) $(OX)
+
+clean-run:  ## remove the data of `make run`
+	rm -rf $(RUN)
 
 quick:      ## build the unoptimised binary that `make run` starts
 	@packaging/setup.sh $(SETUP)
@@ -44,6 +67,11 @@ docs:       ## build the manual as a searchable site that works offline, in targ
 	@packaging/setup.sh docs
 	@packaging/site/build.sh $(OUT)/manual
 
+setup:      ## install what building and testing need, as far as this machine allows
+	@packaging/setup.sh all
+
+### Releases
+
 package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and checksums, in ./dist (needs micromamba); the build is reproducible
 	@packaging/setup.sh package
 	@packaging/package.sh
@@ -51,6 +79,14 @@ package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and
 image:      ## build the container image: an OCI layout in ./dist/image and oxkeeper-image.tar beside it for `docker load`
 	@packaging/setup.sh package
 	@packaging/package.sh image
+
+release-check: ## run every suite, and print one table (needs root; about a day on two cores; resumes)
+	@exec python3 -B tests/release/check.py $(ARGS)
+
+### The suites that release-check runs besides make test
+
+test-extended: ## run all linters, and the tests that `make test` leaves out; CI runs both
+	@tests/run extended
 
 package-test: package ## test the packages under systemd, on emulated machines, in fresh roots and with the oldest libraries (needs root)
 	@packaging/setup.sh package-test
@@ -63,21 +99,6 @@ rehearsal: package ## follow the guide from ZooKeeper to a restore, while HDFS, 
 layouts: package ## migrate, back up, secure, restart and restore sites with other layouts (needs root)
 	@packaging/setup.sh package-test
 	@tests/packages/hosts.sh layouts
-
-setup:      ## install what building and testing need, as far as this machine allows
-	@packaging/setup.sh all
-
-check:      ## check formatting and lints, run unit and architecture tests; run before each commit
-	@packaging/setup.sh build
-	$(CARGO) fmt --check
-	$(CARGO) clippy --locked --lib --bins -- -D warnings
-	$(PLAIN) --lib --test architecture --test public_items
-
-test:       ## run the unit tests, simulator seeds, and real servers with Kerberos, TLS and ZooKeeper's client
-	@tests/run core
-
-test-extended: ## run all linters, and the tests that `make test` leaves out; CI runs both
-	@tests/run extended
 
 advisories: ## check the dependencies against current security advisories, and OpenSSL against its releases; fails if either cannot be fetched
 	@packaging/setup.sh advisories
@@ -115,9 +136,9 @@ inputs:     ## damage each Kerberos and TLS file of running members, kill the le
 	@packaging/setup.sh all
 	OXKEEPER_INPUTS=$${OXKEEPER_INPUTS:-all} $(PLAIN) --test security inputs:: -- --nocapture
 
-realms: quick ## test domain accounts and key changes against real Samba and MIT KDCs (needs root and Debian; 15 minutes)
+realms: $(if $(OXKEEPER_TEST_BINARY),,quick) ## test domain accounts and key changes against real Samba and MIT KDCs (needs root and Debian; 15 minutes)
 	@packaging/setup.sh realms
-	python3 -B tests/security/realms/run.py $(OX) $(ARGS)
+	python3 -B tests/security/realms/run.py $(or $(OXKEEPER_TEST_BINARY),$(OX)) $(ARGS)
 
 runbooks:   ## empty, copy, restore and prune data files in 360 drawn sequences, and compare the results with ZooKeeper's
 	@packaging/setup.sh all
@@ -145,16 +166,14 @@ sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FR
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(SIM) sites:: -- --nocapture
 	OXKEEPER_SIM_SCRIPTED=$${OXKEEPER_SIM_SCRIPTED:-200} OXKEEPER_SIM_LAGGING=200 $(SIM) -- --skip no_seed --skip images:: --skip acl:: --skip every_mutant
 
-bench:      ## compare speed and memory with ZooKeeper, etcd and the previous release; a full run takes hours, and writes tests/bench/results.md
-	@packaging/setup.sh bench
-	$(CARGO) build --release --locked
-	$(CARGO) bench --locked --bench bench -- $(ARGS)
-
-capacity:   ## compare the largest loads that Oxkeeper and ZooKeeper hold in 512 MiB and 4 GiB, and their sessions on slow links (needs root; 45 minutes)
+bench: $(PACKAGED) ## compare the packaged binary with ZooKeeper, and write tests/bench/results.md (needs root; an hour; resumes)
 	@packaging/setup.sh all
-	$(CARGO) build --release --locked
-	python3 tests/bench/capacity.py $(OUT)/release/oxkeeper $(ARGS)
-	python3 -B tests/bench/slow_links.py $(OUT)/release/oxkeeper
+	OXKEEPER_TEST_BINARY=$(TESTED) $(CARGO) bench --locked --bench bench -- $(ARGS)
+
+capacity: $(PACKAGED) ## compare the largest loads that Oxkeeper and ZooKeeper hold in 512 MiB and 4 GiB, and their sessions on slow links (needs root; 45 minutes)
+	@packaging/setup.sh all
+	python3 -B tests/bench/capacity.py $(TESTED) $(ARGS)
+	python3 -B tests/bench/slow_links.py $(TESTED)
 
 fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" selects targets
 	@tests/fuzz/run $(ARGS)
@@ -162,9 +181,3 @@ fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" 
 fips:       ## build for FIPS (needs Go and CMake), start the server and test what it rejects
 	@for tool in go cmake; do command -v $$tool > /dev/null || { echo "make fips needs $$tool"; exit 1; }; done
 	CARGO_TARGET_DIR=$(OUT)/fips timeout 3600 $(PLAIN) --features fips --lib --test process fips -- --nocapture
-
-fmt:        ## format the sources
-	$(CARGO) fmt
-
-clean-run:  ## remove the data of `make run`
-	rm -rf $(RUN)

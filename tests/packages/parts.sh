@@ -3,7 +3,7 @@ failed=0
 
 ok()      { printf 'ok      %s\n' "$*"; }
 fail()    { printf 'FAILED  %s\n' "$*"; failed=1; }
-not_run() { printf 'not run %s\n' "$*"; }
+not_run() { printf 'not run %s\n' "$*" | tee -a "${OXKEEPER_NOT_RUN:-/dev/null}"; }
 # holds DESCRIPTION COMMAND...
 holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 12 "$work/said")"; fi; }
 # A measured time or a count is printed with the part.

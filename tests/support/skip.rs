@@ -19,7 +19,9 @@ pub fn list() -> PathBuf {
 
 /// Records that `part` did not run, and why. The caller then skips that part.
 pub fn not_run(part: &str, why: &str) {
-    let line = format!("not run: {part}: {}\n", why.trim().replace('\n', " "));
+    // A test's thread has its name, by which the release check finds out whether another suite has run it.
+    let test = std::thread::current().name().map(|name| format!(" [{name}]")).unwrap_or_default();
+    let line = format!("not run: {part}: {}{test}\n", why.trim().replace('\n', " "));
     eprint!("{line}");
     let file = OpenOptions::new().create(true).append(true).open(list());
     if let Ok(mut file) = file {

@@ -1,0 +1,202 @@
+"""Runs every suite for a release, and prints one table: `make release-check`.
+
+Without arguments, it runs the suites that have no result for this version yet, and those that did not pass at another
+commit. Suites that are named run again in any case. The exit status is 0 only if all suites, or the named ones, have
+passed.
+"""
+
+import argparse
+import fcntl
+import os
+import re
+import resource
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from contextlib import suppress
+from datetime import timedelta
+from pathlib import Path
+
+from record import Attempt, Record, Result
+from suites import PACKAGE, SUITES, Subject, Suite
+
+# A suite that hangs must not keep the others from running. Fuzzing, the longest, takes seven hours.
+SUITE_SECONDS = 12 * 3600
+# The time that a stopped suite gets to remove its hosts and mounts.
+CLEANUP_SECONDS = 60
+TIMED_OUT = 124
+PACKAGE_INPUTS = ["Cargo.toml", "Cargo.lock", "conf", "packaging", "src", "systemd"]
+# The suites themselves rewrite these.
+MEASUREMENTS = ["tests/bench/results.*", "docs/images/benchmarks.svg"]
+# make would pass the arguments of `make release-check` on to each suite.
+NOT_INHERITED = ["ARGS", "MAKEFLAGS", "MAKEOVERRIDES", "MFLAGS", "OXKEEPER_PROFILE", "OXKEEPER_TEST_BINARY"]
+
+
+class RefusedError(Exception):
+    """The check cannot go on."""
+
+
+def git(*arguments: str) -> str:
+    return subprocess.run(["git", *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def head() -> str:
+    return git("rev-parse", "--short=10", "HEAD")
+
+
+def uncommitted() -> str:
+    return git("status", "--porcelain", "--", ".", *(f":!{path}" for path in MEASUREMENTS))
+
+
+def stop(process: "subprocess.Popen[bytes]") -> None:
+    with suppress(ProcessLookupError, subprocess.TimeoutExpired):
+        os.killpg(process.pid, signal.SIGTERM)
+        deadline = time.monotonic() + CLEANUP_SECONDS
+        process.wait(CLEANUP_SECONDS)
+        # make exits before the scripts that it has started.
+        while time.monotonic() < deadline:
+            os.killpg(process.pid, 0)
+            time.sleep(0.1)
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+def execute(command: list[str], environment: dict[str, str], log: Path) -> int:
+    with log.open("ab") as output:
+        process = subprocess.Popen(
+            command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+        )
+        try:
+            return process.wait(SUITE_SECONDS)
+        except subprocess.TimeoutExpired:
+            output.write(f"\nstopped after {SUITE_SECONDS} s\n".encode())
+            return TIMED_OUT
+        finally:
+            stop(process)
+
+
+class Check:
+    def __init__(self, record: Record) -> None:
+        self.record = record
+        self.binary = record.path / "oxkeeper"
+        self.environment = {name: value for name, value in os.environ.items() if name not in NOT_INHERITED}
+        self.environment["PATH"] += ":/usr/sbin:/sbin"
+
+    def is_due(self, suite: Suite) -> bool:
+        latest = self.record.latest(suite.name)
+        if latest is None or latest.status is None:
+            return True
+        return latest.commit != head() and self.record.result(latest) is not Result.PASSED
+
+    def run(self, suite: Suite) -> None:
+        if suite.subject is Subject.PACKAGE and not self.provide_package():
+            print(f"{suite.name}: cannot run, because the packages could not be built", flush=True)
+            return
+        if changes := uncommitted():
+            raise RefusedError(f"A result must belong to a commit. Commit or remove these changes:\n{changes}")
+        settings = [f"{name}={value}" for name, value in self.environment.items() if re.match("OXKEEPER_|FUZZ_", name)]
+        attempt = self.record.begin(suite.name, head(), sorted(settings))
+        directory = self.record.directory(attempt)
+        environment = {**self.environment, "OXKEEPER_NOT_RUN": str(directory / "not-run.txt")}
+        if suite.subject is Subject.PACKAGE:
+            environment["OXKEEPER_TEST_BINARY"] = str(self.binary)
+        print(f"{suite.name}: running, see {directory / 'log'}", flush=True)
+        started = time.monotonic()
+        try:
+            status = execute(suite.command(), environment, directory / "log")
+            if uncommitted() or head() != attempt.commit:
+                raise RefusedError(f"The checkout changed while {suite.name} ran. Work in another clone.")
+            if suite is PACKAGE and status == 0:
+                # A build for another architecture replaces the staged files.
+                self.binary.unlink(missing_ok=True)
+                shutil.copy("packaging/generated/oxkeeper", self.binary)
+            attempt.status = status
+        finally:
+            attempt.seconds = round(time.monotonic() - started)
+            self.record.save(attempt)
+        print(f"{suite.name}: {self.record.result(attempt).value}", flush=True)
+
+    def provide_package(self) -> bool:
+        """Builds the packages unless they have the checkout's code. Returns whether they are available."""
+        built = self.record.latest(PACKAGE.name)
+        if built is None or self.is_due(PACKAGE) or git("diff", "--name-only", built.commit, "--", *PACKAGE_INPUTS):
+            self.run(PACKAGE)
+        return self.record.result(self.record.latest(PACKAGE.name)) is Result.PASSED
+
+
+def print_row(*cells: object) -> None:
+    print("{!s:19}{!s:12}{!s:13}{!s:>8}  {}".format(*cells).rstrip())
+
+
+def print_table(record: Record) -> None:
+    print_row("SUITE", "COMMIT", "RESULT", "TIME", "SETTINGS")
+    latest: list[Attempt] = []
+    for suite in SUITES:
+        attempts = record.of(suite.name)
+        for attempt in attempts:
+            took = timedelta(seconds=attempt.seconds)
+            print_row(suite.name, attempt.commit, record.result(attempt).value, took, " ".join(attempt.settings))
+        if not attempts:
+            print_row(suite.name, "-", Result.NOT_RUN.value, "-", "")
+        latest += attempts[-1:]
+    print()
+    for attempt in latest:
+        for gap in record.gaps(attempt):
+            print(f"{attempt.suite}: {gap}")
+    commit = head()
+    passed = [attempt for attempt in latest if record.result(attempt) is Result.PASSED]
+    current = sum(attempt.commit == commit for attempt in passed)
+    print(f"{len(passed)} of {len(SUITES)} suites have passed, {current} of them at {commit}. Logs: {record.path}")
+
+
+def run_suites(path: Path, named: list[Suite]) -> bool:
+    """Returns whether every suite that was due has run."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler)
+    # Some tests hold many connections.
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    with (path / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise RefusedError("Another release check is running in this checkout.") from None
+        check = Check(Record(path))
+        earlier = len(check.record.attempts)
+        due = named or [suite for suite in SUITES if check.is_due(suite)]
+        for suite in due:
+            check.run(suite)
+        return {suite.name for suite in due} <= {attempt.suite for attempt in check.record.attempts[earlier:]}
+
+
+def main() -> int:
+    known = {suite.name: suite for suite in SUITES}
+    parser = argparse.ArgumentParser(prog="make release-check ARGS=", description=__doc__)
+    parser.add_argument("--table", action="store_true", help="only print the table")
+    parser.add_argument("suites", nargs="*", metavar="SUITE", help=", ".join(known))
+    options = parser.parse_args()
+    if unknown := set(options.suites) - set(known):
+        parser.error(f"unknown suite {min(unknown)}; choose from {', '.join(known)}")
+    # The servers under test run as another user, who must be able to read their files.
+    os.umask(0o022)
+    version = re.findall(r'^version = "(.*)"', Path("Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)[0]
+    path = Path(os.environ.get("CARGO_TARGET_DIR", "target"), "release-check", version).resolve()
+    path.mkdir(parents=True, exist_ok=True)
+    has_run = False
+    try:
+        has_run = options.table or run_suites(path, [known[name] for name in options.suites])
+    except KeyboardInterrupt:
+        print("\nInterrupted. `make release-check` continues with this suite.", file=sys.stderr)
+    except RefusedError as error:
+        print(error, file=sys.stderr)
+    record = Record(path)
+    print_table(record)
+    results = {record.result(record.latest(name)) for name in options.suites or known}
+    return 0 if has_run and results == {Result.PASSED} else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

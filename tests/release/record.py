@@ -1,0 +1,94 @@
+"""The attempts of a release check, and the result of each.
+
+Every attempt has a directory with `attempt.json`, the suite's output in `log`, and its skips in `not-run.txt`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import asdict, dataclass
+from enum import Enum
+from pathlib import Path
+
+# tests/support/skip.rs ends a line with the name of the test.
+SKIPPING_TEST = re.compile(r" \[([\w:]+)\]$")
+STARTED_TEST = re.compile(r"^test ([\w:]+) \.\.\. (?!ignored)", re.MULTILINE)
+
+
+class Result(Enum):
+    PASSED = "passed"
+    FAILED = "FAILED"
+    # Nothing failed, but the suite skipped something that no other suite has run.
+    INCOMPLETE = "INCOMPLETE"
+    INTERRUPTED = "INTERRUPTED"
+    NOT_RUN = "NOT RUN"
+
+
+@dataclass
+class Attempt:
+    number: int
+    suite: str
+    commit: str
+    # The caller's variables that can change the size or the subject of a suite.
+    settings: list[str]
+    seconds: int = 0
+    # None until the suite has ended by itself.
+    status: int | None = None
+
+
+class Record:
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        stored = (Attempt(**json.loads(file.read_text())) for file in path.glob("*/attempt.json"))
+        self.attempts = sorted(stored, key=lambda attempt: attempt.number)
+
+    def directory(self, attempt: Attempt) -> Path:
+        return self.path / f"{attempt.number:03}-{attempt.suite}"
+
+    def begin(self, suite: str, commit: str, settings: list[str]) -> Attempt:
+        number = max((attempt.number for attempt in self.attempts), default=0) + 1
+        attempt = Attempt(number, suite, commit, settings)
+        self.directory(attempt).mkdir(exist_ok=True)
+        for name in ("log", "not-run.txt"):
+            (self.directory(attempt) / name).write_text("")
+        self.attempts.append(attempt)
+        self.save(attempt)
+        return attempt
+
+    def save(self, attempt: Attempt) -> None:
+        draft = self.directory(attempt) / "attempt.new"
+        draft.write_text(json.dumps(asdict(attempt)))
+        draft.replace(draft.with_suffix(".json"))
+
+    def of(self, suite: str) -> list[Attempt]:
+        return [attempt for attempt in self.attempts if attempt.suite == suite]
+
+    def latest(self, suite: str) -> Attempt | None:
+        return next(reversed(self.of(suite)), None)
+
+    def result(self, attempt: Attempt | None) -> Result:
+        if attempt is None:
+            return Result.NOT_RUN
+        if attempt.status is None:
+            return Result.INTERRUPTED
+        if attempt.status != 0:
+            return Result.FAILED
+        return Result.INCOMPLETE if self.gaps(attempt) else Result.PASSED
+
+    def gaps(self, attempt: Attempt) -> list[str]:
+        """Returns the skips of `attempt`, except those of tests that have passed completely in another suite."""
+        skips = self._skips(attempt)
+        for other in self.attempts:
+            if skips and other.suite != attempt.suite and other.status == 0 and other is self.latest(other.suite):
+                complete = set(STARTED_TEST.findall(self._read(other, "log"))) - set(self._skips(other).values())
+                skips = {line: test for line, test in skips.items() if test not in complete}
+        return sorted(skips)
+
+    def _skips(self, attempt: Attempt) -> dict[str, str | None]:
+        """Maps each reported skip to the name of its test, if it has one."""
+        lines = self._read(attempt, "not-run.txt").splitlines()
+        return {line: next(iter(SKIPPING_TEST.findall(line)), None) for line in lines}
+
+    def _read(self, attempt: Attempt, name: str) -> str:
+        return (self.directory(attempt) / name).read_text(encoding="utf-8", errors="replace")

@@ -1,0 +1,144 @@
+"""Tests `make release-check` in a repository whose suites are one-line scripts, and keeps its lists complete."""
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from suites import SUITES
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+MAKEFILE = f"""
+release-check:
+\t@echo $$$$ > target/pid; exec {sys.executable} -B {HERE}/check.py $(ARGS)
+package:
+\t@[ ! -e target/package.sh ] || sh target/package.sh
+\t@mkdir -p packaging/generated; cp src packaging/generated/oxkeeper; echo $@ >> target/ran
+package-test: package
+\t@echo $@ $(ARGS) >> target/ran
+.DEFAULT:
+\t@echo $@ $(ARGS) >> target/ran
+\t@[ ! -e target/$@.sh ] || sh target/$@.sh
+"""
+SKIP = "echo 'test a::b ... ok'; echo 'not run: b: `make process` runs it [a::b]' >> $OXKEEPER_NOT_RUN"
+
+
+class ReleaseCheck(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.root = Path(directory.name)
+        (self.root / "target").mkdir()
+        (self.root / "Makefile").write_text(MAKEFILE)
+        (self.root / "Cargo.toml").write_text('version = "1.0.0"\n')
+        (self.root / ".gitignore").write_text("target\ngenerated\n")
+        self.call("git", "init")
+        self.commit("src", "first")
+
+    def call(self, *command, check=True):
+        environment = {"PATH": os.environ["PATH"], "HOME": str(self.root)}
+        return subprocess.run(
+            command, cwd=self.root, env=environment, capture_output=True, text=True, timeout=300, check=check
+        )
+
+    def commit(self, file, text):
+        (self.root / file).write_text(text)
+        self.call("git", "add", ".")
+        self.call("git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", text)
+
+    def suite(self, name, script):
+        (self.root / f"target/{name}.sh").write_text(script)
+
+    def passes(self, arguments="", *variables):
+        (self.root / "target/ran").write_text("")
+        done = self.call("make", "release-check", f"ARGS={arguments}", *variables, check=False)
+        self.output = done.stdout + done.stderr
+        self.assertNotIn("Traceback", self.output)
+        self.ran = (self.root / "target/ran").read_text().splitlines()
+        return done.returncode == 0
+
+    def results(self, suite):
+        return re.findall(rf"^{suite} +\S+ +(NOT RUN|\S+)", self.output, re.MULTILINE)
+
+    def test_it_continues_after_a_failure_and_repeats_only_that_after_a_fix(self):
+        self.suite("oracle", "exit 1")
+        self.assertFalse(self.passes())
+        self.assertEqual(self.results("fuzz"), ["passed"])
+        self.assertFalse(self.passes())
+        self.assertEqual(self.ran, [])
+        self.suite("oracle", "")
+        self.commit("notes", "fix")
+        self.assertTrue(self.passes(), self.output)
+        self.assertEqual(self.ran, ["oracle"])
+        self.assertEqual(self.results("oracle"), ["FAILED", "passed"])
+        self.assertIn("1 of them at", self.output)
+
+    def test_it_resumes_with_the_interrupted_suite(self):
+        for script in ("kill -TERM $(cat target/pid); exec sleep 600", "kill -KILL $(cat target/pid)"):
+            self.suite("sim-long", script)
+            self.assertFalse(self.passes())
+        self.suite("sim-long", "")
+        self.assertTrue(self.passes(), self.output)
+        self.assertEqual(self.ran, ["sim-long", "fuzz"])
+        self.assertEqual(self.results("sim-long"), ["INTERRUPTED", "INTERRUPTED", "passed"])
+
+    def test_a_skip_passes_only_once_another_suite_has_passed_that_test(self):
+        self.suite("test", SKIP)
+        self.assertFalse(self.passes("test"))
+        for script in ("echo 'running 0 tests'", SKIP, "echo 'test a::b ... FAILED'; exit 1"):
+            self.suite("process", script)
+            self.passes("process")
+            self.assertEqual(self.results("test"), ["INCOMPLETE"], script)
+        self.suite("process", "echo 'test a::b ... ok'")
+        self.assertTrue(self.passes("process"))
+        self.assertEqual(self.results("test"), ["passed"])
+
+    def test_a_skip_outside_a_test_is_no_pass(self):
+        self.suite("fips", "echo 'not run: hosts: needs root' >> $OXKEEPER_NOT_RUN")
+        self.assertFalse(self.passes("fips"))
+        self.assertIn("fips: not run: hosts: needs root", self.output)
+
+    def test_suites_get_a_package_of_the_current_code(self):
+        self.suite("mixed", "cmp src $OXKEEPER_TEST_BINARY")
+        self.assertTrue(self.passes("mixed"))
+        self.commit("notes", "no code")
+        self.assertTrue(self.passes("mixed package-roots"))
+        self.assertEqual(self.ran, ["mixed", "package-test roots"])
+        self.commit("src", "second")
+        self.assertTrue(self.passes("mixed"))
+        self.assertEqual(self.ran, ["package", "mixed"])
+        self.commit("src", "broken")
+        self.suite("package", "exit 1")
+        self.assertFalse(self.passes("mixed"))
+        self.assertEqual(self.ran, [])
+
+    def test_uncommitted_code_gets_no_result(self):
+        self.suite("test", "echo edited > src")
+        self.assertFalse(self.passes("test"))
+        self.assertFalse(self.passes("test"))
+        self.assertEqual(self.results("test"), ["INTERRUPTED"])
+
+    def test_the_table_shows_a_shortened_suite(self):
+        self.assertTrue(self.passes("fuzz", "FUZZ_SECONDS=1"))
+        self.assertRegex(self.output, r"fuzz .* FUZZ_SECONDS=1\n")
+
+
+class Lists(unittest.TestCase):
+    def test_every_suite_of_the_makefile_is_run(self):
+        suites = (ROOT / "Makefile").read_text().split("### The suites")[1]
+        targets = set(re.findall(r"^([a-z-]+):.*## ", suites, re.MULTILINE)) | {"test", "package", "image"}
+        self.assertEqual(targets, {(suite.arguments or [suite.name])[0] for suite in SUITES})
+
+    def test_every_part_of_the_package_tests_is_run(self):
+        parts = re.search(r"then parts=\((.*?)\)", (ROOT / "tests/packages/run").read_text())[1].split()
+        self.assertLessEqual({f"package-{part}" for part in parts}, {suite.name for suite in SUITES})
+
+    def test_every_variable_of_the_tests_is_documented(self):
+        search = ["grep", "-rIohE", "--exclude=*.md", "--exclude-dir=target", r"OXKEEPER_\w+", "Makefile", "tests"]
+        used = subprocess.run(search, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
+        listed = re.findall(r"OXKEEPER_\w+", (ROOT / "tests/variables.md").read_text())
+        self.assertEqual(set(used) - set(listed), set())
