@@ -8,10 +8,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# Version 0.4.0.
+COMMIT=51fa63b4f4b317c554edfbc9f23393b6a929dd3d
 # Version 0.3.0.
-COMMIT=3d76f3e5a28e1d7a6c45de1148f7acb046570320
-# Version 0.2.0.
-OLDER_COMMIT=e8b91fc4a56e4a1d88c6e398362e6db5dd241a6a
+OLDER_COMMIT=3d76f3e5a28e1d7a6c45de1148f7acb046570320
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {
