@@ -6,12 +6,12 @@
 use crate::format::{Table, number, percent};
 use crate::kind::Kind;
 use crate::record::Record;
-use crate::stats::{median, spread};
+use crate::stats::spread;
 use crate::verdict::{Line, lines};
 
 /// Returns the larger of the two builds' spreads between runs.
 fn spread_between_runs(line: &Line) -> Option<f64> {
-    let of = |build| spread(&line.runs(build).filter_map(|run| median(&run.values)).collect::<Vec<_>>());
+    let of = |build| spread(&line.run_values(build));
     Some(of(Kind::Previous)?.max(of(Kind::Oxkeeper)?))
 }
 

@@ -44,10 +44,6 @@ impl Table {
         self.rows.push(cells.into_iter().collect());
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.rows.len() == 1
-    }
-
     pub fn markdown(&self) -> String {
         let mut lines: Vec<String> =
             self.rows.iter().map(|row| format!("| {} |\n", row.join(" | "))).collect();

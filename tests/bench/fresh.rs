@@ -1,4 +1,4 @@
-//! Measures how long a new server takes to become ready, and how long `oxkeeper --help` takes.
+//! The rows that each need a new process: the time to become ready or to print the help, and the growth of memory.
 //!
 //! A server counts as ready when it sends `READY=1` to systemd's notification socket. Every start uses its
 //! own empty directory, on the same file system as all other rows.
@@ -9,10 +9,12 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::results::Results;
 use crate::rows::Measurement;
-use crate::servers::{Kind, Programs};
+use crate::scenes::Scale;
+use crate::servers::{self, Kind, Programs};
 use crate::support::ports;
-use crate::tree::Measurements;
+use crate::{crowd, tree};
 
 /// Number of server starts to measure. `HELPS` is the number of `--help` runs.
 const STARTS: usize = 20;
@@ -20,16 +22,17 @@ const HELPS: usize = 100;
 /// How long to wait for a notification from the server.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Runs the rows that `wanted` selects.
-pub fn run(programs: &Programs, kind: Kind, wanted: &dyn Fn(&str) -> bool) -> io::Result<Measurements> {
-    let mut results = Vec::new();
-    if wanted("ready") {
-        results.push(("ready", times(STARTS, || ready(programs, kind))?));
-    }
-    if wanted("help") {
-        results.push(("help", times(HELPS, || help(programs, kind))?));
-    }
-    Ok(results)
+pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results) -> io::Result<()> {
+    results.measure("help", kind, || times(HELPS, || help(programs, kind)))?;
+    results.measure("ready", kind, || {
+        tree::flush_file_system(&programs.base)?;
+        times(STARTS, || ready(programs, kind))
+    })?;
+    results.measure("idle", kind, || {
+        let server = servers::start(programs, kind, "")?;
+        crowd::idle(server.addr, server.pid(), scale.idle).map(Measurement::one)
+    })?;
+    results.measure("grown", kind, || tree::grown(programs, kind, scale))
 }
 
 /// Calls `once` `count` times and records each duration in milliseconds.

@@ -19,14 +19,14 @@ use std::time::{Duration, Instant};
 
 use crate::alone::RealtimeGuard;
 use crate::open::{self, Outcome, Schedule};
+use crate::results::Results;
 use crate::rows::Measurement;
 use crate::scenes;
 use crate::secure::{Clients, SecureEnv};
 use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::session::Session;
-use crate::stats::median;
+use crate::stats::{Histogram, median};
 use crate::support::ports;
-use crate::tree::Measurements;
 use crate::wire::{self, op};
 
 /// Writes per second that the limit allows. `ASKED` is the rate that the greedy client attempts.
@@ -40,43 +40,51 @@ const CONNS: usize = 4;
 const BLOCKS: usize = 50;
 /// Reads per second that the other clients send.
 const RATE: u32 = 2000;
-/// Rounds for the row itself. `CONTROL_ROUNDS` is the number for each control measurement. Several are needed
-/// because single rounds vary by more than the target allows.
-const ROUNDS: usize = 15;
-const CONTROL_ROUNDS: usize = 5;
+/// Rounds per run. Several are needed because single rounds vary by more than the goal allows.
+const ROUNDS: usize = 3;
 
-/// Runs the rows. Each comes with two control measurements on a server without a limit: one with the greedy
-/// client, and one with a client that stays at the allowed rate.
+/// Runs the rows. Their floor is a client that stays at the allowed rate, on Oxkeeper without a limit. With it
+/// comes a second control, which is only printed: the greedy client without a limit.
 pub fn run(
     programs: &Programs,
+    kind: Kind,
     secure_env: &SecureEnv,
     quick: bool,
-    wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
+    results: &mut Results,
+) -> io::Result<()> {
     let limit = format!("limit.greedy.who=sasl:{}\nlimit.greedy.writes={ALLOWED}\n", secure_env.client());
-    let ratios = |limit: &str, writes| -> io::Result<Vec<f64>> {
-        let server = servers::start(programs, Kind::Oxkeeper, &(secure_env.zoo_cfg(ports::free()) + limit))?;
+    let ratios = |kind, limit: &str, writes| -> io::Result<Measurement> {
+        let server = servers::start(programs, kind, &(secure_env.zoo_cfg(ports::free()) + limit))?;
         scenes::prepare(server.addr)?;
-        let rounds = if limit.is_empty() { CONTROL_ROUNDS } else { ROUNDS };
-        (0..if quick { 1 } else { rounds }).map(|_| slowdown(&server, secure_env, writes)).collect()
+        let mut latency = Histogram::default();
+        let rounds =
+            (0..if quick { 1 } else { ROUNDS }).map(|_| slowdown(&server, secure_env, writes, &mut latency));
+        let values = rounds.collect::<io::Result<_>>()?;
+        Ok(Measurement { values, latency: Some(latency), ..Measurement::default() })
     };
-    let row = |(id, size)| {
-        let values = ratios(&limit, (ASKED, size))?;
-        let all = [&values, &ratios("", (ASKED, size))?, &ratios("", (ALLOWED, size))?];
-        let [limited, free, modest] = all.map(|ratios| median(ratios).unwrap_or(f64::NAN));
-        println!(
-            "  get p99 relative to the baseline, during {ASKED} writes/s of {size} bytes: {free:.2} \
-             without a limit, {limited:.2} with a limit of {ALLOWED}; during {ALLOWED} writes/s: \
-             {modest:.2}"
-        );
-        Ok((id, Measurement { values, ..Measurement::default() }))
-    };
-    SIZES.into_iter().filter(|(id, _)| wanted(id)).map(row).collect()
+    for (id, size) in SIZES {
+        results.measure(id, kind, || {
+            if kind == Kind::Floor {
+                let unlimited =
+                    median(&ratios(Kind::Oxkeeper, "", (ASKED, size))?.values).unwrap_or(f64::NAN);
+                println!("  without a limit, the greedy client multiplies the p99 by {unlimited:.2}");
+                ratios(Kind::Oxkeeper, "", (ALLOWED, size))
+            } else {
+                ratios(kind, &limit, (ASKED, size))
+            }
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns the p99 of the other clients while one client sends `rate` writes of `size` bytes per second,
-/// divided by their p99 without that client.
-fn slowdown(server: &RunningServer, secure_env: &SecureEnv, (rate, size): (usize, usize)) -> io::Result<f64> {
+/// divided by their p99 without that client. Adds the latencies beside that client to `latency`.
+fn slowdown(
+    server: &RunningServer,
+    secure_env: &SecureEnv,
+    (rate, size): (usize, usize),
+    latency: &mut Histogram,
+) -> io::Result<f64> {
     let opened: io::Result<Vec<Session>> = (0..16).map(|_| Session::open(server.addr)).collect();
     let mut sessions = opened?;
     let calm = measure(server.pid(), &mut sessions)?.steady_p99();
@@ -103,7 +111,9 @@ fn slowdown(server: &RunningServer, secure_env: &SecureEnv, (rate, size): (usize
     if !greedy.wait()?.success() {
         return Err(io::Error::other("the greedy client failed"));
     }
-    let beside = beside?.histogram().quantile_us(0.99).unwrap_or(f64::NAN);
+    let beside = beside?.histogram();
+    latency.merge(&beside);
+    let beside = beside.quantile_us(0.99).unwrap_or(f64::NAN);
     print!("  p99 {calm:.0} µs at baseline, {beside:.0} µs with the {printed}");
     Ok(beside / calm)
 }

@@ -19,6 +19,14 @@ pub enum Kind {
 }
 
 impl Kind {
+    pub const ALL: [Self; 5] = [Self::Java, Self::Oxkeeper, Self::Previous, Self::Floor, Self::Etcd];
+
+    /// Parses names that are separated by commas. An earlier build is selected by its file instead.
+    pub fn parse_list(list: &str) -> Option<Vec<Self>> {
+        let find = |name| Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name));
+        list.split(',').map(|name| find(name).filter(|kind| *kind != Self::Previous)).collect()
+    }
+
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {

@@ -101,7 +101,7 @@ impl Progress {
     /// Warms the servers up under the running load, and measures them. Returns the windows and the system calls
     /// per operation.
     pub fn sample(&self, pids: &[u32], times: Times) -> io::Result<(Series, Option<f64>)> {
-        let series = warm::series(times, |phase| self.window(pids, times.window, phase))?;
+        let series = warm::series(times, |phase, length| self.window(pids, length, phase))?;
         self.measuring.store(false, Relaxed);
         let completed = || self.completed.load(Relaxed);
         let system_calls = (times.windows > 0).then(|| syscalls::per_operation(pids, completed)).flatten();
@@ -171,7 +171,7 @@ pub fn run_in_bursts(
     clean_up: impl Fn(&[u64]) -> io::Result<()>,
 ) -> io::Result<Outcome> {
     let mut latency = Histogram::default();
-    let series = warm::series(times, |phase| {
+    let series = warm::series(times, |phase, _| {
         let counts: Vec<AtomicU64> = (0..shape.threads).map(|_| AtomicU64::new(0)).collect();
         let client = |n: usize, progress: &Progress| {
             let (latency, sent) = Worker { shape, progress }.run(addrs[n % addrs.len()], &template(n))?;

@@ -7,6 +7,7 @@ mod kind;
 mod plot;
 mod record;
 mod report;
+mod results;
 mod rows;
 mod seed;
 mod stats;
@@ -16,11 +17,13 @@ mod wire;
 
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use kind::Kind;
-use record::{Merge, Record, Run};
-use rows::Measurement;
-use verdict::Verdict;
+use record::{Record, Run};
+use results::{Plan, Results};
+use rows::{Group, Measurement};
+use verdict::{Defect, Verdict};
 use warm::{Ending, Times, WarmUp, Window};
 
 #[test]
@@ -38,9 +41,9 @@ fn median_takes_the_middle_and_spread_the_range() {
 /// warm-up and the CPU time of the one measured window.
 fn replay(limit_seconds: u64, windows: &[(f64, Option<f64>)]) -> (WarmUp, f64) {
     let length = Duration::from_secs(5);
-    let times = Times { warm_up_limit: Duration::from_secs(limit_seconds), window: length, windows: 1 };
+    let times = Times { warm_up_limit: Duration::from_secs(limit_seconds), windows: 1, ..Times::FULL };
     let mut windows = windows.iter().copied();
-    let series = warm::series(times, |_| {
+    let series = warm::series(times, |_, _| {
         let (cpu_per_million, compiling) = windows.next().expect("the warm-up should have ended");
         Ok(Window { length, cpu_per_million, rate: 1.0, wake_ups: 0.0, compiling })
     })
@@ -70,6 +73,23 @@ fn a_warm_up_that_reaches_its_limit_says_why() {
     let swinging = [10.0, 20.0, 10.0, 20.0].map(|cpu| (cpu, None));
     assert_eq!(replay(15, &swinging).0, WarmUp { seconds: 15, ending: Ending::Unsteady });
     assert_eq!(replay(25, &[(150.0, Some(0.4)); 6]).0, WarmUp { seconds: 25, ending: Ending::Cold });
+}
+
+#[test]
+fn only_a_repeated_type_of_request_shortens_the_warm_up_of_a_jvm() {
+    let history = warm::History::default();
+    let seconds = |op, busy_windows: usize| {
+        let mut shares = std::iter::repeat_n(0.4, busy_windows);
+        let series = warm::series(history.begin(op, Times::FULL), |_, length| {
+            let compiling = shares.next().or(Some(0.0));
+            Ok(Window { length, cpu_per_million: 75.0, rate: 1.0, wake_ups: 0.0, compiling })
+        });
+        series.unwrap().warm_up.seconds
+    };
+    assert_eq!(seconds(wire::op::GET, 0), 23);
+    assert_eq!(seconds(wire::op::GET, 0), 8);
+    assert_eq!(seconds(wire::op::GET, 10), 35);
+    assert_eq!(seconds(wire::op::SET, 0), 23);
 }
 
 fn run(server: Kind, values: &[f64], ending: Ending) -> Run {
@@ -145,7 +165,7 @@ fn a_warm_up_that_reached_its_limit_gives_no_verdict_and_a_cold_jvm_no_figure() 
 }
 
 #[test]
-fn a_percentile_is_the_same_in_both_tables() {
+fn a_percentile_is_the_same_in_both_columns() {
     let runs = [1, 50].map(|millis| {
         let mut latency = stats::Histogram::default();
         latency.record(Duration::from_millis(millis));
@@ -182,34 +202,122 @@ fn only_zero_is_printed_as_zero() {
 }
 
 #[test]
-fn publishing_some_rows_keeps_the_others_with_their_own_conditions() {
-    let one = |conditions, id| record(conditions, id, [run(Kind::Oxkeeper, &[1.0], Ending::Steady)]);
-    let summary = |record: &Record, id| {
-        let row = record.row(id).unwrap();
-        format!("{} from {}", row.runs.len(), record.conditions()[row.conditions][0])
+fn the_benchmark_fails_if_every_run_exceeds_a_ceiling_or_is_far_from_its_goal() {
+    let defect = |id, java: &[f64], oxkeeper: [f64; 2]| {
+        let runs = oxkeeper.map(|value| run(Kind::Oxkeeper, &[value], Ending::Steady));
+        let runs = runs.into_iter().chain([run(Kind::Java, java, Ending::Steady)]);
+        verdict::lines(&record("today", id, runs))[0].defect()
     };
-    let mut published = one("Monday", "get");
-    published.merge(one("Tuesday", "site"), Merge::Replace);
-    published.merge(one("Tuesday", "site"), Merge::Append);
-    assert_eq!(summary(&published, "get"), "1 from Monday");
-    assert_eq!(summary(&published, "site"), "2 from Tuesday");
-    published.merge(one("Tuesday", "site"), Merge::Replace);
-    published.merge(one("Tuesday", "get"), Merge::Append);
-    assert_eq!(summary(&published, "site"), "1 from Tuesday");
-    assert_eq!(summary(&published, "get"), "1 from Tuesday");
-    assert_eq!(published.conditions().len(), 1);
+    assert_eq!(defect("3-calls", &[], [11.0, 30.0]), None);
+    assert_eq!(defect("3-calls", &[], [15.0, 300.0]), Some(Defect::TooHigh(1.25)));
+    assert_eq!(defect("3-closed", &[], [0.0, 1.0]), Some(Defect::TooHigh(2.0)));
+    assert_eq!(defect("site", &[100.0], [30.0, 31.0]), None);
+    assert_eq!(defect("site", &[100.0], [75.0, 80.0]), Some(Defect::TooHigh(3.0)));
+    assert_eq!(defect("site", &[], [30.0, 31.0]), Some(Defect::NoFigure));
+    assert_eq!(defect("3-open", &[100.0], [110.0, 120.0]), None);
+}
+
+/// Runs the published plan, with `load` in place of the servers.
+fn full_run(file: &Path, mut load: impl FnMut(&str, Kind) -> io::Result<f64>) -> Record {
+    Results::open(Record::default(), Some(file.to_owned())).unwrap().complete(&Plan::PUBLISHED, |results| {
+        for (group, server) in
+            Group::ALL.into_iter().flat_map(|group| Kind::ALL.map(|server| (group, server)))
+        {
+            results.run_group(group, &[server], |results| {
+                for id in results.pending(group, server) {
+                    results.measure(id, server, || load(id, server).map(Measurement::one))?;
+                }
+                Ok(())
+            });
+        }
+    })
+}
+
+#[test]
+fn a_run_survives_a_failed_row_and_is_published_once_that_has_been_measured() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    for file in [report::PAGE, report::CHART] {
+        fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+    }
+    let file = root.join("progress.json");
+    let incomplete = full_run(&file, |id, server| match (id, server) {
+        ("site", Kind::Oxkeeper) => Err(io::Error::other("a session was lost")),
+        ("3-prometheus", Kind::Java) => Ok(150.0),
+        _ => Ok(100.0),
+    });
+    let refusal = report::publish(&incomplete, root).unwrap_err().to_string();
+    assert!(refusal.contains("for site on Oxkeeper;"), "{refusal}");
+    assert!(!root.join(report::PAGE).exists() && !root.join(report::RECORD).exists());
+
+    let mut values = [20.0, 22.0].into_iter();
+    let complete = full_run(&file, |_, _| Ok(values.next().expect("only two runs are missing")));
+    assert_eq!(verdict::lines(&complete)[0].defect(), Some(Defect::Failed));
+    report::publish(&complete, root).unwrap();
+    assert_generated(root);
+    let page = fs::read_to_string(root.join(report::PAGE)).unwrap();
+    assert_eq!(page.matches("\n|---|").count(), 1);
+    for part in ["| 21.0 (20.0; 22.0) |", "an attempt (Oxkeeper) failed", "Java: +50 %", "Oxkeeper: +0 %"] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+}
+
+#[test]
+fn each_measurement_is_stored_before_the_next_one_begins() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("progress.json");
+    let mut stored = Vec::new();
+    full_run(&file, |id, server| {
+        if id == "site-paced" {
+            stored.push(Record::load(&file)?.count("site", server));
+        }
+        Ok(1.0)
+    });
+    assert_eq!(stored, [1, 1, 2, 2]);
+}
+
+#[test]
+fn a_server_that_does_not_start_is_tried_once_per_pass() {
+    let mut starts = 0;
+    let record = Results::open(Record::default(), None).unwrap().complete(&Plan::PUBLISHED, |results| {
+        results.run_group(Group::Trio, &[Kind::Java], |_| {
+            starts += 1;
+            Err(io::Error::other("no JVM"))
+        });
+    });
+    assert_eq!(starts, 3);
+    assert_eq!(record.row("3-open").unwrap().failed, [Kind::Java; 3]);
+}
+
+#[test]
+fn another_binary_or_host_does_not_continue_a_run() {
+    let name = |binary, host| record(binary, "site", []).file_name(host);
+    assert_eq!(name("a", "x"), name("a", "x"));
+    assert_ne!(name("a", "x"), name("b", "x"));
+    assert_ne!(name("a", "x"), name("a", "y"));
+}
+
+fn assert_generated(root: &Path) {
+    let record = Record::load(&root.join(report::RECORD)).unwrap();
+    report::check_complete(&Plan::PUBLISHED, &record).unwrap();
+    for (file, generated) in [(report::PAGE, report::markdown(&record)), (report::CHART, plot::svg(&record))]
+    {
+        let published = fs::read_to_string(root.join(file)).unwrap();
+        assert!(published == generated, "{file} is out of date: run `make bench ARGS=--report`");
+    }
 }
 
 #[test]
 fn the_published_page_is_generated_from_the_record() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let record = Record::load(&root.join("tests/bench/results.json")).unwrap();
-    for (file, generated) in [
-        ("tests/bench/results.md", report::markdown(&record)),
-        ("docs/images/benchmarks.svg", plot::svg(&record)),
-    ] {
-        let published = std::fs::read_to_string(root.join(file)).unwrap();
-        assert!(published == generated, "{file} is out of date: run `make bench ARGS=--report`");
+    if root.join(report::RECORD).exists() {
+        assert_generated(root);
+    } else {
+        let page = fs::read_to_string(root.join(report::PAGE)).unwrap();
+        assert!(
+            page.contains("**These figures are from earlier builds.**"),
+            "a page without a record must say so"
+        );
     }
 }
 

@@ -4,27 +4,45 @@
 //! report.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::servers::{Kind, Programs};
+
 /// Functions with less than this percentage of the samples are not shown.
 const LIMIT: &str = "0.7";
 
-/// A profiler attached to a server.
-pub struct Profiler {
+/// Runs `load`, and profiles the servers `pids` meanwhile if `--perf` was given.
+pub fn profile<T>(
+    programs: &Programs,
+    id: &str,
+    kind: Kind,
+    pids: &[u32],
+    load: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
+    if !programs.is_profiled {
+        return load();
+    }
+    let profiler = Profiler::attach(pids, programs.base.join(format!("perf-{id}-{}.data", kind.name())))?;
+    let outcome = load();
+    profiler.report()?;
+    outcome
+}
+
+/// A profiler attached to servers.
+struct Profiler {
     child: Child,
     file: PathBuf,
 }
 
 impl Profiler {
-    /// Attaches to `pid`. The samples go to a file in `dir` that is named after the row `id`.
-    pub fn attach(pid: u32, dir: &Path, id: &str) -> io::Result<Self> {
-        let file = dir.join(format!("perf-{id}.data"));
+    fn attach(pids: &[u32], file: PathBuf) -> io::Result<Self> {
+        let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
         let child = Command::new("perf")
-            .args(["record", "-q", "-F", "1999", "-p", &pid.to_string(), "-o"])
+            .args(["record", "-q", "-F", "1999", "-p", &pids.join(","), "-o"])
             .arg(&file)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -36,7 +54,7 @@ impl Profiler {
     }
 
     /// Stops the profiler and prints the hot spots by thread and by function.
-    pub fn report(mut self) -> io::Result<()> {
+    fn report(mut self) -> io::Result<()> {
         if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
             kill_process(pid, Signal::INT)?;
         }

@@ -1,17 +1,12 @@
-//! The published measurements, which are kept in `results.json`.
-//!
-//! `results.md` is generated from this record alone, so some rows can be measured again and published
-//! without running the others.
-//!
-//! # Invariants
-//!
-//! * All runs of a row were measured under the same [`Conditions`], so a ratio never compares two machines.
+//! The measurements of one binary on one machine. `results.md` is generated from such a record alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::kind::Kind;
 use crate::rows::Measurement;
@@ -21,19 +16,16 @@ use crate::warm::WarmUp;
 /// The measurements of some or all rows, by the id of the row.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Record {
-    /// The conditions that the rows refer to.
-    conditions: Vec<Conditions>,
+    /// The days on which rows were measured.
+    pub dates: BTreeSet<String>,
+    /// The binary, the machine and the timing, as the lines of a list.
+    pub conditions: Vec<String>,
     rows: BTreeMap<String, RowRecord>,
 }
 
-/// When, where and how rows were measured, as the lines of a list.
-pub type Conditions = Vec<String>;
-
 /// The measurements of one row.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct RowRecord {
-    /// Index into [`Record::conditions`].
-    pub conditions: usize,
     pub runs: Vec<Run>,
     /// The servers on which a run failed. The reasons are only printed, because they contain local paths.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -58,13 +50,6 @@ pub struct Run {
     pub system_calls: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warm_up: Option<WarmUp>,
-}
-
-/// What happens to the runs that a row already has when new ones are published.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Merge {
-    Replace,
-    Append,
 }
 
 impl Run {
@@ -98,77 +83,54 @@ impl RowRecord {
 
 impl Record {
     /// Creates an empty record for measurements under `conditions`.
-    pub fn new(conditions: Conditions) -> Self {
-        Self { conditions: vec![conditions], rows: BTreeMap::new() }
+    pub fn new(conditions: Vec<String>) -> Self {
+        Self { conditions, ..Self::default() }
+    }
+
+    /// Returns a name that only records with the same conditions and the same `location` share.
+    pub fn file_name(&self, location: &str) -> String {
+        format!("{:.16x}.json", Sha256::digest(format!("{location}\n{}", self.conditions.join("\n"))))
     }
 
     pub fn load(file: &Path) -> io::Result<Self> {
-        Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+        let record = fs::read(file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        record.map_err(|e| {
+            io::Error::other(format!("cannot read {}: {e}; measure again with --restart", file.display()))
+        })
     }
 
-    /// Writes the record with one line per row, so that a diff shows which rows were measured again.
+    /// Writes the record with one line per row. An interruption leaves the previous file intact.
     pub fn save(&self, file: &Path) -> io::Result<()> {
+        let dates = serde_json::to_string(&self.dates)?;
         let conditions = serde_json::to_string_pretty(&self.conditions)?;
         let mut rows = Vec::new();
         for (id, row) in &self.rows {
             rows.push(format!("  \"{id}\": {}", serde_json::to_string(row)?));
         }
-        std::fs::write(
-            file,
-            format!("{{\n\"conditions\": {conditions},\n\"rows\": {{\n{}\n}}\n}}\n", rows.join(",\n")),
-        )
-    }
-
-    pub fn conditions(&self) -> &[Conditions] {
-        &self.conditions
+        let rows = rows.join(",\n");
+        let temporary = file.with_extension("tmp");
+        fs::write(
+            &temporary,
+            format!("{{\n\"dates\": {dates},\n\"conditions\": {conditions},\n\"rows\": {{\n{rows}\n}}\n}}\n"),
+        )?;
+        File::open(&temporary)?.sync_all()?;
+        fs::rename(temporary, file)
     }
 
     pub fn row(&self, id: &str) -> Option<&RowRecord> {
         self.rows.get(id)
     }
 
-    /// Adds a run that was measured under the conditions given to [`Record::new`].
+    /// Returns the number of finished runs of a row on `server`.
+    pub fn count(&self, id: &str, server: Kind) -> usize {
+        self.row(id).map_or(0, |row| row.runs_on(server).count())
+    }
+
     pub fn add(&mut self, id: &str, run: Run) {
-        self.entry(id).runs.push(run);
+        self.rows.entry(id.to_owned()).or_default().runs.push(run);
     }
 
     pub fn add_failure(&mut self, id: &str, server: Kind) {
-        self.entry(id).failed.push(server);
-    }
-
-    fn entry(&mut self, id: &str) -> &mut RowRecord {
-        let empty = RowRecord { conditions: 0, runs: Vec::new(), failed: Vec::new() };
-        self.rows.entry(id.to_owned()).or_insert(empty)
-    }
-
-    /// Takes over the rows of `newer`, and keeps all others. A row that was measured under other conditions
-    /// is always replaced.
-    pub fn merge(&mut self, newer: Record, merge: Merge) {
-        let mut older = std::mem::take(self);
-        for (id, mut row) in newer.rows {
-            let conditions = &newer.conditions[row.conditions];
-            if let Some(old) = older.rows.remove(&id)
-                && merge == Merge::Append
-                && older.conditions[old.conditions] == *conditions
-            {
-                row.runs.splice(..0, old.runs);
-                row.failed.splice(..0, old.failed);
-            }
-            self.insert(id, row, conditions);
-        }
-        let mut kept: Vec<_> = older.rows.into_iter().collect();
-        kept.sort_by_key(|(_, row)| row.conditions);
-        for (id, row) in kept {
-            let conditions = &older.conditions[row.conditions];
-            self.insert(id, row, conditions);
-        }
-    }
-
-    fn insert(&mut self, id: String, row: RowRecord, conditions: &Conditions) {
-        let index = self.conditions.iter().position(|known| known == conditions).unwrap_or_else(|| {
-            self.conditions.push(conditions.clone());
-            self.conditions.len() - 1
-        });
-        self.rows.insert(id, RowRecord { conditions: index, ..row });
+        self.rows.entry(id.to_owned()).or_default().failed.push(server);
     }
 }

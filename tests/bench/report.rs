@@ -2,53 +2,59 @@
 //!
 //! # Invariants
 //!
-//! * Every row of `ROWS` appears on the page, either with the conditions of its measurement or as not measured.
+//! * Only a complete run is published, and it replaces the whole page.
 //! * The page contains no host name and no local path.
 
 use std::fmt::Write as _;
+use std::path::Path;
+use std::{fs, io};
 
 use crate::format::{Table, number, percent, percentiles};
 use crate::kind::Kind;
+use crate::plot;
 use crate::record::{Record, Run};
-use crate::rows::{Goal, ROWS, Row};
-use crate::verdict::{Line, Verdict, lines};
+use crate::results::Plan;
+use crate::rows::{Goal, Row};
+use crate::verdict::{JUDGED, Line, Verdict, lines};
 use crate::warm::Ending;
 
-/// The servers that have a column in the main table.
-const COLUMNS: [Kind; 4] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor];
+pub const RECORD: &str = "tests/bench/results.json";
+pub const PAGE: &str = "tests/bench/results.md";
+pub const CHART: &str = "docs/images/benchmarks.svg";
 
 const INTRODUCTION: &str = "\
 # Benchmarks
 
 `make bench` generates this page. The [README](README.md#what-limits-the-rows) explains what limits each row.
 
-Lower is better in every row, and the ratio is Oxkeeper divided by Java. *Previous* is the previous release of Oxkeeper, and the
-*floor* is what sockets and the disk alone cost. The first row is the closest to what a Kerberized site runs. See the
-[method](#method) for what each figure means.
+Lower is better in every row, and the ratio is Oxkeeper divided by Java. The two runs behind each figure are in parentheses. The last
+three columns give Java / Oxkeeper. The first row is the closest to what a Kerberized site runs. See the [method](#method) for what
+each figure means.
 ";
 
-const DETAILS: &str = "
-## Throughput, latency and cost per operation
+pub fn check_complete(plan: &Plan, record: &Record) -> io::Result<()> {
+    let missing: Vec<_> =
+        plan.missing(record).iter().map(|(row, server)| format!("{} on {}", row.id, server.name())).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("runs are missing for {}; repeat the command", missing.join(", "))))
+}
 
-Each figure is the median over the runs. Depending on the row, a latency is the time for one request, one block of pipelined
-requests, one whole fan-out, or opening and closing one connection. System calls and wake-ups are per operation, summed over the
-servers.
-
-";
-
-const ETCD: &str = "
-## Comparison with etcd
-
-These rows also ran on etcd with its default settings, through its gRPC interface. A get is a serializable range request for one
-key, and a set is a put. etcd does more for each write, because it keeps earlier revisions in a database on disk. It notices a
-lost leader through its election timeout, which is one second by default.
-Each row was measured under the conditions that are listed with its results above.
-
-";
+/// Writes the record, the page and the chart into the source tree at `root`.
+pub fn publish(record: &Record, root: &Path) -> io::Result<()> {
+    check_complete(&Plan::PUBLISHED, record)?;
+    record.save(&root.join(RECORD))?;
+    fs::write(root.join(PAGE), markdown(record))?;
+    fs::write(root.join(CHART), plot::svg(record))?;
+    println!("written: {RECORD}, {PAGE}, {CHART}");
+    Ok(())
+}
 
 /// Formats the goal of a row.
 pub fn goal(row: &Row) -> String {
     match row.goal {
+        Goal::Comparison => "-".into(),
         Goal::Ratio(1.0) => "≤ Java".into(),
         Goal::Ratio(goal) => format!("≤ {} × Java", (goal * 1000.0).round() / 1000.0),
         Goal::Absolute(goal) | Goal::Slowdown(goal) => format!("≤ {goal} {}", row.unit),
@@ -58,8 +64,8 @@ pub fn goal(row: &Row) -> String {
 /// Formats a record for the terminal.
 pub fn text(record: &Record) -> String {
     let lines = lines(record);
-    let parts = [results(&lines).text(), details(&lines).text(), remarks(&lines), summary(&lines)];
-    format!("{}\n\n{}", record.conditions().concat().join("\n"), parts.join("\n"))
+    let parts = [details(&lines).text(), results(&lines).text(), remarks(&lines), summary(&lines)];
+    format!("{}\n\n{}", record.conditions.join("\n"), parts.join("\n"))
 }
 
 /// Formats a record as `results.md`.
@@ -67,42 +73,41 @@ pub fn markdown(record: &Record) -> String {
     let lines = lines(record);
     let mut page = format!("{INTRODUCTION}\n**{}.**\n\n", summary(&lines));
     page += "![ZooKeeper and Oxkeeper in the main rows](../../docs/images/benchmarks.svg)\n";
-    // The conditions of the first row come first.
-    let mut order: Vec<usize> = Vec::new();
-    for line in &lines {
-        if !order.contains(&line.record.conditions) {
-            order.push(line.record.conditions);
-        }
+    let dates: Vec<_> = record.dates.iter().map(String::as_str).collect();
+    let _ = writeln!(page, "\n## Results\n\n* Measured on {}", dates.join(" and "));
+    for condition in &record.conditions {
+        let _ = writeln!(page, "* {condition}");
     }
-    for (position, index) in order.iter().enumerate() {
-        let heading = match order.len() {
-            1 => "Results".to_owned(),
-            count => format!("Results, part {} of {count}", position + 1),
-        };
-        let _ = writeln!(page, "\n## {heading}\n");
-        for condition in &record.conditions()[*index] {
-            let _ = writeln!(page, "* {condition}");
-        }
-        let mut part = self::lines(record);
-        part.retain(|line| line.record.conditions == *index);
-        let _ = write!(page, "\n{}{}", results(&part).markdown(), remarks(&part));
+    let _ = write!(page, "\n{}{}", results(&lines).markdown(), remarks(&lines));
+    page + &metrics(&lines).unwrap_or_default() + "\n" + include_str!("method.md")
+}
+
+/// Describes what the Prometheus provider costs each server.
+fn metrics(lines: &[Line]) -> Option<String> {
+    let find = |id| lines.iter().find(|line| line.row.id == id);
+    let without = find("3-writers")?;
+    let with = find("3-prometheus")?;
+    let mut text = "\n## The effect of metrics\n\n\
+        With 16 synchronous writers, replacing the default provider by Prometheus changes the CPU time per set:\n\n"
+        .to_owned();
+    for server in JUDGED {
+        let change = with.value(server)? / without.value(server)? - 1.0;
+        let spread = with.spread_of(server)?.max(without.spread_of(server)?);
+        let relation = if change.abs() > spread { "exceeds" } else { "is within" };
+        let spread = percent(Some(spread));
+        let _ = writeln!(
+            text,
+            "* {}: {:+.0} %, which {relation} the spread of {spread}.",
+            server.name(),
+            change * 100.0
+        );
     }
-    let missing: Vec<_> =
-        ROWS.iter().filter(|row| record.row(row.id).is_none()).map(|row| row.title).collect();
-    if !missing.is_empty() {
-        let _ = writeln!(page, "\nNot measured: {}.", missing.join("; "));
-    }
-    for (introduction, table) in [(DETAILS, details(&lines)), (ETCD, etcd(&lines))] {
-        if !table.is_empty() {
-            page += introduction;
-            page += &table.markdown();
-        }
-    }
-    page + "\n" + include_str!("method.md")
+    Some(text)
 }
 
 fn summary(lines: &[Line]) -> String {
-    let count = |wanted: fn(Verdict) -> bool| lines.iter().filter(|line| wanted(line.verdict())).count();
+    let with_goal = || lines.iter().filter(|line| !matches!(line.row.goal, Goal::Comparison));
+    let count = |wanted: fn(Verdict) -> bool| with_goal().filter(|line| wanted(line.verdict())).count();
     format!(
         "Goals: {} met, {} missed, {} inconclusive, {} not judged for lack of a figure",
         count(|verdict| verdict == Verdict::Met),
@@ -113,26 +118,57 @@ fn summary(lines: &[Line]) -> String {
 }
 
 fn results(lines: &[Line]) -> Table {
-    let header =
-        ["row", "unit", "Java", "Oxkeeper", "previous", "floor", "ratio", "goal", "spread", "verdict"];
+    let header = [
+        "row",
+        "unit",
+        "Java",
+        "Oxkeeper",
+        "ratio",
+        "goal",
+        "spread",
+        "verdict",
+        "warm-ups, s",
+        "ops/s",
+        "p99, µs",
+    ];
     let mut table = Table::new(&header);
     for line in lines {
         let mut cells = vec![line.row.title.to_owned(), line.row.unit.to_owned()];
-        cells.extend(COLUMNS.map(|server| number(line.value(server))));
+        cells.extend(JUDGED.map(|server| figure(line, server)));
         cells.push(number(line.ratio_of(Kind::Oxkeeper)));
         cells.extend([goal(line.row), percent(line.spread()), line.verdict().to_string()]);
+        cells.push(pair(|server| warm_ups(line, server)));
+        cells.push(pair(|server| number(line.median_of(server, |run| run.rate))));
+        cells.push(pair(|server| number(line.latency(server).map(|[_, p99, _]| p99))));
         table.push(cells);
     }
     table
 }
 
-/// Lists the runs of the rows that record more than their value.
+/// Formats the value of `server`, followed by that of each run.
+fn figure(line: &Line, server: Kind) -> String {
+    let value = number(line.value(server));
+    let runs: Vec<_> = line.run_values(server).into_iter().map(|value| number(Some(value))).collect();
+    if runs.len() < 2 { value } else { format!("{value} ({})", runs.join("; ")) }
+}
+
+fn warm_ups(line: &Line, server: Kind) -> String {
+    let seconds: Vec<_> =
+        line.runs(server).filter_map(|run| Some(run.warm_up?.seconds.to_string())).collect();
+    if seconds.is_empty() { "-".into() } else { seconds.join("; ") }
+}
+
+fn pair(cell: impl Fn(Kind) -> String) -> String {
+    let cells = JUDGED.map(cell);
+    if cells == ["-", "-"] { "-".into() } else { cells.join(" / ") }
+}
+
+/// Lists all figures of every server that has run, for the terminal.
 fn details(lines: &[Line]) -> Table {
     let mut table = Table::new(&[
         "row",
         "server",
-        "runs",
-        "longest warm-up, s",
+        "value",
         "spread",
         "ops/s",
         "p50 / p99 / p99.9, µs",
@@ -140,15 +176,13 @@ fn details(lines: &[Line]) -> Table {
         "wake-ups",
     ]);
     for line in lines {
-        let mut title = line.row.title;
-        for server in COLUMNS.into_iter().filter(|server| line.latency(*server).is_some()) {
-            let warm_up = line.runs(server).filter_map(|run| Some(run.warm_up?.seconds)).max();
+        let mut title = line.row.id;
+        for server in Kind::ALL.into_iter().filter(|server| line.value(*server).is_some()) {
             let median = |figure: fn(&Run) -> Option<f64>| number(line.median_of(server, figure));
             table.push([
                 std::mem::take(&mut title).to_owned(),
                 server.name().to_owned(),
-                line.runs(server).count().to_string(),
-                warm_up.map_or("-".into(), |seconds| seconds.to_string()),
+                figure(line, server),
                 percent(line.spread_of(server)),
                 median(|run| run.rate),
                 percentiles(line.latency(server)),
@@ -160,18 +194,6 @@ fn details(lines: &[Line]) -> Table {
     table
 }
 
-fn etcd(lines: &[Line]) -> Table {
-    let servers = [Kind::Etcd, Kind::Oxkeeper];
-    let mut table = Table::new(&["row", "unit", "etcd", "Oxkeeper", "etcd ops/s", "Oxkeeper ops/s"]);
-    for line in lines.iter().filter(|line| line.value(Kind::Etcd).is_some()) {
-        let mut cells = vec![line.row.title.to_owned(), line.row.unit.to_owned()];
-        cells.extend(servers.map(|server| number(line.value(server))));
-        cells.extend(servers.map(|server| number(line.median_of(server, |run| run.rate))));
-        table.push(cells);
-    }
-    table
-}
-
 /// Lists everything that a reader must know to interpret the figures of `lines`.
 fn remarks(lines: &[Line]) -> String {
     let mut text = String::new();
@@ -179,7 +201,7 @@ fn remarks(lines: &[Line]) -> String {
         let mut remark = |remark: &str| {
             let _ = writeln!(text, "* *{}*: {remark}.", line.row.title);
         };
-        for server in COLUMNS.into_iter().chain([Kind::Etcd]) {
+        for server in Kind::ALL {
             let name = server.name();
             match line.ending(server) {
                 None | Some(Ending::Steady) => {}
@@ -191,8 +213,11 @@ fn remarks(lines: &[Line]) -> String {
                 Some(_) => remark(&format!("a warm-up ({name}) reached its limit before it was steady")),
             }
             if line.record.failed.contains(&server) {
-                remark(&format!("a run ({name}) failed"));
+                remark(&format!("an attempt ({name}) failed"));
             }
+        }
+        if line.ratio_of(Kind::Oxkeeper).is_some_and(|ratio| ratio > 1.0) {
+            remark("Oxkeeper's figure is above Java's");
         }
         if line.is_slower_than_java() {
             remark("Oxkeeper's throughput was below Java's");

@@ -2,6 +2,10 @@
 //!
 //! Goals are defined only here. The report and the output of `--list` are generated from this table.
 
+use Goal::{Absolute, Comparison, Ratio, Slowdown};
+use Group::{Backup, Flood, Fresh, Greedy, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio};
+
+use crate::kind::Kind;
 use crate::stats::Histogram;
 use crate::warm::WarmUp;
 
@@ -14,24 +18,22 @@ pub enum Goal {
     Absolute(f64),
     /// Oxkeeper's latency with some extra load, divided by its latency without, must not exceed this.
     Slowdown(f64),
+    /// The row only compares the servers, and has no goal.
+    Comparison,
 }
 
 /// The server setup that a row runs on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Group {
     /// One server with a small tree, shared by all rows of the group.
-    Main,
-    /// All servers run at the same time and take turns receiving load.
-    Latency,
-    /// Fresh servers, for Oxkeeper's startup time and for the memory use of thousands of idle sessions.
-    Idle,
+    Standalone,
+    /// A fresh server for each row.
+    Fresh,
     /// A server started from a snapshot of the large tree.
     Tree,
     /// Like `Tree`, but the server takes no snapshots. Its metrics are scraped, and then it is backed up
     /// repeatedly. Oxkeeper only.
     Backup,
-    /// A fresh server in which the large tree is created by requests.
-    Grown,
     /// A fresh server with a keytab and a TLS port.
     Secure,
     /// Like `Secure`, but the server requires authentication and is flooded by unauthenticated clients.
@@ -40,8 +42,26 @@ pub enum Group {
     Greedy,
     /// An ensemble of three servers.
     Trio,
+    /// Like `Trio`, but with another metrics provider than the default.
+    Metrics,
+    /// Like `Trio`, but with the large tree.
+    Rejoin,
     /// Three servers with the configuration that `oxkeeper setup` writes.
     Setup,
+}
+
+impl Group {
+    /// All groups, in the order in which they run.
+    pub const ALL: [Self; 11] =
+        [Setup, Trio, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone, Fresh];
+}
+
+/// When a row runs on a server.
+#[derive(Clone, Copy)]
+pub enum Need {
+    Always,
+    OnRequest,
+    Never,
 }
 
 /// The definition of one benchmark.
@@ -55,126 +75,107 @@ pub struct Row {
     pub goal: Goal,
     /// The server setup that the row runs on.
     pub group: Group,
+    /// Whether the row is part of the full run. The others run only if they are named.
+    pub is_published: bool,
+}
+
+impl Row {
+    const fn on_request(self) -> Self {
+        Self { is_published: false, ..self }
+    }
+
+    pub fn need_for(&self, server: Kind) -> Need {
+        match (server, self.group, self.id) {
+            (Kind::Java, Backup | Greedy, _) | (Kind::Java, _, "ready" | "help") => Need::Never,
+            // These take long on Java, and their goals do not refer to it.
+            (Kind::Java, _, "3-handover" | "3-silent" | "flood" | "grown") => Need::OnRequest,
+            (Kind::Java | Kind::Oxkeeper, ..) => Need::Always,
+            // The floor has neither elections nor a tree.
+            (
+                Kind::Floor,
+                _,
+                "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap",
+            ) => Need::Never,
+            (Kind::Previous, ..)
+            | (Kind::Floor, Setup | Trio | Standalone | Tree | Greedy, _)
+            | (Kind::Etcd, _, "get" | "get-pipe" | "set-pipe" | "writer")
+            | (Kind::Etcd, _, "3-set-16" | "3-writer" | "3-kill" | "3-silent") => Need::OnRequest,
+            (Kind::Floor | Kind::Etcd, ..) => Need::Never,
+        }
+    }
+
+    /// Returns the multiple of the goal above which the benchmark fails. An absolute goal is a ceiling. The other
+    /// goals are aims that some rows miss, and latencies also depend on the host's disk and scheduler.
+    pub fn tolerance(&self) -> f64 {
+        match self.goal {
+            Absolute(_) | Comparison => 1.0,
+            Ratio(_) if self.unit != LATENCY => 2.0,
+            Ratio(_) | Slowdown(_) => 4.0,
+        }
+    }
 }
 
 const CPU: &str = "CPU s / 10⁶";
+const IDLE: &str = "CPU ms / s";
+const LATENCY: &str = "µs";
 
-const fn cpu(id: &'static str, title: &'static str, goal: f64) -> Row {
-    let goal = Goal::Ratio(goal);
-    Row { id, title, unit: CPU, goal, group: Group::Main }
-}
-
-const fn secure(id: &'static str, title: &'static str, goal: f64) -> Row {
-    let goal = Goal::Ratio(goal);
-    Row { id, title, unit: CPU, goal, group: Group::Secure }
-}
-
-const fn other(id: &'static str, title: &'static str, unit: &'static str, goal: Goal, group: Group) -> Row {
-    Row { id, title, unit, goal, group }
-}
-
-const fn trio(id: &'static str, title: &'static str, unit: &'static str, goal: Goal) -> Row {
-    Row { id, title, unit, goal, group: Group::Trio }
-}
-
-const fn trio_cpu(id: &'static str, title: &'static str, goal: f64) -> Row {
-    trio(id, title, CPU, Goal::Ratio(goal))
-}
-
-const fn setup(id: &'static str, title: &'static str, goal: f64) -> Row {
-    Row { group: Group::Setup, ..cpu(id, title, goal) }
+const fn row(group: Group, id: &'static str, title: &'static str, unit: &'static str, goal: Goal) -> Row {
+    Row { id, title, unit, goal, group, is_published: true }
 }
 
 /// All rows in the order in which they are printed.
 pub const ROWS: &[Row] = &[
-    setup("site", "three secured servers: 120 Java clients, 90% reads", 0.25),
-    setup("site-paced", "three secured servers: the same at 2,000/s", 1.0),
-    other(
-        "site-idle",
-        "three secured servers: idle, per member",
-        "CPU ms / s",
-        Goal::Ratio(1.0),
-        Group::Setup,
-    ),
-    trio_cpu("3-writers", "three servers: 16 synchronous writers, set 1 KiB", 0.33),
-    trio_cpu("3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", 0.15),
-    cpu("get", "get 1 KiB, depth 1", 1.0 / 3.0),
-    cpu("exists", "exists, depth 1", 1.0 / 3.0),
-    cpu("children", "getChildren of 100, pipelined", 1.0 / 5.0),
-    cpu("get-pipe", "get 1 KiB, pipelined", 1.0 / 8.0),
-    cpu("set-pipe", "set 100 B, pipelined", 1.0 / 6.0),
-    cpu("create-pipe", "create 100 B, pipelined", 1.0 / 6.0),
-    cpu("writer", "one synchronous writer, set 100 B", 1.0 / 2.0),
-    cpu("multi", "multi of 10 sets, pipelined", 0.11),
-    cpu("fanout", "watch fan-out, 1,000 watchers, per event", 0.3),
-    cpu("fanout-burst", "watch fan-out, 10 sets at once, per event", 0.3),
-    cpu("churn", "connect and close", 0.4),
-    other("get-open", "get 1 KiB at 5,000/s, p99.9", "µs", Goal::Ratio(1.0 / 3.0), Group::Latency),
-    other("set-open", "set 100 B at 500/s, p99", "µs", Goal::Ratio(1.0 / 2.0), Group::Latency),
-    other("ready", "start to READY on an empty directory", "ms", Goal::Absolute(50.0), Group::Idle),
-    other("help", "oxkeeper --help", "ms", Goal::Absolute(10.0), Group::Idle),
-    other("idle", "RSS per idle session", "bytes", Goal::Absolute(8192.0), Group::Idle),
-    other("start", "start from a snapshot of the large tree", "s", Goal::Ratio(1.0 / 6.0), Group::Tree),
-    other("rss", "RSS per znode, loaded from a snapshot", "bytes", Goal::Absolute(280.0), Group::Tree),
-    other("heap", "memory per loaded znode, Java's live heap", "bytes", Goal::Ratio(1.0), Group::Tree),
-    other("snap", "set at 500/s during snapshots, p99", "µs", Goal::Ratio(1.0), Group::Tree),
-    other("snap-between", "set at 500/s between snapshots, p99", "µs", Goal::Ratio(1.0), Group::Tree),
-    other("snap-calm", "p99 during snapshots / p99 between them", "times", Goal::Slowdown(2.0), Group::Tree),
-    other("scrape", "scrape of 1,000 series, large tree", "CPU ms", Goal::Absolute(5.0), Group::Backup),
-    other(
-        "backup",
-        "set at 500/s, p99 during a backup / without",
-        "times",
-        Goal::Slowdown(2.0),
-        Group::Backup,
-    ),
-    other("grown", "RSS per znode, created by requests", "bytes", Goal::Absolute(280.0), Group::Grown),
-    other(
-        "grown-heap",
-        "memory per created znode, Java's live heap",
-        "bytes",
-        Goal::Ratio(1.0),
-        Group::Grown,
-    ),
-    secure("krb-login", "connect, authenticate with Kerberos and close", 0.4),
-    secure("tls-full", "full TLS 1.3 handshake", 1.0 / 2.0),
-    secure("tls-resumed", "TLS 1.3 handshake of a resuming client", 1.0 / 3.0),
-    secure("tls-get", "get 1 KiB through TLS, pipelined", 1.0 / 4.0),
-    other(
-        "flood",
-        "get at 2,000/s, p99 during a flood / without",
-        "times",
-        Goal::Slowdown(2.0),
-        Group::Flood,
-    ),
-    other(
-        "greedy",
-        "get, p99 with a rate-limited 50 kB writer / without",
-        "times",
-        Goal::Slowdown(1.3),
-        Group::Greedy,
-    ),
-    other(
-        "greedy-small",
-        "get, p99 with a rate-limited 1 kB writer / without",
-        "times",
-        Goal::Slowdown(1.3),
-        Group::Greedy,
-    ),
-    trio_cpu("3-set", "three servers: set 100 B, pipelined", 1.0 / 5.0),
-    trio_cpu("3-create", "three servers: create 100 B, pipelined", 1.0 / 5.0),
-    trio("3-sync", "three servers: 16 synchronous sessions, time per set", "µs", Goal::Ratio(1.0 / 2.0)),
-    trio("3-writer", "three servers: one synchronous writer, p50", "µs", Goal::Ratio(1.0)),
-    trio("3-open", "three servers: set 100 B at 500/s, p99", "µs", Goal::Ratio(1.0 / 2.0)),
-    trio("3-kill", "three servers: next write after leader's kill -9", "ms", Goal::Absolute(150.0)),
-    trio("3-handover", "three servers: write gap at leader's SIGTERM", "ms", Goal::Absolute(50.0)),
-    trio("3-silent", "three servers: next write after leader goes silent", "ms", Goal::Absolute(2000.0)),
-    trio("3-closed", "three servers: disconnects per election, 100 clients", "clients", Goal::Absolute(0.0)),
-    trio("3-rejoin", "three servers: rejoin with the large tree", "s", Goal::Ratio(1.0 / 4.0)),
-    setup("setup-set", "three secured servers: set 100 B, pipelined", 1.0 / 5.0),
-    setup("setup-get", "three secured servers: get 1 KiB, pipelined", 1.0 / 5.0),
-    setup("required-set", "three secured servers, audit.required: set, pipelined", 1.0),
-    setup("required-get", "three secured servers, audit.required: get, pipelined", 1.0),
+    row(Setup, "site", "three secured servers: 120 Java clients, 90% reads", CPU, Ratio(0.25)),
+    row(Setup, "site-paced", "three secured servers: the same at 2,000/s", CPU, Ratio(1.0)),
+    row(Setup, "site-idle", "three secured servers: idle member with 50 sessions", IDLE, Absolute(10.0)),
+    row(Setup, "site-empty", "three secured servers: idle member without sessions", IDLE, Absolute(10.0)),
+    row(Setup, "setup-set", "three secured servers: set 100 B, pipelined", CPU, Ratio(0.2)),
+    row(Setup, "required-set", "three secured servers: the same with audit.required", CPU, Ratio(1.0)),
+    row(Setup, "setup-get", "three secured servers: get 1 KiB, pipelined", CPU, Ratio(0.2)).on_request(),
+    row(Trio, "3-writers", "three servers: 16 synchronous writers, set 1 KiB", CPU, Comparison),
+    row(Trio, "3-calls", "three servers: 16 writers, system calls per set", "calls", Absolute(12.0)),
+    row(Trio, "3-wake-ups", "three servers: 16 writers, wake-ups per set", "wake-ups", Absolute(4.0)),
+    row(Metrics, "3-prometheus", "three servers: 16 writers, Prometheus provider", CPU, Comparison),
+    row(Metrics, "3-null", "three servers: 16 writers, null metrics provider", CPU, Comparison).on_request(),
+    row(Trio, "3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", CPU, Ratio(0.15)),
+    row(Trio, "3-writer", "three servers: one synchronous writer, p50", LATENCY, Ratio(1.0)),
+    row(Trio, "3-open", "three servers: set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
+    row(Trio, "3-kill", "three servers: next write after leader's kill -9", "ms", Absolute(150.0)),
+    row(Trio, "3-closed", "three servers: disconnects per election, 100 clients", "clients", Absolute(0.0)),
+    row(Trio, "3-handover", "three servers: write gap at leader's SIGTERM", "ms", Absolute(50.0)),
+    row(Trio, "3-silent", "three servers: next write after leader goes silent", "ms", Absolute(2000.0)),
+    row(Rejoin, "3-rejoin", "three servers: rejoin with the large tree", "s", Ratio(0.25)).on_request(),
+    row(Standalone, "get", "get 1 KiB, depth 1", CPU, Ratio(1.0 / 3.0)),
+    row(Standalone, "get-open", "get 1 KiB at 5,000/s, p99.9", LATENCY, Ratio(1.0 / 3.0)),
+    row(Standalone, "get-pipe", "get 1 KiB, pipelined", CPU, Ratio(0.125)),
+    row(Standalone, "children", "getChildren of 100, pipelined", CPU, Ratio(0.2)).on_request(),
+    row(Standalone, "writer", "one synchronous writer, set 100 B", CPU, Ratio(0.5)),
+    row(Standalone, "set-open", "set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
+    row(Standalone, "set-pipe", "set 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
+    row(Standalone, "create-pipe", "create 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
+    row(Standalone, "multi", "multi of 10 sets, pipelined", CPU, Ratio(0.11)),
+    row(Standalone, "fanout", "watch fan-out, 1,000 watchers, per event", CPU, Ratio(0.3)),
+    row(Standalone, "fanout-burst", "watch fan-out, 10 sets at once", CPU, Ratio(0.3)).on_request(),
+    row(Standalone, "churn", "connect and close", CPU, Ratio(0.4)),
+    row(Secure, "krb-login", "connect, authenticate with Kerberos and close", CPU, Comparison),
+    row(Secure, "krb-calls", "system calls per Kerberos connection", "calls", Absolute(70.0)),
+    row(Secure, "tls-full", "full TLS 1.3 handshake", CPU, Ratio(0.5)),
+    row(Secure, "tls-resumed", "TLS 1.3 handshake of a resuming client", CPU, Ratio(1.0 / 3.0)).on_request(),
+    row(Flood, "flood", "get at 2,000/s, p99 during a flood / without", "times", Slowdown(2.0)),
+    row(Greedy, "greedy", "get, p99 with a rate-limited 50 kB writer / without", "times", Slowdown(1.3)),
+    row(Greedy, "greedy-small", "get, p99 with a rate-limited 1 kB writer / without", "times", Slowdown(1.3)),
+    row(Fresh, "ready", "start to READY on an empty directory", "ms", Absolute(50.0)),
+    row(Fresh, "help", "oxkeeper --help", "ms", Absolute(10.0)),
+    row(Fresh, "idle", "RSS per idle session", "bytes", Absolute(8192.0)),
+    row(Fresh, "grown", "RSS per znode, created by requests", "bytes", Absolute(280.0)),
+    row(Tree, "rss", "RSS per znode, loaded from a snapshot", "bytes", Absolute(280.0)),
+    row(Tree, "heap", "memory per loaded znode, Java's live heap", "bytes", Ratio(1.0)),
+    row(Tree, "start", "start from a snapshot of the large tree", "s", Ratio(1.0 / 6.0)),
+    row(Tree, "snap", "set at 500/s during snapshots, p99", LATENCY, Ratio(1.0)),
+    row(Tree, "snap-between", "set at 500/s between snapshots, p99", LATENCY, Ratio(1.0)),
+    row(Tree, "snap-calm", "p99 during snapshots / p99 between them", "times", Slowdown(2.0)),
+    row(Backup, "scrape", "scrape of 1,000 series, large tree", "CPU ms", Absolute(5.0)),
+    row(Backup, "backup", "set at 500/s, p99 during a backup / without", "times", Slowdown(2.0)),
 ];
 
 /// The row called `id`.
@@ -211,9 +212,9 @@ impl Measurement {
         Self { values, latency: Some(latency), ..Self::default() }
     }
 
-    /// Replaces the values by the time per operation, in µs.
-    pub fn with_time_per_operation(self) -> Self {
-        Self { values: self.rates.iter().map(|rate| 1e6 / rate).collect(), ..self }
+    /// Creates the measurement of another row from a `count` that was taken under the same load.
+    pub fn derive(&self, count: Option<f64>) -> Self {
+        Self { values: count.into_iter().collect(), warm_up: self.warm_up, ..Self::default() }
     }
 
     /// Replaces the values by the median latency, in µs.

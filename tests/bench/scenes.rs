@@ -1,4 +1,4 @@
-//! The workloads of the main group, and the setup that other groups share with it.
+//! The workloads of the standalone group, and the setup that other groups share with it.
 //!
 //! # Invariants
 //!
@@ -48,7 +48,7 @@ pub struct Scale {
     pub leaves: u64,
 }
 
-/// Creates the nodes that the rows of the main group use.
+/// Creates the nodes that the rows of the standalone group use.
 pub fn prepare(addr: SocketAddr) -> io::Result<()> {
     let mut s = Session::open(addr)?;
     let mut make = |path: &str, data: &[u8]| s.expect(&wire::create(path, data), &[NODE_EXISTS]);
@@ -80,7 +80,23 @@ fn multi_paths(conn: usize) -> Vec<String> {
 /// Runs the closed-loop row `id` until the server is warm, to prepare it for a row with a fixed rate.
 pub fn warm_up(server: &RunningServer, id: &str, times: Times) -> io::Result<WarmUp> {
     let (shape, template) = closed_loop_row(id).ok_or_else(|| io::Error::other("no such load"))?;
-    Ok(load::run(&[server.addr], &[server.pid()], shape, times.warm_up_only(), template)?.series.warm_up)
+    Ok(load::run(
+        &[server.addr],
+        &[server.pid()],
+        shape,
+        times_for(id, server, times).warm_up_only(),
+        template,
+    )?
+    .series
+    .warm_up)
+}
+
+fn times_for(id: &str, server: &RunningServer, times: Times) -> Times {
+    match id {
+        "get" | "get-pipe" => server.warm_ups.begin(op::GET, times),
+        "writer" | "set-pipe" => server.warm_ups.begin(op::SET, times),
+        _ => times,
+    }
 }
 
 type MakeTemplate = fn(usize) -> Template;
@@ -89,7 +105,6 @@ type MakeTemplate = fn(usize) -> Template;
 fn closed_loop_row(id: &str) -> Option<(Shape, MakeTemplate)> {
     Some(match id {
         "get" => (DEPTH_1, |_| Template::fixed(wire::read(op::GET, "/bench/get", false), 4 + 1024 + STAT)),
-        "exists" => (DEPTH_1, |_| Template::fixed(wire::read(op::EXISTS, "/bench/get", false), STAT)),
         "children" => (Shape { block: 25, ..PIPELINED }, |_| {
             let least = 4 + 100 * (4 + child_name(0).len());
             Template::fixed(wire::read(op::CHILDREN, "/bench/children", false), least)
@@ -113,27 +128,28 @@ fn closed_loop_row(id: &str) -> Option<(Shape, MakeTemplate)> {
     })
 }
 
-/// Runs one row of the main group.
-pub fn main_row(id: &str, server: &RunningServer, pace: &Scale) -> io::Result<Measurement> {
+/// Runs one row of the standalone group.
+pub fn main_row(id: &str, server: &RunningServer, times: Times) -> io::Result<Measurement> {
+    let times = times_for(id, server, times);
     let addr = server.addr;
     let pid = server.pid();
     let outcome = match (id, closed_loop_row(id)) {
         ("create-pipe", Some((shape, template))) => {
-            load::run_in_bursts(&[addr], &[pid], shape, pace.times, template, |counts| {
+            load::run_in_bursts(&[addr], &[pid], shape, times, template, |counts| {
                 remove_created(addr, counts)
             })
         }
-        (_, Some((shape, template))) => load::run(&[addr], &[pid], shape, pace.times, template),
-        ("fanout", _) => crowd::fan_out(addr, pid, "/bench/watched", 1, pace.times),
-        ("fanout-burst", _) => crowd::fan_out(addr, pid, "/bench/watched", 10, pace.times),
-        ("churn", _) => crowd::churn(addr, pid, pace.times),
+        (_, Some((shape, template))) => load::run(&[addr], &[pid], shape, times, template),
+        ("fanout", _) => crowd::fan_out(addr, pid, "/bench/watched", 1, times),
+        ("fanout-burst", _) => crowd::fan_out(addr, pid, "/bench/watched", 10, times),
+        ("churn", _) => crowd::churn(addr, pid, times),
         _ => Err(io::Error::other(format!("no row {id} in this group"))),
     };
     outcome.map(Measurement::from)
 }
 
 /// Deletes the znodes that a create row made. `counts` has one entry per connection.
-pub fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
+fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
     in_parallel(counts.len(), |n| {
         let count = counts.get(n).copied().unwrap_or(0);
         let deletes = (0..count).map(move |i| wire::delete(&format!("/bench/c{n}/{i:012}")));

@@ -14,11 +14,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
-
 pub use crate::kind::Kind;
 use crate::support::launcher::{Launcher, Purpose};
 use crate::support::{fourlw, ports};
+use crate::warm::History;
 
 /// The locations of the server programs and their data.
 #[derive(Clone)]
@@ -29,10 +28,12 @@ pub struct Programs {
     pub java_version: String,
     /// The server under test.
     pub oxkeeper: PathBuf,
-    /// An earlier build of Oxkeeper, if `--previous` or `--before` was given.
+    /// An earlier build of Oxkeeper, if `--before` was given.
     pub previous: Option<PathBuf>,
     /// Parent directory of the data directories.
     pub base: PathBuf,
+    /// Whether `--perf` was given.
+    pub is_profiled: bool,
 }
 
 /// JVM options. The heap is larger than any row needs, and everything else keeps its default.
@@ -40,8 +41,6 @@ pub const JVM: &[&str] = &["-Xmx3g"];
 
 /// How long a server may take to start serving.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// How long a server may take to exit after SIGTERM.
-const STOP_LIMIT: Duration = Duration::from_secs(30);
 
 /// Console logging at INFO level, as both Java distributions ship it. `LOGBACK` is the same configuration for
 /// Logback. Its audit records omit the source line, which would be expensive to find for every write.
@@ -76,7 +75,7 @@ impl Programs {
             None => return Err(io::Error::other("no Java ZooKeeper found: run packaging/setup.sh")),
         };
         fs::create_dir_all(&base)?;
-        Ok(Self { class_path, java_version, oxkeeper, previous: None, base })
+        Ok(Self { class_path, java_version, oxkeeper, previous: None, base, is_profiled: false })
     }
 }
 
@@ -89,6 +88,7 @@ pub struct RunningServer {
     pub startup_time: Duration,
     /// The data directory.
     pub data: PathBuf,
+    pub warm_ups: History,
     dir: PathBuf,
     launcher: Launcher,
 }
@@ -143,7 +143,15 @@ fn launch(
     let mut launcher = Launcher::new(Purpose::Measurement, dir.join("server.log"));
     let begun = Instant::now();
     launcher.start(command).map_err(|e| io::Error::other(format!("cannot start {}: {e}", kind.name())))?;
-    let mut running = RunningServer { kind, addr, startup_time: Duration::ZERO, data, dir, launcher };
+    let mut running = RunningServer {
+        kind,
+        addr,
+        startup_time: Duration::ZERO,
+        data,
+        warm_ups: History::default(),
+        dir,
+        launcher,
+    };
     wait_serving(&mut running.launcher, addr, START_LIMIT, kind.name())?;
     running.startup_time = begun.elapsed();
     Ok(running)
@@ -211,12 +219,8 @@ impl RunningServer {
 
 impl Drop for RunningServer {
     fn drop(&mut self) {
-        self.launcher.signal(Signal::TERM);
-        if self.launcher.wait_end(STOP_LIMIT).is_none() {
-            eprintln!("  {} did not end within {STOP_LIMIT:?}: killed", self.kind.name());
-        }
+        // The data is disposable, so it needs no clean shutdown, and a failure to remove it is not an error.
         self.launcher.kill();
-        // The data is disposable, so a failure to remove it is not an error.
         let _ = fs::remove_dir_all(&self.dir);
     }
 }

@@ -26,6 +26,7 @@ use crate::floor;
 use crate::load::{self, Shape, Template};
 use crate::open::{self, Outcome, Sample, Schedule};
 use crate::procfs::rss;
+use crate::results::Results;
 use crate::rows::Measurement;
 use crate::scenes::{self, Scale};
 use crate::scrape;
@@ -52,52 +53,56 @@ pub fn write_seed(base: &Path, leaves: u64) -> io::Result<PathBuf> {
     Ok(file)
 }
 
-/// Measurements, each with the id of its row.
-pub type Measurements = Vec<(&'static str, Measurement)>;
+/// Starts `kind` from a copy of the seed. `extra` is appended to its `zoo.cfg`.
+fn start(
+    programs: &Programs,
+    kind: Kind,
+    seed: &Path,
+    leaves: u64,
+    extra: &str,
+) -> io::Result<RunningServer> {
+    let dir = servers::prepare(programs, kind)?;
+    fs::copy(seed, dir.join("data/version-2").join(seed.file_name().unwrap_or_default()))?;
+    flush_file_system(&dir)?;
+    let server = servers::start_in(programs, kind, dir, extra)?;
+    check_loaded(&server, leaves)?;
+    Ok(server)
+}
 
-/// Starts `kind` from the seed and runs the rows that `wanted` selects.
+/// Measures the start from the seed, the memory, and the latency around snapshots.
 pub fn run(
     programs: &Programs,
     kind: Kind,
     seed: &Path,
     pace: &Scale,
-    wanted: &dyn Fn(&str) -> bool,
-    results: &mut Measurements,
+    results: &mut Results,
 ) -> io::Result<()> {
-    let wants_snapshots = ["snap", "snap-between", "snap-calm"].into_iter().any(wanted);
+    let snapshot_ids = ["snap", "snap-between", "snap-calm"];
     if kind == Kind::Floor {
-        if wants_snapshots {
-            results.extend(plain_file_writer(programs, seed, pace)?);
-        }
-        return Ok(());
+        return results.measure_all(snapshot_ids, kind, || plain_file_writer(programs, seed, pace));
     }
     let empty = empty_memory(&servers::start(programs, kind, "")?)?;
-    let dir = servers::prepare(programs, kind)?;
-    let copy = dir.join("data/version-2").join(seed.file_name().unwrap_or_default());
-    fs::copy(seed, &copy)?;
-    File::open(&copy)?.sync_all()?;
-    let server = servers::start_in(programs, kind, dir, SNAP_COUNT)?;
-    check_loaded(&server, pace.leaves)?;
-    results.push(("start", Measurement::one(server.startup_time.as_secs_f64())));
+    let server = start(programs, kind, seed, pace.leaves, SNAP_COUNT)?;
+    results.add("start", kind, &Measurement::one(server.startup_time.as_secs_f64()));
     thread::sleep(Duration::from_secs(3));
     let resident = rss(server.pid())?;
-    if wants_snapshots {
+    results.measure_all(snapshot_ids, kind, || {
         let warm_up = warm_up(&server, pace)?;
         let mut monitor = SnapshotMonitor::new(server.data.clone());
         let outcome = open::run(server.addr, snapshot_schedule(pace), &leaf_sets(), |_| {
             monitor.poll();
         })?;
         let intervals = monitor.intervals(outcome.begun);
-        results.extend(snapshot_rows(outcome, &intervals, Some(warm_up))?);
-    }
+        snapshot_rows(outcome, &intervals, Some(warm_up))
+    })?;
     // The full collection comes last, because it can shrink the heap and slow down the JVM.
-    let memory = Memory::with_resident(&server, resident)?;
-    results.extend(["rss", "heap"].into_iter().zip(memory.per_leaf(&empty, pace.leaves)));
-    Ok(())
+    results.measure_all(["rss", "heap"], kind, || {
+        Ok(Memory::with_resident(&server, resident)?.per_leaf(&empty, pace.leaves))
+    })
 }
 
 /// Runs the control for the snapshot rows.
-fn plain_file_writer(programs: &Programs, seed: &Path, pace: &Scale) -> io::Result<Measurements> {
+fn plain_file_writer(programs: &Programs, seed: &Path, pace: &Scale) -> io::Result<[Measurement; 3]> {
     let dir = tempfile::tempdir_in(&programs.base)?;
     flush_file_system(dir.path())?;
     let (outcome, intervals) = floor::disk::run(dir.path(), snapshot_schedule(pace), seed.metadata()?.len())?;
@@ -115,7 +120,7 @@ fn warm_up(server: &RunningServer, pace: &Scale) -> io::Result<WarmUp> {
     Ok(outcome.series.warm_up)
 }
 
-fn flush_file_system(dir: &Path) -> io::Result<()> {
+pub fn flush_file_system(dir: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(File::open(dir)?)?)
 }
 
@@ -125,37 +130,27 @@ pub fn run_backup(
     kind: Kind,
     seed: &Path,
     pace: &Scale,
-    wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Measurements> {
-    let mut results = Vec::new();
-    let dir = servers::prepare(programs, kind)?;
-    let copy = dir.join("data/version-2").join(seed.file_name().unwrap_or_default());
-    fs::copy(seed, &copy)?;
-    File::open(&copy)?.sync_all()?;
+    results: &mut Results,
+) -> io::Result<()> {
     let metrics = ports::free();
-    let server = servers::start_in(programs, kind, dir, &scrape::zoo_cfg(metrics))?;
-    check_loaded(&server, pace.leaves)?;
-    if wanted("scrape") {
-        results.push(("scrape", scrape::run(&server, metrics)?));
-    }
-    if !wanted("backup") {
-        return Ok(results);
-    }
-    let _alone = RealtimeGuard::acquire(&[server.pid()]);
-    let (during, calm) = latency_during_backups(programs, &server, pace)?;
-    if let (Some(d), Some(c)) = (during.quantile_us(0.99), calm.quantile_us(0.99)) {
-        results.push(("backup", Measurement { latency: Some(during), ..Measurement::one(d / c) }));
-    }
-    Ok(results)
+    let server = start(programs, kind, seed, pace.leaves, &scrape::zoo_cfg(metrics))?;
+    results.measure("scrape", kind, || scrape::run(&server, metrics))?;
+    results.measure("backup", kind, || {
+        let _alone = RealtimeGuard::acquire(&[server.pid()]);
+        let (during, calm) = latency_during_backups(programs, &server, pace)?;
+        let [during, calm] = [during, calm].map(|latency| Measurement::quantile(latency, 0.99));
+        Ok(Measurement { values: vec![during.values[0] / calm.values[0]], ..during })
+    })
 }
 
 /// Builds the tree through client requests on a fresh server, and measures the memory use.
-pub fn run_grown(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<Measurements> {
+pub fn grown(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<Measurement> {
     let server = servers::start(programs, kind, "")?;
     let empty = empty_memory(&server)?;
     scenes::grow(server.addr, pace.leaves, &VALUE)?;
     thread::sleep(Duration::from_secs(3));
-    Ok(["grown", "grown-heap"].into_iter().zip(Memory::of(&server)?.per_leaf(&empty, pace.leaves)).collect())
+    let [resident, _] = Memory::of(&server)?.per_leaf(&empty, pace.leaves);
+    Ok(resident)
 }
 
 /// The memory use of a server, in bytes.
@@ -223,7 +218,7 @@ fn snapshot_rows(
     outcome: Outcome,
     intervals: &[(Duration, Duration)],
     warm_up: Option<WarmUp>,
-) -> io::Result<Measurements> {
+) -> io::Result<[Measurement; 3]> {
     let mut during = Histogram::default();
     let mut calm = Histogram::default();
     for Sample { sent, latency } in outcome.samples {
@@ -247,7 +242,7 @@ fn snapshot_rows(
     let [during, calm] =
         [during, calm].map(|latency| Measurement { warm_up, ..Measurement::quantile(latency, 0.99) });
     let slowdown = Measurement { warm_up, ..Measurement::one(during.values[0] / calm.values[0]) };
-    Ok(vec![("snap", during), ("snap-between", calm), ("snap-calm", slowdown)])
+    Ok([during, calm, slowdown])
 }
 
 /// Sends 500 writes per second while backups run. Returns the latencies during backups and between them.
@@ -257,11 +252,13 @@ fn latency_during_backups(
     pace: &Scale,
 ) -> io::Result<(Histogram, Histogram)> {
     let warm = Duration::from_secs(1);
-    let schedule = Schedule { rate: 500, length: 2 * pace.snapshot + warm, warm, conns: 16 };
+    let schedule = Schedule { rate: 500, length: pace.snapshot * 3 / 2 + warm, warm, conns: 16 };
     let frames = leaf_sets();
+    let kind = server.kind;
+    let data = &server.data;
     let ended = AtomicBool::new(false);
     let (outcome, backups) = thread::scope(|s| {
-        let backups = s.spawn(|| backups(programs, &server.data, &ended));
+        let backups = s.spawn(|| backups(programs, kind, data, &ended));
         let outcome = open::run(server.addr, schedule, &frames, |_| {});
         ended.store(true, Ordering::Relaxed);
         (outcome, backups.join().unwrap_or_else(|_| Err(io::Error::other("the backups panicked"))))
@@ -290,22 +287,26 @@ fn latency_during_backups(
 
 /// Backs up the server repeatedly, with a pause in between, until `ended` is set. Returns the start and end
 /// time of each backup.
-fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<Vec<(Instant, Instant)>> {
-    let all = programs.base.join("backup");
-    fs::create_dir_all(&all)?;
+fn backups(
+    programs: &Programs,
+    kind: Kind,
+    data: &Path,
+    ended: &AtomicBool,
+) -> io::Result<Vec<(Instant, Instant)>> {
+    let all = tempfile::tempdir_in(&programs.base)?;
     let mut spans = Vec::new();
     loop {
         for _ in 0..80 {
             if ended.load(Ordering::Relaxed) {
                 // Deleting a large file earlier would delay the syncs that serve as the baseline.
-                fs::remove_dir_all(&all)?;
+                all.close()?;
                 return Ok(spans);
             }
             thread::sleep(Duration::from_millis(100));
         }
-        let to = all.join(spans.len().to_string());
+        let to = all.path().join(spans.len().to_string());
         let begun = Instant::now();
-        let done = normal_priority_command(&programs.oxkeeper)
+        let done = normal_priority_command(programs.binary(kind))
             .args([OsStr::new("backup"), OsStr::new("--data-dir"), data.as_os_str()])
             .args([OsStr::new("--to"), to.as_os_str()])
             .stdout(Stdio::null())

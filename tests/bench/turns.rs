@@ -14,19 +14,19 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::Results;
 use crate::alone::RealtimeGuard;
 use crate::hiccup::{self, Hiccups, Sensitivity};
 use crate::open::{self, Schedule};
+use crate::results::Results;
 use crate::rows::Measurement;
-use crate::scenes::{self, Scale};
-use crate::servers::{self, Kind, Programs, RunningServer};
+use crate::scenes;
+use crate::servers::RunningServer;
 use crate::stats::Histogram;
 use crate::warm::{Times, WarmUp};
 use crate::wire::{self, op};
 
 /// Number of turns per server in one run.
-const TURNS: u32 = 6;
+const TURNS: u32 = 3;
 /// Unmeasured load at the start of each turn.
 const WARM: Duration = Duration::from_secs(1);
 
@@ -42,19 +42,35 @@ pub struct FixedRateLoad {
     sensitivity: Sensitivity,
     /// The closed-loop row that warms a standalone server up for this load.
     warm_up_row: &'static str,
+    /// The quantile of the latency that is the row's value.
+    quantile: f64,
 }
 
 impl FixedRateLoad {
     /// Reads of 1 KiB at 5,000 per second.
-    fn gets(length: Duration) -> FixedRateLoad {
+    pub fn gets(length: Duration) -> FixedRateLoad {
         let frames = vec![wire::read(op::GET, "/bench/get", false)];
-        FixedRateLoad { rate: 5000, length, frames, sensitivity: hiccup::FOR_READS, warm_up_row: "get" }
+        FixedRateLoad {
+            rate: 5000,
+            length,
+            frames,
+            sensitivity: hiccup::FOR_READS,
+            warm_up_row: "get",
+            quantile: 0.999,
+        }
     }
 
     /// Writes of 100 bytes at 500 per second.
     pub fn sets(length: Duration) -> FixedRateLoad {
         let frames = (0..16).map(|n| wire::set(&format!("/bench/s{n}"), &[b'o'; 100])).collect();
-        FixedRateLoad { rate: 500, length, frames, sensitivity: hiccup::FOR_WRITES, warm_up_row: "writer" }
+        FixedRateLoad {
+            rate: 500,
+            length,
+            frames,
+            sensitivity: hiccup::FOR_WRITES,
+            warm_up_row: "writer",
+            quantile: 0.99,
+        }
     }
 
     /// Runs the load. Returns the latencies of the requests that no host pause affected (see
@@ -74,68 +90,33 @@ pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64, warm_up:
     Measurement { warm_up: Some(warm_up), ..Measurement::quantile(latency, quantile) }
 }
 
-/// Runs the selected rows once, on a fresh server of each kind.
+/// Runs the row `id` on those of the `running` servers that need it.
 pub fn run(
-    programs: &Programs,
-    kinds: &[Kind],
-    pace: &Scale,
-    wants: &dyn Fn(&str) -> bool,
-    results: &mut Results,
-) {
-    let mut running = Vec::new();
-    for kind in kinds.iter().filter(|kind| **kind != Kind::Etcd) {
-        match start(programs, *kind) {
-            Ok(server) => running.push(server),
-            Err(e) => results.fail(["get-open", "set-open"].into_iter().filter(|id| wants(id)), *kind, &e),
-        }
-    }
-    if wants("get-open") {
-        row("get-open", &FixedRateLoad::gets(pace.get_open / TURNS), 0.999, pace.times, &running, results);
-    }
-    if wants("set-open") {
-        row("set-open", &FixedRateLoad::sets(pace.set_open / TURNS), 0.99, pace.times, &running, results);
-    }
-}
-
-fn start(programs: &Programs, kind: Kind) -> io::Result<RunningServer> {
-    let server = servers::start(programs, kind, "")?;
-    scenes::prepare(server.addr)?;
-    Ok(server)
-}
-
-fn row(
-    id: &'static str,
-    beat: &FixedRateLoad,
-    quantile: f64,
+    id: &str,
+    load: FixedRateLoad,
     times: Times,
     running: &[RunningServer],
     results: &mut Results,
-) {
+) -> io::Result<()> {
+    let turn = FixedRateLoad { length: load.length / TURNS, ..load };
     let mut all = Vec::new();
     for server in running {
-        let warm_up = scenes::warm_up(server, beat.warm_up_row, times);
-        let warm_up = warm_up.inspect_err(|e| results.fail([id], server.kind, e)).ok();
-        all.push(warm_up.map(|warm_up| (Histogram::default(), 0.0, warm_up)));
+        if results.wants(&[id], server.kind) {
+            let warm_up = scenes::warm_up(server, turn.warm_up_row, times);
+            let warm_up = warm_up.inspect_err(|e| results.fail(&[id], server.kind, e))?;
+            all.push((server, Histogram::default(), 0.0, warm_up));
+        }
     }
     for _ in 0..TURNS {
-        for (server, so_far) in running.iter().zip(&mut all) {
-            let Some((latency, left_out, _)) = so_far else { continue };
+        for (server, latency, left_out, _) in &mut all {
             let _alone = RealtimeGuard::acquire(&[server.pid()]);
-            match beat.run(server.addr) {
-                Ok((more, share)) => {
-                    latency.merge(&more);
-                    *left_out += share / f64::from(TURNS);
-                }
-                Err(e) => {
-                    results.fail([id], server.kind, &e);
-                    *so_far = None;
-                }
-            }
+            let (more, share) = turn.run(server.addr).inspect_err(|e| results.fail(&[id], server.kind, e))?;
+            latency.merge(&more);
+            *left_out += share / f64::from(TURNS);
         }
     }
-    for (server, so_far) in running.iter().zip(all) {
-        if let Some((latency, left_out, warm_up)) = so_far {
-            results.add(id, server.kind, to_measurement(latency, quantile, left_out, warm_up));
-        }
+    for (server, latency, left_out, warm_up) in all {
+        results.add(id, server.kind, &to_measurement(latency, turn.quantile, left_out, warm_up));
     }
+    Ok(())
 }

@@ -14,7 +14,7 @@ use crate::stats::{LEAST_SLOWDOWN, median, spread};
 use crate::warm::Ending;
 
 /// The servers that a verdict can depend on.
-const JUDGED: [Kind; 2] = [Kind::Java, Kind::Oxkeeper];
+pub const JUDGED: [Kind; 2] = [Kind::Java, Kind::Oxkeeper];
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Verdict {
@@ -22,7 +22,7 @@ pub enum Verdict {
     /// The result is this multiple of the goal.
     Missed(f64),
     Inconclusive,
-    /// A figure that the goal refers to is missing.
+    /// The row has no goal, or a figure that the goal refers to is missing.
     NotJudged,
 }
 
@@ -35,6 +35,17 @@ impl fmt::Display for Verdict {
             Self::NotJudged => f.write_str("-"),
         }
     }
+}
+
+/// Why a row makes the benchmark fail.
+#[derive(Clone, Copy, PartialEq, Debug, thiserror::Error)]
+pub enum Defect {
+    #[error("an attempt on Oxkeeper failed")]
+    Failed,
+    #[error("a figure is missing, because a JVM stayed cold or perf could not count system calls")]
+    NoFigure,
+    #[error("its result is at least {0:.2} times its goal")]
+    TooHigh(f64),
 }
 
 /// A row with its measurements.
@@ -69,6 +80,11 @@ impl Line<'_> {
         median(&self.values(server))
     }
 
+    /// Returns the median of each run.
+    pub fn run_values(&self, server: Kind) -> Vec<f64> {
+        self.runs(server).filter_map(|run| median(&run.values)).collect()
+    }
+
     /// Returns the median of a figure that each run has once.
     pub fn median_of(&self, server: Kind, figure: impl Fn(&Run) -> Option<f64>) -> Option<f64> {
         median(&self.runs(server).filter_map(figure).collect::<Vec<_>>())
@@ -96,7 +112,7 @@ impl Line<'_> {
 
     /// Returns the servers whose figures the goal refers to.
     fn judged(&self) -> impl Iterator<Item = Kind> {
-        let is_ratio = matches!(self.row.goal, Goal::Ratio(_));
+        let is_ratio = matches!(self.row.goal, Goal::Ratio(_) | Goal::Comparison);
         JUDGED.into_iter().filter(move |server| is_ratio || *server == Kind::Oxkeeper)
     }
 
@@ -105,18 +121,31 @@ impl Line<'_> {
         self.judged().try_fold(0.0, |largest: f64, server| Some(largest.max(self.spread_of(server)?)))
     }
 
-    /// Returns the result as a multiple of its goal.
-    fn excess(&self) -> Option<f64> {
+    /// Returns a `value` of Oxkeeper as a multiple of its goal.
+    fn excess(&self, value: Option<f64>) -> Option<f64> {
         match self.row.goal {
-            Goal::Ratio(goal) => Some(self.ratio_of(Kind::Oxkeeper)? / goal),
+            Goal::Comparison => None,
+            Goal::Ratio(goal) => Some(value? / self.value(Kind::Java)? / goal),
             // A goal of zero cannot be a divisor, so 1 is added. A single higher value misses that goal.
             Goal::Absolute(0.0) => Some(1.0 + self.values(Kind::Oxkeeper).into_iter().reduce(f64::max)?),
-            Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(self.value(Kind::Oxkeeper)? / goal),
+            Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(value? / goal),
         }
     }
 
+    /// Judges the best run, so that one disturbed run fails nothing and a large spread excuses nothing.
+    pub fn defect(&self) -> Option<Defect> {
+        if self.record.failed.contains(&Kind::Oxkeeper) {
+            return Some(Defect::Failed);
+        }
+        if self.judged().any(|server| self.value(server).is_none()) {
+            return Some(Defect::NoFigure);
+        }
+        let best = self.run_values(Kind::Oxkeeper).into_iter().reduce(f64::min);
+        self.excess(best).filter(|excess| *excess > self.row.tolerance()).map(Defect::TooHigh)
+    }
+
     pub fn verdict(&self) -> Verdict {
-        let Some(excess) = self.excess() else { return Verdict::NotJudged };
+        let Some(excess) = self.excess(self.value(Kind::Oxkeeper)) else { return Verdict::NotJudged };
         // The share by which the larger of the result and the goal exceeds the smaller.
         let margin = excess.max(1.0 / excess) - 1.0;
         let is_exact = matches!(self.row.goal, Goal::Absolute(0.0));

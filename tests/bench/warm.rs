@@ -10,6 +10,8 @@
 //! * The windows that ended the warm-up are not part of the result. They were chosen because they agree, and
 //!   would understate the spread.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -28,16 +30,53 @@ const SHORTEST_FOR_JVM: Duration = Duration::from_secs(20);
 pub struct Times {
     /// The warm-up ends after this time, even if the windows do not agree.
     pub warm_up_limit: Duration,
-    /// Length of a window.
+    /// The shortest warm-up of a JVM.
+    pub shortest_for_jvm: Duration,
+    /// Length of a window in the warm-up of a JVM. It must be longer than a pause between compilations.
+    pub jvm_window: Duration,
+    /// Length of any other window.
     pub window: Duration,
     /// Number of measured windows.
     pub windows: usize,
 }
 
 impl Times {
+    pub const FULL: Self = Self {
+        warm_up_limit: Duration::from_secs(180),
+        shortest_for_jvm: SHORTEST_FOR_JVM,
+        jvm_window: Duration::from_secs(3),
+        window: Duration::from_millis(1500),
+        windows: 5,
+    };
+
+    pub const QUICK: Self = Self {
+        warm_up_limit: Duration::from_secs(1),
+        jvm_window: Duration::from_millis(500),
+        window: Duration::from_millis(500),
+        windows: 2,
+        ..Self::FULL
+    };
+
+    /// Returns the times for a JVM that has already had a whole warm-up with the same type of request. Its
+    /// windows must still agree, and its compilers must still be idle.
+    pub fn continued(self) -> Self {
+        Self { shortest_for_jvm: 2 * self.jvm_window, ..self }
+    }
+
     /// Returns the same warm-up without measured windows.
     pub fn warm_up_only(self) -> Self {
         Self { windows: 0, ..self }
+    }
+}
+
+/// The op codes of the requests with which running servers have been warmed up.
+#[derive(Default)]
+pub struct History(RefCell<BTreeSet<i32>>);
+
+impl History {
+    /// Records that a load of requests of type `op` begins, and returns the times for it.
+    pub fn begin(&self, op: i32, times: Times) -> Times {
+        if self.0.borrow_mut().insert(op) { times } else { times.continued() }
     }
 }
 
@@ -75,13 +114,6 @@ pub struct WarmUp {
     pub ending: Ending,
 }
 
-impl WarmUp {
-    /// Combines two warm-ups that preceded one measurement.
-    pub fn and(self, other: Self) -> Self {
-        Self { seconds: self.seconds + other.seconds, ending: self.ending.max(other.ending) }
-    }
-}
-
 /// Whether a window belongs to the warm-up or to the result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
@@ -96,11 +128,15 @@ pub struct Series {
     pub windows: Vec<Window>,
 }
 
-/// Calls `run_window` until the servers are warm, and then once for each measured window.
-pub fn series(times: Times, mut run_window: impl FnMut(Phase) -> io::Result<Window>) -> io::Result<Series> {
-    let mut early = Vec::new();
-    while ending(&early) != Ending::Steady && length(&early) < times.warm_up_limit {
-        let window = run_window(Phase::WarmUp)?;
+/// Calls `run_window` with a length until the servers are warm, and then once for each measured window.
+pub fn series(
+    times: Times,
+    mut run_window: impl FnMut(Phase, Duration) -> io::Result<Window>,
+) -> io::Result<Series> {
+    let mut early: Vec<Window> = Vec::new();
+    while ending(&early, times) != Ending::Steady && length(&early) < times.warm_up_limit {
+        let has_jvm = early.iter().any(|window| window.compiling.is_some());
+        let window = run_window(Phase::WarmUp, if has_jvm { times.jvm_window } else { times.window })?;
         let compiling = window.compiling.map(|share| format!(", compilers busy for {:.0} %", share * 100.0));
         println!(
             "    warming up: {:.2} CPU s / 10⁶{}",
@@ -109,8 +145,10 @@ pub fn series(times: Times, mut run_window: impl FnMut(Phase) -> io::Result<Wind
         );
         early.push(window);
     }
-    let warm_up = WarmUp { seconds: length(&early).as_secs_f64().round() as u64, ending: ending(&early) };
-    let windows = (0..times.windows).map(|_| run_window(Phase::Measured)).collect::<io::Result<_>>()?;
+    let warm_up =
+        WarmUp { seconds: length(&early).as_secs_f64().round() as u64, ending: ending(&early, times) };
+    let windows =
+        (0..times.windows).map(|_| run_window(Phase::Measured, times.window)).collect::<io::Result<_>>()?;
     Ok(Series { warm_up, windows })
 }
 
@@ -119,9 +157,11 @@ fn length(windows: &[Window]) -> Duration {
 }
 
 /// Classifies a warm-up that ends after `windows`.
-fn ending(windows: &[Window]) -> Ending {
+fn ending(windows: &[Window], times: Times) -> Ending {
     let is_cold = |window: &Window| {
-        window.compiling.is_some_and(|share| share > IDLE_COMPILERS || length(windows) < SHORTEST_FOR_JVM)
+        window
+            .compiling
+            .is_some_and(|share| share > IDLE_COMPILERS || length(windows) < times.shortest_for_jvm)
     };
     if windows.iter().rev().take(2).any(is_cold) {
         return Ending::Cold;

@@ -138,7 +138,7 @@ fn parse(args: &[&str], mut options: Options) -> io::Result<Options> {
             "--times" => options.times = value()?.parse().map_err(|_| bad("--times: a number"))?,
             "--oxkeeper" => options.oxkeeper = PathBuf::from(value()?),
             "--dir" => options.dir = PathBuf::from(value()?),
-            "--only" => options.kinds = crate::kinds(value()?).ok_or_else(|| bad("--only: servers"))?,
+            "--only" => options.kinds = Kind::parse_list(value()?).ok_or_else(|| bad("--only: servers"))?,
             id => match EVENTS.iter().find(|event| event.id == id) {
                 Some(event) => options.events.push(event),
                 None => return Err(bad(&format!("unknown event or option {id}"))),

@@ -19,19 +19,15 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use crate::alone::RealtimeGuard;
+use crate::kind::Kind;
 use crate::load::{Outcome, Progress};
-use crate::rows::Measurement;
+use crate::results::Results;
+use crate::rows::{Group, Measurement};
 use crate::stats::Histogram;
+use crate::support::cache;
 use crate::warm::Times;
 use client::Client;
 use cluster::Cluster;
-
-pub use cluster::version;
-
-/// The rows that run on one member.
-pub const SINGLE: [&str; 4] = ["get", "get-pipe", "set-pipe", "writer"];
-/// The rows that run on three members.
-pub const ENSEMBLE: [&str; 5] = ["3-set", "3-sync", "3-writer", "3-kill", "3-silent"];
 
 const READ_KEY: &str = "/bench/get";
 const READ_BYTES: usize = 1024;
@@ -43,29 +39,20 @@ const LEADER_LOSSES: usize = 5;
 const ATTEMPT: Duration = Duration::from_millis(200);
 const LONGEST_OUTAGE: Duration = Duration::from_secs(60);
 
-/// Runs the rows that `wanted` selects, on fresh members below `base`.
-pub fn run(
-    program: &Path,
-    base: &Path,
-    times: Times,
-    wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Vec<(&'static str, Measurement)>> {
+/// Runs the pending rows of `group`, on fresh members below `base`.
+pub fn run(base: &Path, group: Group, times: Times, results: &mut Results) -> io::Result<()> {
+    let program = cache::etcd().map_err(io::Error::other)?;
+    println!("  {}", cluster::version(&program)?);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let mut results = Vec::new();
-    for (members, rows) in [(1, &SINGLE[..]), (3, &ENSEMBLE[..])] {
-        if !rows.iter().any(|id| wanted(id)) {
-            continue;
-        }
-        let mut cluster = Cluster::start(program, base, members)?;
-        let leader = runtime.block_on(cluster.leader())?;
-        runtime.block_on(async {
-            Client::connect(cluster.address(leader)).await?.put(READ_KEY, &[b'g'; READ_BYTES]).await
-        })?;
-        for id in rows.iter().filter(|id| wanted(id)) {
-            results.push((*id, row(&runtime, &mut cluster, times, id)?));
-        }
+    let mut cluster = Cluster::start(&program, base, if group == Group::Trio { 3 } else { 1 })?;
+    let leader = runtime.block_on(cluster.leader())?;
+    runtime.block_on(async {
+        Client::connect(cluster.address(leader)).await?.put(READ_KEY, &[b'g'; READ_BYTES]).await
+    })?;
+    for id in results.pending(group, Kind::Etcd) {
+        results.measure(id, Kind::Etcd, || row(&runtime, &mut cluster, times, id))?;
     }
-    Ok(results)
+    Ok(())
 }
 
 fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::Result<Measurement> {
@@ -75,8 +62,7 @@ fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::
         "get" => (Operation::Get, 32, 1),
         "get-pipe" => (Operation::Get, 4, 200),
         "set-pipe" => (Operation::Set, 4, 200),
-        "3-set" => (Operation::Set, 6, 200),
-        "3-sync" => (Operation::Set, 16, 1),
+        "3-set-16" => (Operation::Set, 16, 16),
         "writer" | "3-writer" => (Operation::Set, 1, 1),
         _ => unreachable!("{id} has no equivalent in etcd"),
     };
@@ -87,7 +73,6 @@ fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::
     let _alone = (id == "3-writer").then(|| RealtimeGuard::acquire(&pids));
     let measurement = Measurement::from(closed_loop(runtime, &addresses, &pids, operation, depth, times)?);
     Ok(match id {
-        "3-sync" => measurement.with_time_per_operation(),
         "3-writer" => measurement.with_median_latency(),
         _ => measurement,
     })

@@ -4,7 +4,9 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
@@ -26,7 +28,8 @@ import org.apache.zookeeper.data.Stat;
  *   count      the number of completed requests
  *   reset      forget the latencies so far
  *   pace N     from now on, send N requests per second in total instead of as many as possible
- *   rest       send no further requests, and keep the sessions open
+ *   rest N     send no further requests, and open more sessions until there are N
+ *   close      close all sessions
  *   latencies  pairs of a latency in microseconds and its frequency
  *
  * A failed request or a lost connection ends the program with status 1.
@@ -44,12 +47,14 @@ public class Sessions {
     /** The time between two requests of all sessions together, or 0 if they do not wait. */
     static volatile long gapNanos;
     static volatile boolean isResting;
+    static volatile boolean isClosing;
+    static String[] members;
 
     public static void main(String[] args) throws Exception {
-        String[] members = args[0].split(",");
-        for (int n = 0; n < Integer.parseInt(args[1]); n++) {
-            SESSIONS.add(new Session(members[n % members.length], n));
-        }
+        // Other threads would keep the program alive without answering.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> fail(error.toString()));
+        members = args[0].split(",");
+        open(Integer.parseInt(args[1]));
         SESSIONS.forEach(Session::send);
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String command = input.readLine(); command != null; command = input.readLine()) {
@@ -58,7 +63,27 @@ public class Sessions {
         Runtime.getRuntime().halt(0);
     }
 
-    static String execute(String command) {
+    static void open(int total) throws Exception {
+        for (int n = SESSIONS.size(); n < total; n++) {
+            SESSIONS.add(new Session(members[n % members.length], n));
+        }
+    }
+
+    /** Closes the sessions in parallel, because each client waits for its threads. */
+    static void close() throws Exception {
+        isResting = true;
+        isClosing = true;
+        ExecutorService threads = Executors.newCachedThreadPool();
+        List<Future<Boolean>> closed = new ArrayList<>();
+        for (Session session : SESSIONS) {
+            closed.add(threads.submit(() -> session.client.close(SESSION_MS)));
+        }
+        for (Future<Boolean> future : closed) {
+            future.get();
+        }
+    }
+
+    static String execute(String command) throws Exception {
         String[] words = command.split(" ");
         switch (words[0]) {
             case "pace":
@@ -66,6 +91,10 @@ public class Sessions {
                 return "";
             case "rest":
                 isResting = true;
+                open(Integer.parseInt(words[1]));
+                return "";
+            case "close":
+                close();
                 return "";
             case "count":
                 return Long.toString(COMPLETED.sum());
@@ -109,7 +138,7 @@ public class Sessions {
             client = new ZooKeeper(member, SESSION_MS, event -> {
                 if (event.getState() == wanted) {
                     ready.countDown();
-                } else if (event.getState() != KeeperState.SyncConnected) {
+                } else if (event.getState() != KeeperState.SyncConnected && !isClosing) {
                     fail("a session on " + member + " is " + event.getState());
                 }
             });
@@ -138,7 +167,7 @@ public class Sessions {
 
         @Override
         public void processResult(int code, String path, Object context, Stat stat) {
-            if (code != 0) {
+            if (code != 0 && !isClosing) {
                 fail("a request for " + path + " failed with error " + code);
             }
             long bucket = (System.nanoTime() - sent) / 1000 / BUCKET_MICROS;

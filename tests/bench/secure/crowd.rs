@@ -17,7 +17,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -35,6 +35,8 @@ pub const HALF_OPEN: u64 = 10_000;
 pub const BAD_LOGINS: u64 = 500;
 /// Connections per second during the ramp-up. The server later closes them at the same rate.
 const OPEN_RATE: u64 = 1000;
+/// How long the ramp-up may take.
+const RAMP_UP_LIMIT: Duration = Duration::from_secs(60);
 /// Source address of all connections.
 const SOURCE: &str = "127.0.0.2:0";
 /// How long an invalid authentication attempt waits for the server to close the connection.
@@ -93,12 +95,18 @@ async fn run_flood(
         tokio::task::spawn_local(half_open(to, says, pause, Arc::clone(&done)));
     }
     tokio::task::spawn_local(send_bad_logins(plain, token, Arc::clone(&done)));
+    let begun = Instant::now();
     // The server closes many connections at once, and reopening them takes a moment, so report the mean.
     let mut looks = 0;
     let mut sum = 0;
     while timeout(Duration::from_millis(20), hears.recv()).await != Ok(None) {
         let open = done.open.load(Relaxed);
         if looks == 0 && open < HALF_OPEN * 98 / 100 {
+            if begun.elapsed() > RAMP_UP_LIMIT {
+                return Err(io::Error::other(format!(
+                    "only {open} connections are open; check `ulimit -Hn`"
+                )));
+            }
             continue;
         }
         if looks == 0 {

@@ -35,25 +35,8 @@ const IDLE: usize = 100;
 const RATE: u32 = 2000;
 const NODE_EXISTS: i32 = -110;
 
-/// Runs the row on a fresh server that requires authentication. If the Java server fails, for example by
-/// losing sessions, the error is printed but does not fail the benchmark.
+/// Runs the row on a fresh server that requires authentication.
 pub fn flood(
-    programs: &Programs,
-    kind: Kind,
-    secure_env: &SecureEnv,
-    times: Times,
-    quick: bool,
-) -> io::Result<Measurement> {
-    match (run(programs, kind, secure_env, times, quick), kind) {
-        (Err(e), Kind::Java) => {
-            println!("  Java: {e}");
-            Ok(Measurement::default())
-        }
-        (seen, _) => seen,
-    }
-}
-
-fn run(
     programs: &Programs,
     kind: Kind,
     secure_env: &SecureEnv,
@@ -100,11 +83,11 @@ fn run(
 
 /// Reads through all sessions in turn until the server is warm.
 fn warm_up(pid: u32, sessions: &mut [Session], times: Times) -> io::Result<WarmUp> {
-    let series = warm::series(times.warm_up_only(), |_| {
+    let series = warm::series(times.warm_up_only(), |_, length| {
         let meter = Meter::start(&[pid])?;
         let begun = Instant::now();
         let mut reads = 0;
-        while begun.elapsed() < times.window {
+        while begun.elapsed() < length {
             check_sessions_alive(sessions)?;
             reads += sessions.len() as u64;
         }

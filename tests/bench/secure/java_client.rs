@@ -20,9 +20,9 @@ use crate::warm::{self, Phase, Times};
 
 const SESSIONS: usize = 120;
 
-/// The length of a window without requests. Each client pings once in this time.
-const IDLE_WINDOW: Duration = Duration::from_secs(10);
-const IDLE_WINDOWS: usize = 3;
+/// Time for the servers to finish their snapshots and garbage collections after a load.
+const SETTLE: Duration = Duration::from_secs(2);
+const IDLE_WINDOWS: usize = 2;
 
 /// The client logs only errors, and not to its standard output, which carries its answers.
 const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logback.core.ConsoleAppender\">\
@@ -91,13 +91,13 @@ impl JavaClient {
         // The first answer comes when all sessions are open.
         self.completed()?;
         let mut last_phase = Phase::WarmUp;
-        let series = warm::series(times, |phase| {
+        let series = warm::series(times, |phase, length| {
             if std::mem::replace(&mut last_phase, phase) != phase {
                 self.ask("reset")?;
             }
             let before = self.completed()?;
             let meter = Meter::start_with_client(servers, Some(self.child.id()))?;
-            std::thread::sleep(times.window);
+            std::thread::sleep(length);
             meter.finish(self.completed()? - before)
         })?;
         let mut latency = Histogram::default();
@@ -108,15 +108,22 @@ impl JavaClient {
         Ok(Outcome { series, latency, system_calls }.into())
     }
 
-    /// Ends the load, and measures the CPU milliseconds per second of each of `servers` while the sessions only ping.
-    pub fn measure_idle(&self, servers: &[u32], times: Times) -> io::Result<Measurement> {
-        self.ask("rest")?;
-        // The servers finish their snapshots and garbage collections.
-        std::thread::sleep(times.window);
+    /// Ends the load, and opens further sessions until there are `sessions`.
+    pub fn rest(&self, sessions: usize) -> io::Result<()> {
+        self.ask(&format!("rest {sessions}")).map(drop)
+    }
+
+    pub fn close_sessions(&self) -> io::Result<()> {
+        self.ask("close").map(drop)
+    }
+
+    /// Measures the mean CPU milliseconds per second of `servers`, in windows of `length`.
+    pub fn measure_idle(&self, servers: &[u32], length: Duration) -> io::Result<Measurement> {
+        std::thread::sleep(SETTLE);
         let mut values = Vec::new();
         for _ in 0..IDLE_WINDOWS {
             let meter = Meter::start(servers)?;
-            std::thread::sleep(IDLE_WINDOW);
+            std::thread::sleep(length);
             let window = meter.finish(servers.len() as u64)?;
             values.push(window.cpu_per_million / 1000.0 / window.length.as_secs_f64());
         }

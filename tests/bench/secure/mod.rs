@@ -1,5 +1,4 @@
-//! The security rows: Kerberos authentication, TLS handshakes, reads over TLS, and a flood of unauthenticated
-//! clients.
+//! The security rows: Kerberos authentication, TLS handshakes, and a flood of unauthenticated clients.
 //!
 //! # Invariants
 //!
@@ -22,11 +21,10 @@ use std::io;
 use std::net::SocketAddr;
 
 use crate::load;
-use crate::rows::{Group, Measurement, ROWS};
-use crate::scenes::{self, Scale};
+use crate::results::Results;
+use crate::rows::Measurement;
 use crate::servers::{self, Kind, Programs};
 use crate::support::ports;
-use crate::tree::Measurements;
 use crate::warm::Times;
 
 pub use crowd::crowd;
@@ -37,43 +35,33 @@ pub use login::Clients;
 /// Number of client threads, each of which performs one operation at a time.
 const THREADS: usize = 4;
 
-/// Starts a server of `kind` with Kerberos and TLS, and runs the rows that `wanted` selects.
+/// Starts a server of `kind` with Kerberos and TLS, and runs the pending rows.
 pub fn run(
     programs: &Programs,
     kind: Kind,
     secure_env: &SecureEnv,
-    pace: &Scale,
-    wanted: &dyn Fn(&str) -> bool,
-    results: &mut Measurements,
+    times: Times,
+    results: &mut Results,
 ) -> io::Result<()> {
     let port = ports::free();
     let server = servers::start_with(programs, kind, &secure_env.zoo_cfg(port), &secure_env.java_flags())?;
+    let plain = server.addr;
     let secure = SocketAddr::from((server.addr.ip(), port));
-    scenes::prepare(server.addr)?;
-    for row in ROWS.iter().filter(|r| r.group == Group::Secure && wanted(r.id)) {
-        let pid = server.pid();
-        let seen = match row.id {
-            "krb-login" => {
-                let clients = login::Clients::new(secure_env);
-                repeat(&[pid], pace.times, || clients.log_in(server.addr))
-            }
-            "tls-full" => {
-                let client = tls::Client::new(&secure_env.certificate, false)?;
-                repeat(&[pid], pace.times, || client.handshake(secure, true))
-            }
-            "tls-resumed" => {
-                let client = tls::Client::new(&secure_env.certificate, true)?;
-                client.prime(secure)?;
-                repeat(&[pid], pace.times, || client.handshake(secure, kind != Kind::Java))
-            }
-            "tls-get" => {
-                tls::gets(&tls::Client::new(&secure_env.certificate, false)?, secure, pid, pace.times)
-            }
-            other => Err(io::Error::other(format!("no row {other} in this group"))),
-        };
-        results.push((row.id, seen?));
-    }
-    Ok(())
+    let pids = [server.pid()];
+    results.measure_all(["krb-calls", "krb-login"], kind, || {
+        let clients = Clients::new(secure_env);
+        let cpu = repeat(&pids, times, || clients.log_in(plain))?;
+        Ok([cpu.derive(cpu.system_calls), cpu])
+    })?;
+    results.measure("tls-full", kind, || {
+        let client = tls::Client::new(&secure_env.certificate, false)?;
+        repeat(&pids, times, || client.handshake(secure, true))
+    })?;
+    results.measure("tls-resumed", kind, || {
+        let client = tls::Client::new(&secure_env.certificate, true)?;
+        client.prime(secure)?;
+        repeat(&pids, times, || client.handshake(secure, kind != Kind::Java))
+    })
 }
 
 /// Calls `once` in a loop on several threads, and measures the servers' CPU time per call.

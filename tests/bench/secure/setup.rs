@@ -8,19 +8,28 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use super::environment::{HOST, SecureEnv};
 use super::java_client::JavaClient;
 use super::login::Clients;
 use super::tls::{self, Client, TlsSession};
-use crate::scenes::Scale;
+use crate::results::Results;
+use crate::rows::Measurement;
 use crate::servers::{Kind, Programs};
 use crate::support::dirs::Dir;
 use crate::support::ports;
-use crate::tree::Measurements;
 use crate::trio::members::Trio;
+use crate::warm::Times;
 use crate::wire::{self, op};
 
+/// The rows that use ZooKeeper's Java client.
+const SITE_ROWS: [&str; 4] = ["site", "site-paced", "site-idle", "site-empty"];
+/// The sessions of an idle member.
+const IDLE_SESSIONS: usize = 50;
+/// An idle window covers a whole period of the clients' pings or, without clients, of the servers' timers.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const TWO_TICKS: Duration = Duration::from_secs(4);
 /// Two sessions for each member.
 const SESSIONS: usize = 6;
 /// A load that every server sustains on two cores, in requests per second.
@@ -30,14 +39,13 @@ const STAT: usize = 68;
 /// The beginnings of the lines that are taken from the `zoo.cfg` of [`Trio`] instead of the generated one.
 const LOCAL_KEYS: [&str; 4] = ["dataDir=", "clientPort", "server.", "admin.enableServer="];
 
-/// Runs the rows that `wanted` selects on ensembles of `kind`.
+/// Runs the pending rows on ensembles of `kind`.
 pub fn run(
     programs: &Programs,
     kind: Kind,
     secure_env: &SecureEnv,
-    pace: &Scale,
-    wanted: &dyn Fn(&str) -> bool,
-    results: &mut Measurements,
+    times: Times,
+    results: &mut Results,
 ) -> io::Result<()> {
     let files = HostFiles::generate(programs.binary(kind), secure_env)?;
     let client = Client::new(&files.conf.join("ca.pem"), false)?;
@@ -49,44 +57,61 @@ pub fn run(
     let start = |audit_required| {
         let mut addresses = Vec::new();
         let trio = Trio::start_configured(programs, kind, files.java_flags(), |member| {
-            addresses.push(files.configure(member, kind, audit_required)?);
+            addresses.push(files.configure(member, audit_required)?);
             Ok(())
         })?;
         io::Result::Ok((trio, addresses))
     };
-    if ["site", "site-paced", "site-idle"].into_iter().any(wanted) {
-        let (trio, addresses) = start(false)?;
-        let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), &addresses)?;
-        // The paced load alone would need many minutes to warm up the JVMs.
-        results.push(("site", client.measure(&trio.pids(), pace.times)?));
-        if wanted("site-paced") {
-            client.pace(PACED_PER_SECOND)?;
-            results.push(("site-paced", client.measure(&trio.pids(), pace.times)?));
-        }
-        if wanted("site-idle") {
-            results.push(("site-idle", client.measure_idle(&trio.pids(), pace.times)?));
-        }
+    let pipelined = |(trio, addresses): &(Trio, Vec<SocketAddr>), path, request: &[u8], least| {
+        open(&addresses[0])?.call(&wire::create(path, &[b'g'; 1024]), 1, 0)?;
+        let sessions = addresses.iter().cycle().take(SESSIONS).map(open).collect::<io::Result<_>>()?;
+        tls::pipelined(sessions, &trio.pids(), times, request, least)
+    };
+    let sets = |ensemble: &_| pipelined(ensemble, "/set", &wire::set("/set", &[b's'; 100]), STAT);
+
+    let ensemble = start(false)?;
+    if results.wants(&SITE_ROWS, kind) {
+        let (trio, addresses) = &ensemble;
+        let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), addresses)?;
+        site_rows(&client, &trio.pids(), kind, times, results)?;
     }
-    for (set, get, audit_required) in
-        [("setup-set", "setup-get", false), ("required-set", "required-get", true)]
-    {
-        if !wanted(set) && !wanted(get) {
-            continue;
-        }
-        let (trio, addresses) = start(audit_required)?;
-        let creates = [wire::create("/set", b""), wire::create("/get", &[b'g'; 1024])];
-        open(&addresses[0])?.call(&creates.concat(), creates.len(), 0)?;
-        let rows =
-            [(set, wire::set("/set", &[b's'; 100]), STAT), (get, wire::read(op::GET, "/get", false), 1024)];
-        for (id, request, least) in rows {
-            if wanted(id) {
-                let sessions =
-                    addresses.iter().cycle().take(SESSIONS).map(open).collect::<io::Result<_>>()?;
-                results.push((id, tls::pipelined(sessions, &trio.pids(), pace.times, &request, least)?));
-            }
-        }
+    if kind == Kind::Java {
+        // ZooKeeper ignores `audit.required`, so one measurement serves both rows.
+        results.measure_all(["setup-set", "required-set"], kind, || {
+            sets(&ensemble).map(|cpu| [cpu.clone(), cpu])
+        })?;
+    } else {
+        results.measure("setup-set", kind, || sets(&ensemble))?;
     }
-    Ok(())
+    results.measure("setup-get", kind, || {
+        pipelined(&ensemble, "/get", &wire::read(op::GET, "/get", false), 1024)
+    })?;
+    drop(ensemble);
+    results.measure("required-set", kind, || sets(&start(true)?))
+}
+
+/// Runs the [`SITE_ROWS`], and closes the client's sessions.
+fn site_rows(
+    client: &JavaClient,
+    pids: &[u32],
+    kind: Kind,
+    times: Times,
+    results: &mut Results,
+) -> io::Result<()> {
+    // The other rows depend on this load, because they would need many minutes to warm up the JVMs.
+    let full_speed = client.measure(pids, times).inspect_err(|e| results.fail(&SITE_ROWS, kind, e))?;
+    results.add("site", kind, &full_speed);
+    results.measure("site-paced", kind, || {
+        client.pace(PACED_PER_SECOND)?;
+        client.measure(pids, times.continued())
+    })?;
+    let after_load = |idle| Measurement { warm_up: full_speed.warm_up, ..idle };
+    results.measure("site-idle", kind, || {
+        client.rest(IDLE_SESSIONS * pids.len())?;
+        client.measure_idle(pids, PING_INTERVAL).map(after_load)
+    })?;
+    client.close_sessions().inspect_err(|e| results.fail(&SITE_ROWS, kind, e))?;
+    results.measure("site-empty", kind, || client.measure_idle(pids, TWO_TICKS).map(after_load))
 }
 
 /// The files that `install.sh` would put into `/etc/oxkeeper`.
@@ -132,12 +157,11 @@ impl<'a> HostFiles<'a> {
     }
 
     /// Rewrites the `zoo.cfg` in the directory of a member, and returns the address of its TLS port.
-    fn configure(&self, member: &Path, kind: Kind, audit_required: bool) -> io::Result<SocketAddr> {
+    fn configure(&self, member: &Path, audit_required: bool) -> io::Result<SocketAddr> {
         let file = member.join("zoo.cfg");
         let port = ports::free();
         let own = [
             ("secureClientPort=", port.to_string()),
-            ("metricsProvider.httpPort=", ports::free().to_string()),
             // The member's directory may be too long for the path of a socket.
             ("rescue.socket=", format!("{}/{port}.sock", self.dir.path().display())),
             ("audit.file=", format!("{}/audit.log", member.display())),
@@ -151,10 +175,8 @@ impl<'a> HostFiles<'a> {
         let mut lines: Vec<String> = own.iter().map(|(key, value)| format!("{key}{value}")).collect();
         lines.extend(generated.lines().filter(|line| !is_local(line) && !is_own(line)).map(str::to_owned));
         lines.extend(local.lines().filter(|line| is_local(line)).map(str::to_owned));
-        if kind == Kind::Java {
-            // ZooKeeper's Prometheus provider is costly under load, and many sites do not use it.
-            lines.retain(|line| !line.starts_with("metricsProvider."));
-        }
+        // All servers keep the default provider. Prometheus is costly in ZooKeeper, and has a row of its own.
+        lines.retain(|line| !line.starts_with("metricsProvider."));
         fs::write(file, lines.join("\n"))?;
         Ok(SocketAddr::from(([127, 0, 0, 1], port)))
     }

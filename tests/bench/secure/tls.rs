@@ -1,4 +1,4 @@
-//! The TLS workloads: full handshakes, resumed handshakes and reads.
+//! The TLS workloads: full handshakes, resumed handshakes and pipelined requests.
 //!
 //! The client trusts only the servers' certificate. It also checks whether each handshake was full or
 //! resumed, so that a row does not measure the wrong kind.
@@ -22,7 +22,7 @@ use crate::load;
 use crate::rows::Measurement;
 use crate::session::{REPLY_TIMEOUT, SESSION_MS};
 use crate::warm::Times;
-use crate::wire::{self, Replies, op};
+use crate::wire::{self, Replies};
 
 /// Number of requests in flight per connection.
 const BLOCK: usize = 100;
@@ -101,12 +101,6 @@ impl Client {
         }
         Ok(())
     }
-}
-
-/// Measures pipelined reads of 1 KiB, with one connection per thread.
-pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Result<Measurement> {
-    let sessions = (0..THREADS).map(|_| TlsSession::open(client, addr)).collect::<io::Result<_>>()?;
-    pipelined(sessions, &[pid], times, &wire::read(op::GET, "/bench/get", false), 1024)
 }
 
 /// Measures blocks of `request`, whose replies must have at least `least` bytes. The sessions take turns.

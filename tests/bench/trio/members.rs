@@ -15,25 +15,49 @@ use crate::scrape;
 use crate::servers::{self, Kind, Programs, mode};
 use crate::support::launcher::{Launcher, Purpose};
 use crate::support::ports;
+use crate::warm::History;
 
 /// How long a member may take to start serving.
 const START_LIMIT: Duration = Duration::from_secs(180);
 /// How long a member may take to exit after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
+/// The metrics provider of an ensemble.
+#[derive(Clone, Copy)]
+pub enum Provider {
+    Default,
+    Null,
+    Prometheus,
+}
+
+impl Provider {
+    fn zoo_cfg(self, port: u16) -> String {
+        match self {
+            Self::Default => String::new(),
+            Self::Null => {
+                "metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider\n".into()
+            }
+            Self::Prometheus => scrape::zoo_cfg(port),
+        }
+    }
+}
+
 /// One member.
 struct Member {
     dir: PathBuf,
     address: SocketAddr,
-    /// The Prometheus port. Only Oxkeeper members have one.
-    metrics: Option<u16>,
+    /// The port for [`Provider::Prometheus`].
+    metrics: u16,
     launcher: Launcher,
 }
 
 /// An ensemble of three.
 pub struct Trio {
     programs: Programs,
-    kind: Kind,
+    pub kind: Kind,
+    /// The warm-ups since the last start of a member.
+    pub warm_ups: History,
+    provider: Provider,
     dir: PathBuf,
     members: Vec<Member>,
     /// Additional options for the JVM.
@@ -43,12 +67,17 @@ pub struct Trio {
 impl Trio {
     /// Starts three servers of `kind`, from the snapshot `seed` if there is one, and waits until all are
     /// serving.
-    pub fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
-        Trio::start_with(programs, kind, seed, "", 3)
+    pub fn start(
+        programs: &Programs,
+        kind: Kind,
+        provider: Provider,
+        seed: Option<&Path>,
+    ) -> io::Result<Trio> {
+        Trio::create(programs, kind, provider, seed, "", 3)?.launch_all()
     }
 
-    /// Like [`Trio::start`], but with extra `zoo.cfg` lines and a given number of servers. A single server
-    /// runs in standalone mode.
+    /// Like [`Trio::start`], but with Prometheus, extra `zoo.cfg` lines and a given number of servers. A
+    /// single server runs in standalone mode.
     pub fn start_with(
         programs: &Programs,
         kind: Kind,
@@ -56,7 +85,7 @@ impl Trio {
         config: &str,
         servers: usize,
     ) -> io::Result<Trio> {
-        Trio::create(programs, kind, seed, config, servers)?.launch_all()
+        Trio::create(programs, kind, Provider::Prometheus, seed, config, servers)?.launch_all()
     }
 
     /// Like [`Trio::start`], but first calls `configure` with the directory of each member, in which it can
@@ -67,10 +96,9 @@ impl Trio {
         jvm: Vec<String>,
         mut configure: impl FnMut(&Path) -> io::Result<()>,
     ) -> io::Result<Trio> {
-        let mut trio = Trio::create(programs, kind, None, "", 3)?;
+        let mut trio = Trio::create(programs, kind, Provider::Default, None, "", 3)?;
         trio.jvm = jvm;
-        for member in &mut trio.members {
-            member.metrics = None;
+        for member in &trio.members {
             configure(&member.dir)?;
         }
         trio.launch_all()
@@ -79,6 +107,7 @@ impl Trio {
     fn create(
         programs: &Programs,
         kind: Kind,
+        provider: Provider,
         seed: Option<&Path>,
         config: &str,
         servers: usize,
@@ -87,7 +116,15 @@ impl Trio {
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
         }
-        let mut trio = Trio { programs: programs.clone(), kind, dir, members: Vec::new(), jvm: Vec::new() };
+        let mut trio = Trio {
+            programs: programs.clone(),
+            kind,
+            warm_ups: History::default(),
+            provider,
+            dir,
+            members: Vec::new(),
+            jvm: Vec::new(),
+        };
         let mut lines = config.to_owned();
         for n in (1..=servers).filter(|_| servers > 1) {
             let quorum = ports::free();
@@ -119,13 +156,13 @@ impl Trio {
             fs::hard_link(seed, data.join("version-2").join(seed.file_name().unwrap_or_default()))?;
         }
         let port = ports::free();
-        let metrics = matches!(self.kind, Kind::Oxkeeper | Kind::Previous).then(ports::free);
+        let metrics = ports::free();
         let text = format!(
             "tickTime=2000\ninitLimit=30\nsyncLimit=10\ndataDir={}\nclientPort={port}\n\
              clientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n\
              4lw.commands.whitelist=*\n{servers}{}",
             data.display(),
-            metrics.map(scrape::zoo_cfg).unwrap_or_default()
+            self.provider.zoo_cfg(metrics)
         );
         fs::write(dir.join("zoo.cfg"), text)?;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
@@ -140,6 +177,7 @@ impl Trio {
 
     /// Starts a member without waiting for it.
     pub fn launch(&mut self, n: usize) -> io::Result<()> {
+        self.warm_ups = History::default();
         let programs = self.programs.clone();
         let jvm = self.jvm.clone();
         let kind = self.kind;
@@ -161,9 +199,14 @@ impl Trio {
         Ok(self.members.iter().map(|m| m.address).collect())
     }
 
-    /// Returns the Prometheus ports of the members that have one.
+    /// Returns the ports that serve Oxkeeper's own metrics.
     pub fn metrics(&self) -> Vec<u16> {
-        self.members.iter().filter_map(|m| m.metrics).collect()
+        match (self.kind, self.provider) {
+            (Kind::Oxkeeper | Kind::Previous, Provider::Prometheus) => {
+                self.members.iter().map(|m| m.metrics).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Process ids of all members.

@@ -14,21 +14,18 @@ use std::io;
 use std::path::Path;
 
 use crate::alone::RealtimeGuard;
-use crate::load::{self, DIGITS, Shape, Template};
+use crate::load::{self, Shape, Template};
+use crate::perf;
+use crate::results::Results;
 use crate::rows::Measurement;
-use crate::scenes::{self, Scale};
+use crate::scenes::Scale;
 use crate::servers::{Kind, Programs};
 use crate::session::Session;
-use crate::tree::Measurements;
 use crate::turns::{self, FixedRateLoad};
 use crate::warm::{Times, WarmUp};
-use crate::wire;
-use members::Trio;
+use crate::wire::{self, op};
+use members::{Provider, Trio};
 
-/// Two connections per server with two blocks of 100 requests each, or 1,200 requests in flight.
-const PIPELINED: Shape = Shape { threads: 6, conns: 1, block: 100, ahead: 2 };
-/// 16 sessions with one request in flight each.
-const SYNCHRONOUS: Shape = Shape { threads: 4, conns: 4, block: 1, ahead: 1 };
 /// 16 sessions on threads of their own, with one request in flight each.
 const WRITERS: Shape = Shape { threads: 16, conns: 1, block: 1, ahead: 1 };
 /// 16 sessions with 16 requests in flight each. Every request is sent separately.
@@ -38,50 +35,54 @@ const SINGLE_WRITER: Shape = Shape { threads: 1, conns: 1, block: 1, ahead: 1 };
 const STAT: usize = 68;
 const NODE_EXISTS: i32 = -110;
 
-/// Runs the rows that `wanted` selects on ensembles of `kind`.
-pub fn run(
-    programs: &Programs,
-    kind: Kind,
-    pace: &Scale,
-    wanted: &dyn Fn(&str) -> bool,
-    results: &mut Measurements,
-) -> io::Result<()> {
-    let steady = ["3-set-16", "3-writers", "3-set", "3-create", "3-sync", "3-writer", "3-open"];
-    if steady.iter().any(|id| wanted(id)) {
-        let trio = start(programs, kind, None)?;
-        for id in steady.into_iter().filter(|id| wanted(id)) {
-            results.push((id, row(&trio, pace, id)?));
-        }
+/// Runs the pending rows on one ensemble of `kind`. The rows that restart members come last.
+pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results) -> io::Result<()> {
+    let times = scale.times;
+    let mut trio = start(programs, kind, Provider::Default, None)?;
+    results.measure_all(["3-calls", "3-wake-ups", "3-writers"], kind, || {
+        let cpu = writers(programs, "3-writers", &trio, times)?;
+        Ok([cpu.derive(cpu.system_calls), cpu.derive(cpu.wake_ups), cpu])
+    })?;
+    results.measure("3-set-16", kind, || {
+        perf::profile(programs, "3-set-16", kind, &trio.pids(), || {
+            Ok(sets(&trio, SHALLOW, times, set)?.into())
+        })
+    })?;
+    if results.wants(&["3-writer", "3-open"], kind) {
+        latency_rows(&trio, scale, results)?;
     }
-    // The floor has neither elections nor a tree.
-    if kind == Kind::Floor {
-        return Ok(());
-    }
-    let losses: [(&str, moves::LeaderLoss); 4] = [
-        ("3-kill", moves::kills),
-        ("3-handover", moves::hand_overs),
-        ("3-silent", moves::silences),
-        ("3-closed", moves::disconnects),
-    ];
-    for (id, measure) in losses.into_iter().filter(|(id, _)| wanted(id)) {
-        results.push((id, measure(&mut start(programs, kind, None)?, pace.times)?));
-    }
-    if wanted("3-rejoin") {
-        let seed = crate::tree::write_seed(&programs.base, pace.leaves)?;
-        results.push(("3-rejoin", moves::rejoin(&mut start(programs, kind, Some(&seed))?, pace.times)?));
-        std::fs::remove_file(seed)?;
+    results.measure_all(["3-kill", "3-closed"], kind, || moves::kills(&mut trio, times))?;
+    results.measure_all(["3-handover"], kind, || moves::hand_overs(&mut trio, times))?;
+    results.measure_all(["3-silent"], kind, || moves::silences(&mut trio, times))
+}
+
+/// Repeats the row of the synchronous writers with the other metrics providers.
+pub fn run_metrics(programs: &Programs, kind: Kind, times: Times, results: &mut Results) -> io::Result<()> {
+    for (id, provider) in [("3-prometheus", Provider::Prometheus), ("3-null", Provider::Null)] {
+        results
+            .measure(id, kind, || writers(programs, id, &start(programs, kind, provider, None)?, times))?;
     }
     Ok(())
 }
 
+pub fn run_rejoin(
+    programs: &Programs,
+    kind: Kind,
+    seed: &Path,
+    times: Times,
+    results: &mut Results,
+) -> io::Result<()> {
+    let mut trio = start(programs, kind, Provider::Default, Some(seed))?;
+    results.measure_all(["3-rejoin"], kind, || moves::rejoin(&mut trio, times))
+}
+
 /// Starts an ensemble, and creates the znodes that the loads use.
-fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
-    let trio = Trio::start(programs, kind, seed)?;
+fn start(programs: &Programs, kind: Kind, provider: Provider, seed: Option<&Path>) -> io::Result<Trio> {
+    let trio = Trio::start(programs, kind, provider, seed)?;
     let mut s = Session::open(trio.addresses()?[0])?;
     s.expect(&wire::create("/bench", b""), &[NODE_EXISTS])?;
     for n in 0..16 {
         s.expect(&wire::create(&format!("/bench/s{n}"), b""), &[NODE_EXISTS])?;
-        s.expect(&wire::create(&format!("/bench/c{n}"), b""), &[NODE_EXISTS])?;
     }
     s.close()?;
     Ok(trio)
@@ -91,51 +92,44 @@ fn set(n: usize) -> Template {
     Template::fixed(wire::set(&format!("/bench/s{n}"), &[b's'; 100]), STAT)
 }
 
-fn create(n: usize) -> Template {
-    let marker = [b'#'; DIGITS];
-    let path = format!("/bench/c{n}/{}", String::from_utf8_lossy(&marker));
-    Template::numbered(wire::create(&path, &[b'c'; 100]), 4 + path.len(), &marker)
-}
-
 fn set_1_kib(n: usize) -> Template {
     Template::fixed(wire::set(&format!("/bench/s{n}"), &[b's'; 1024]), STAT)
 }
 
-/// Runs synchronous writers on all members until they are warm.
-fn warm_up(trio: &Trio, times: Times) -> io::Result<WarmUp> {
-    Ok(load::run(&trio.addresses()?, &trio.pids(), WRITERS, times.warm_up_only(), set)?.series.warm_up)
+/// Runs a closed loop of sets on all members.
+fn sets(
+    trio: &Trio,
+    shape: Shape,
+    times: Times,
+    template: fn(usize) -> Template,
+) -> io::Result<load::Outcome> {
+    load::run(&trio.addresses()?, &trio.pids(), shape, trio.warm_ups.begin(op::SET, times), template)
 }
 
-fn row(trio: &Trio, pace: &Scale, id: &str) -> io::Result<Measurement> {
-    let addresses = trio.addresses()?;
+fn writers(programs: &Programs, id: &str, trio: &Trio, times: Times) -> io::Result<Measurement> {
+    perf::profile(programs, id, trio.kind, &trio.pids(), || Ok(sets(trio, WRITERS, times, set_1_kib)?.into()))
+}
+
+/// Runs synchronous writers on all members until they are warm.
+fn warm_up(trio: &Trio, times: Times) -> io::Result<WarmUp> {
+    Ok(sets(trio, WRITERS, times.warm_up_only(), set)?.series.warm_up)
+}
+
+fn latency_rows(trio: &Trio, scale: &Scale, results: &mut Results) -> io::Result<()> {
+    // These light loads alone would need minutes to make the JVMs compile their code.
+    let first =
+        warm_up(trio, scale.times).inspect_err(|e| results.fail(&["3-writer", "3-open"], trio.kind, e))?;
     let pids = trio.pids();
-    let times = pace.times;
-    let closed_loop = |shape, template: fn(usize) -> Template| {
-        load::run(&addresses, &pids, shape, times, template).map(Measurement::from)
-    };
-    match id {
-        "3-writers" => closed_loop(WRITERS, set_1_kib),
-        "3-set-16" => closed_loop(SHALLOW, set),
-        "3-set" => closed_loop(PIPELINED, set),
-        "3-create" => {
-            let clean_up = |counts: &[u64]| scenes::remove_created(addresses[0], counts);
-            Ok(load::run_in_bursts(&addresses, &pids, PIPELINED, times, create, clean_up)?.into())
-        }
-        "3-sync" => Ok(closed_loop(SYNCHRONOUS, set)?.with_time_per_operation()),
-        "3-writer" => {
-            // A single writer alone would need minutes to make the JVMs compile their code.
-            let first = warm_up(trio, times)?;
-            let follower = [trio.follower()?];
-            let _alone = RealtimeGuard::acquire(&pids);
-            let outcome = load::run(&follower, &pids, SINGLE_WRITER, times, set)?;
-            let warm_up = Some(first.and(outcome.series.warm_up));
-            Ok(Measurement { warm_up, ..Measurement::from(outcome).with_median_latency() })
-        }
-        _ => {
-            let warm_up = warm_up(trio, times)?;
-            let _alone = RealtimeGuard::acquire(&pids);
-            let (latency, left_out) = FixedRateLoad::sets(pace.set_open).run(trio.follower()?)?;
-            Ok(turns::to_measurement(latency, 0.99, left_out, warm_up))
-        }
-    }
+    let _alone = RealtimeGuard::acquire(&pids);
+    results.measure("3-writer", trio.kind, || {
+        let outcome = load::run(&[trio.follower()?], &pids, SINGLE_WRITER, scale.times.continued(), set)?;
+        let second = outcome.series.warm_up;
+        let warm_up =
+            WarmUp { seconds: first.seconds + second.seconds, ending: first.ending.max(second.ending) };
+        Ok(Measurement { warm_up: Some(warm_up), ..Measurement::from(outcome).with_median_latency() })
+    })?;
+    results.measure("3-open", trio.kind, || {
+        let (latency, left_out) = FixedRateLoad::sets(scale.set_open).run(trio.follower()?)?;
+        Ok(turns::to_measurement(latency, 0.99, left_out, first))
+    })
 }

@@ -9,66 +9,51 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::members::Trio;
+use crate::kind::Kind;
 use crate::rows::Measurement;
 use crate::session::{SESSION_MS, Session};
-use crate::warm::{Times, WarmUp};
+use crate::warm::Times;
 use crate::wire::{self, Replies};
 
 /// How many times the leader is killed or shut down.
 const TIMES: usize = 7;
-/// How many times the leader is frozen. Java takes `syncLimit` ticks to notice each time.
+/// How many times the leader is frozen.
 const SILENCES: usize = 3;
 /// Number of idle sessions on the followers while the leader is killed.
 const BYSTANDERS: usize = 100;
 /// Number of writes that a follower misses before it rejoins. This is more than a leader keeps in memory.
 const MISSED: usize = 2000;
+/// How long all members serve writes between two restarts.
+const LOAD_BETWEEN: Duration = Duration::from_secs(1);
 /// Timeout for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(200);
 /// Delay after a failed attempt, so that immediate refusals do not cause a busy loop.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// A row that measures the loss of the leader.
-pub type LeaderLoss = fn(&mut Trio, Times) -> io::Result<Measurement>;
-
-/// Calls `once` `count` times. Each call restarts a member, so the ensemble is warmed up before each.
-fn repeat(
+/// Calls `once`, which restarts a member and returns a value for each of `N` rows, `count` times. Java gets a
+/// single call, because each restarted JVM would need a whole warm-up.
+fn repeat<const N: usize>(
     trio: &mut Trio,
     times: Times,
     count: usize,
-    once: impl Fn(&mut Trio) -> io::Result<f64>,
-) -> io::Result<Measurement> {
-    let mut values = Vec::new();
-    let mut warm_ups = Vec::new();
-    for _ in 0..count {
-        warm_ups.push(super::warm_up(trio, times)?);
-        values.push(once(trio)?);
+    once: impl Fn(&mut Trio) -> io::Result<[f64; N]>,
+) -> io::Result<[Measurement; N]> {
+    let warm_up = Some(super::warm_up(trio, times)?);
+    let mut calls = vec![once(trio)?];
+    while trio.kind != Kind::Java && calls.len() < count {
+        super::warm_up(trio, Times { warm_up_limit: LOAD_BETWEEN, window: LOAD_BETWEEN, ..times })?;
+        calls.push(once(trio)?);
     }
-    Ok(Measurement { values, warm_up: warm_ups.into_iter().reduce(WarmUp::and), ..Measurement::default() })
-}
-
-/// Measures the time from the leader's SIGKILL to the next acknowledged write, in milliseconds.
-pub fn kills(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
-    repeat(trio, times, TIMES, |trio| {
-        let leader = trio.leader()?;
-        let others = follower_addresses(trio, leader)?;
-        let mut writer = Writer::open(&others)?;
-        writer.set()?;
-        let killed = Instant::now();
-        trio.kill(leader)?;
-        writer.until_acknowledged(killed)?;
-        let value = killed.elapsed().as_secs_f64() * 1e3;
-        trio.launch(leader)?;
-        trio.wait(leader)?;
-        Ok(value)
-    })
+    let values = |row: usize| calls.iter().map(|values| values[row]).collect();
+    Ok(std::array::from_fn(|row| Measurement { values: values(row), warm_up, ..Measurement::default() }))
 }
 
 /// Measures the time from the leader's SIGSTOP to the next acknowledged write, in milliseconds.
-pub fn silences(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+pub fn silences(trio: &mut Trio, times: Times) -> io::Result<[Measurement; 1]> {
     repeat(trio, times, SILENCES, |trio| {
         let leader = trio.leader()?;
         let mut writer = Writer::open(&follower_addresses(trio, leader)?)?;
-        writer.set()?;
+        writer.until_acknowledged(Instant::now())?;
         let silenced = Instant::now();
         trio.silence(leader)?;
         // The signal takes effect a moment later, and a write that slipped through would measure nothing.
@@ -78,20 +63,24 @@ pub fn silences(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
         trio.kill(leader)?;
         trio.launch(leader)?;
         trio.wait(leader)?;
-        Ok(value)
+        Ok([value])
     })
 }
 
-/// Counts how many client connections to the followers are closed when the leader is killed.
-pub fn disconnects(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+/// Measures the time from the leader's SIGKILL to the next acknowledged write, in milliseconds, and counts how
+/// many client connections to the followers are closed.
+pub fn kills(trio: &mut Trio, times: Times) -> io::Result<[Measurement; 2]> {
     repeat(trio, times, TIMES, |trio| {
         let leader = trio.leader()?;
         let followers = follower_addresses(trio, leader)?;
         let mut writer = Writer::open(&followers)?;
         let sessions = followers.iter().cycle().take(BYSTANDERS).map(|at| Session::open_sized(*at, 4096));
         let sessions = sessions.collect::<io::Result<Vec<_>>>()?;
-        trio.kill(leader)?;
         writer.until_acknowledged(Instant::now())?;
+        let killed = Instant::now();
+        trio.kill(leader)?;
+        writer.until_acknowledged(killed)?;
+        let outage = killed.elapsed();
         let mut closed = 0;
         for mut session in sessions {
             match session.call(&wire::set("/gap", b"")) {
@@ -99,16 +88,15 @@ pub fn disconnects(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
                 _ => closed += 1,
             }
         }
-        let value = f64::from(closed);
         trio.launch(leader)?;
         trio.wait(leader)?;
-        Ok(value)
+        Ok([outage.as_secs_f64() * 1e3, f64::from(closed)])
     })
 }
 
 /// Measures the longest time between two acknowledged writes around the leader's SIGTERM, in milliseconds.
 /// The client is connected to another member.
-pub fn hand_overs(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+pub fn hand_overs(trio: &mut Trio, times: Times) -> io::Result<[Measurement; 1]> {
     repeat(trio, times, TIMES, |trio| {
         let leader = trio.leader()?;
         let others = follower_addresses(trio, leader)?;
@@ -126,13 +114,13 @@ pub fn hand_overs(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
         let value = gap.as_secs_f64() * 1e3;
         trio.launch(leader)?;
         trio.wait(leader)?;
-        Ok(value)
+        Ok([value])
     })
 }
 
 /// Measures the time from starting a follower until it serves, in seconds. The follower already has the large
 /// tree, but has missed some writes.
-pub fn rejoin(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
+pub fn rejoin(trio: &mut Trio, times: Times) -> io::Result<[Measurement; 1]> {
     repeat(trio, times, 3, |trio| {
         let leader = trio.leader()?;
         let away = (leader + 1) % 3;
@@ -145,7 +133,7 @@ pub fn rejoin(trio: &mut Trio, times: Times) -> io::Result<Measurement> {
         let begun = Instant::now();
         trio.launch(away)?;
         trio.wait(away)?;
-        Ok(begun.elapsed().as_secs_f64())
+        Ok([begun.elapsed().as_secs_f64()])
     })
 }
 
