@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::defects::{Defect, Harm};
 use crate::draw::Family;
 use crate::fault::{Fault, Members};
 use crate::release::{Release, Variant};
@@ -25,6 +26,7 @@ pub struct Case {
     pub scenario: Scenario,
     pub voters: usize,
     pub origin: Origin,
+    pub defect: Option<&'static Defect>,
 }
 
 impl Case {
@@ -48,18 +50,26 @@ impl Case {
         (0..self.size()).map(|index| variant.substitute(release(index))).collect()
     }
 
-    /// Whether the binary under test is meant to serve exactly as long as ZooKeeper does.
-    fn has_zookeepers_timing(&self) -> bool {
-        self.scenario.mix.first() == Some(&Release::ZooKeeper)
-            || self.scenario.setup.failover == Failover::WithoutLeases
+    pub fn harm(&self, variant: Variant) -> Option<Harm> {
+        self.defect.filter(|_| variant == Variant::Tested).map(|defect| defect.harm)
     }
 
+    pub fn has_zookeeper_leader(&self) -> bool {
+        self.scenario.mix.first() == Some(&Release::ZooKeeper)
+    }
+
+    /// Without leases, the binary under test is meant to serve as long as ZooKeeper does.
     pub fn has_leases(&self) -> bool {
-        !self.has_zookeepers_timing() || self.scenario.mix.iter().any(|release| release.is_earlier())
+        !self.has_zookeeper_leader() && self.scenario.setup.failover != Failover::WithoutLeases
+    }
+
+    /// Whether every member must disconnect a client before another one can take its lock.
+    pub fn guarantees_one_holder(&self) -> bool {
+        self.has_leases() && !self.scenario.mix.contains(&Release::ZooKeeper)
     }
 
     pub fn controls(&self) -> &'static [Variant] {
-        if self.has_zookeepers_timing() { &[Variant::ZooKeeper] } else { &Variant::CONTROLS }
+        if self.has_leases() { &Variant::CONTROLS } else { &[Variant::ZooKeeper] }
     }
 
     pub fn variants(&self) -> impl Iterator<Item = Variant> {
@@ -118,7 +128,7 @@ fn drawn(selector: &str) -> Option<Vec<Case>> {
 fn named_and_pairs() -> Vec<Case> {
     let mut cases = Vec::new();
     for scenario in scenarios::named() {
-        let case = |&voters| Case { scenario: scenario.clone(), voters, origin: Origin::Named };
+        let case = |&voters| Case { scenario: scenario.clone(), voters, origin: Origin::Named, defect: None };
         cases.extend(scenario.sizes.iter().map(case));
     }
     let seed = size::count("OXKEEPER_FAULTS_SEED", 1, 1);
@@ -159,7 +169,12 @@ fn combine(first: &Scenario, second: &Scenario, rng: &mut Rng) -> Case {
     steps.extend(second.steps.iter().map(|step| step.delayed(delay)));
     let sizes: Vec<usize> = first.sizes.iter().copied().filter(|size| second.sizes.contains(size)).collect();
     let name = format!("{}+{}", first.name, second.name);
-    Case { scenario: Scenario::new(&name, &steps), voters: *rng.pick(&sizes), origin: Origin::Pair }
+    Case {
+        scenario: Scenario::new(&name, &steps),
+        voters: *rng.pick(&sizes),
+        origin: Origin::Pair,
+        defect: None,
+    }
 }
 
 #[test]

@@ -111,7 +111,7 @@ pub fn case(family: Family, seed: u64) -> Case {
         .setup(draw.setup)
         .mix(&mix)
         .allow_disconnects();
-    Case { scenario, voters, origin: Origin::Drawn { faults: draw.phrases.join("; ") } }
+    Case { scenario, voters, origin: Origin::Drawn { faults: draw.phrases.join("; ") }, defect: None }
 }
 
 fn setup(rng: &mut Rng, family: Family, condition: Condition) -> Setup {

@@ -2,11 +2,14 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::Result;
+use rustix::process::Signal;
+
 use crate::cases::Case;
+use crate::defects::Harm;
 use crate::fault::{Fault, Members, RoleChange};
 use crate::name_server::NameServer;
 use crate::release::{Release, Variant};
@@ -17,13 +20,17 @@ use crate::support::ensemble::member::{Member, Mode};
 use crate::support::ensemble::network::{Namespace, Network};
 use crate::support::ensemble::{Security, Site};
 use crate::support::kdc::Realm;
+use crate::{Result, output_of};
 
 /// The lifetime of the members' tickets under [`Authentication::AgedTickets`].
 const TICKET_LIFETIME: Duration = Duration::from_secs(60);
+/// The directory in a member's home that holds its files for [`Harm::ForgottenWrites`].
+const OLD_DATA: &str = "old-data";
 
 pub struct Ensemble {
     case: Case,
     releases: Vec<Release>,
+    harm: Option<Harm>,
     /// The leader, and then the followers and the observers in order of id.
     members: Vec<Member>,
     hosts: Vec<(IpAddr, String)>,
@@ -37,6 +44,7 @@ impl Ensemble {
     pub fn new(case: &Case, variant: Variant) -> Result<Ensemble> {
         let network = Network::new(case.size())?;
         let releases = case.releases(variant);
+        let harm = case.harm(variant);
         let mut members = Vec::new();
         let mut hosts = Vec::new();
         // The voter with the highest id wins the first election.
@@ -50,6 +58,9 @@ impl Ensemble {
             hosts.push((namespace.address, name.clone()));
             let mut member = Member::new(id, release.kind(), id > leader, Some(namespace), false);
             member.host = name;
+            if let (Release::Tested, Some(Harm::Setting(line))) = (release, harm) {
+                member.lines.push(line.to_owned());
+            }
             members.push(member);
         }
         let name_server = NameServer::start(network.address(), &hosts)?;
@@ -61,7 +72,7 @@ impl Ensemble {
         for (address, name) in &hosts {
             site.issue_certificate_with(name, &[*address]);
         }
-        Ok(Ensemble { case: case.clone(), releases, members, hosts, site, name_server, network })
+        Ok(Ensemble { case: case.clone(), releases, harm, members, hosts, site, name_server, network })
     }
 
     pub fn start(&mut self) -> Result<()> {
@@ -113,13 +124,37 @@ impl Ensemble {
         let member = &mut self.members[index];
         let mut flags = self.site.flags(&member.host);
         flags.push(format!("-Dreadonlymode.enabled={}", self.case.scenario.setup.has_read_only_mode));
+        if self.case.has_zookeeper_leader() && self.releases[index] == Release::ZooKeeper {
+            // Otherwise a race between two of the leader's threads decides whether it stalls while it closes the TLS
+            // link to a dead member, whatever its followers run. Other cases measure ZooKeeper's default.
+            flags.push("-Dzookeeper.leader.closeSocketAsync=true".to_owned());
+        }
         let spec = Spec { flags, env: self.site.env(), ..Spec::default() };
         Ok(member.launch_command(self.releases[index].serve_command(&spec, &member.config())?)?)
     }
 
+    /// Copies the members' files if a defect needs them at a restart.
+    pub fn prepare_defect(&mut self) -> Result<()> {
+        if self.harm == Some(Harm::ForgottenWrites) {
+            for member in &mut self.members {
+                member.signal(Signal::STOP);
+                output_of(
+                    Command::new("cp").arg("-a").arg(member.data_dir()).arg(member.home().join(OLD_DATA)),
+                )?;
+                member.signal(Signal::CONT);
+            }
+        }
+        Ok(())
+    }
+
     pub fn restart(&mut self, members: Members) -> Result<()> {
         for index in self.case.indexes(members) {
-            self.network.reattach(self.members[index].id)?;
+            let member = &self.members[index];
+            if self.harm == Some(Harm::ForgottenWrites) {
+                std::fs::remove_dir_all(member.data_dir())?;
+                std::fs::rename(member.home().join(OLD_DATA), member.data_dir())?;
+            }
+            self.network.reattach(member.id)?;
             self.launch(index)?;
         }
         Ok(())

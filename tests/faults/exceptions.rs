@@ -1,11 +1,12 @@
-//! The intended differences from the controls. None of them excuses a missed goal or a second lock holder.
+//! The intended differences from the controls. None of them excuses a lost write, a missed goal or a second
+//! lock holder.
 
 use crate::cases::{Case, Origin};
-use crate::fault::{Fault, Members, Packets, RoleChange, Step};
+use crate::fault::{Fault, Members, Millis, Packets, RoleChange, Step};
 use crate::judge::Figure;
 use crate::outcome::Outcome;
 use crate::release::{Release, Variant};
-use crate::setup::Failover;
+use crate::setup::{Authentication, Failover};
 
 pub struct Exception {
     pub applies: fn(&Case) -> bool,
@@ -17,6 +18,12 @@ pub struct Exception {
     /// The highest accepted value of a figure, before the usual margin is added.
     pub ceiling: fn(&Case, Figure, &Outcome) -> i64,
     pub reason: &'static str,
+}
+
+impl Exception {
+    pub fn covers(&self, case: &Case, figure: Figure, control: Variant) -> bool {
+        self.controls.contains(&control) && self.figures.contains(&figure) && (self.applies)(case)
+    }
 }
 
 pub const EXCEPTIONS: &[Exception] = &[
@@ -66,20 +73,27 @@ pub const EXCEPTIONS: &[Exception] = &[
         figures: &[Figure::ReadOutage],
         controls: &[Variant::ZooKeeper],
         basis: Variant::ZooKeeper,
-        ceiling: |_, _, theirs| theirs.outage,
+        ceiling: |case, _, theirs| theirs.outage + 2 * common_sync_delay(case),
         reason: "A member that has no contact with a quorum stops answering, so that its clients cannot keep \
                  using locks that they have lost. ZooKeeper answers reads until `syncLimit`. This applies only \
                  if the faults leave no quorum, if replacing an Oxkeeper leader needs the vote of a ZooKeeper \
-                 member, or if `peerSilenceMs` exceeds a quarter of the session timeout. Ceiling: ZooKeeper's write outage.",
+                 member, or if `peerSilenceMs` exceeds a quarter of the session timeout. Ceiling: ZooKeeper's \
+                 write outage, plus two syncs if all disks are slow, because the first read of a resumed session \
+                 waits until its move is logged.",
     },
     Exception {
-        applies: |case| matches!(case.scenario.mix.first(), Some(Release::Older | Release::Previous)),
-        figures: &Figure::ALL,
+        applies: |case| {
+            !case.has_leases()
+                && can_lose_quorum(case)
+                && case.scenario.setup.authentication != Authentication::None
+        },
+        figures: &[Figure::ReadOutage],
         controls: &[Variant::ZooKeeper],
-        basis: Variant::Previous,
-        ceiling: |_, figure, theirs| figure.of(theirs),
-        reason: "A leader that still runs an earlier release decides on expiry and on stepping down by the \
-                 rules of that release. Ceiling: the same figure with the previous release in place of this one.",
+        basis: Variant::ZooKeeper,
+        ceiling: |case, _, theirs| (theirs.outage - case.scenario.setup.ticks.sync_limit()).max(0),
+        reason: "A member without a lease stops answering when its leader has been silent for `syncLimit`. With \
+                 TLS, a ZooKeeper member answers for up to twice as long, because closing the link blocks. This \
+                 applies only if the faults leave no quorum. Ceiling: ZooKeeper's write outage minus `syncLimit`.",
     },
     Exception {
         applies: |case| case.has_leases() && case.scenario.setup.has_read_only_mode,
@@ -125,7 +139,30 @@ pub const EXCEPTIONS: &[Exception] = &[
                  configuration takes effect, which costs further elections. Ceiling: ZooKeeper's write outage \
                  plus 8 s.",
     },
+    Exception {
+        applies: |case| {
+            case.has_leases()
+                && common_sync_delay(case) > 0
+                && case.faults().any(|fault| matches!(fault, Fault::Reconfigure(_)))
+        },
+        figures: &[Figure::WriteOutage, Figure::ReadOutage, Figure::LockRelease],
+        controls: &[Variant::ZooKeeper],
+        basis: Variant::ZooKeeper,
+        ceiling: |case, figure, theirs| {
+            let base = if figure == Figure::LockRelease { theirs.lock_release } else { theirs.outage };
+            base + 3 * common_sync_delay(case)
+        },
+        reason: "Oxkeeper saves a committed configuration with five syncs instead of ZooKeeper's two, because it \
+                 also syncs the directory. The leader confirms no contact meanwhile, so on slow disks reads pause \
+                 and it can be replaced. Ceiling: three syncs more than ZooKeeper's write outage or lock release.",
+    },
 ];
+
+/// Returns how long a sync takes if all disks are slow, and otherwise 0.
+fn common_sync_delay(case: &Case) -> Millis {
+    let delay = |fault| if let Fault::SlowSyncs(Members::All, delay) = fault { Some(delay) } else { None };
+    case.faults().find_map(delay).unwrap_or(0)
+}
 
 /// Slow disks leave ZooKeeper's links idle, so its retransmission timer starts up to one sync later.
 fn is_drawn_blip_with_slow_disks(case: &Case) -> bool {
@@ -168,4 +205,9 @@ fn election_needs_zookeeper(case: &Case) -> bool {
     voters[0] != Release::ZooKeeper
         && voters.contains(&Release::ZooKeeper)
         && survivors.count() <= voters.len() / 2
+}
+
+#[test]
+fn no_exception_covers_a_second_holder() {
+    assert!(EXCEPTIONS.iter().all(|exception| !exception.figures.contains(&Figure::TwoHolders)));
 }

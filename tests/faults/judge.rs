@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::cases::Case;
 use crate::exceptions::EXCEPTIONS;
+use crate::noise;
 use crate::outcome::Outcome;
 use crate::release::Variant;
 use crate::scenarios::Goal;
@@ -98,24 +99,27 @@ pub enum Problem {
     NoRecovery,
     MemberExited,
     LostWrite,
+    /// A lock had two holders although leases must prevent that.
+    SecondHolder,
     Missed(Goal),
     Worse(Figure, Variant),
     /// Worse than a control, but within the ceiling of the exception with this index.
     Excepted(Figure, usize),
+    /// Above a control or the ceiling of an exception, but by no more than chance explains.
+    Noise(Figure, Variant),
 }
 
 impl Problem {
-    pub fn is_excused(self) -> bool {
-        matches!(self, Problem::Excepted(..))
-    }
-
     /// Whether the case fails whatever further rounds show.
     pub fn is_final(self) -> bool {
         match self {
-            Problem::NoResult(_) | Problem::NoRecovery | Problem::MemberExited | Problem::LostWrite => true,
+            Problem::NoResult(_)
+            | Problem::NoRecovery
+            | Problem::MemberExited
+            | Problem::LostWrite
+            | Problem::SecondHolder => true,
             Problem::Missed(goal) => !matches!(goal, Goal::OutageUnder(_) | Goal::ResumeUnder(_)),
-            Problem::Worse(figure, _) => figure == Figure::TwoHolders,
-            Problem::Excepted(..) => false,
+            Problem::Worse(..) | Problem::Excepted(..) | Problem::Noise(..) => false,
         }
     }
 }
@@ -128,9 +132,13 @@ impl fmt::Display for Problem {
             Problem::NoRecovery => f.write_str("no recovery"),
             Problem::MemberExited => f.write_str("a member exited"),
             Problem::LostWrite => f.write_str("an acknowledged write was lost"),
+            Problem::SecondHolder => f.write_str("a lock had two holders"),
             Problem::Missed(goal) => write!(f, "missed \"{goal}\""),
             Problem::Worse(figure, control) => write!(f, "{} above `{}`", name(figure), control.name()),
             Problem::Excepted(figure, index) => write!(f, "{} (exception {})", name(figure), index + 1),
+            Problem::Noise(figure, control) => {
+                write!(f, "{} (noise against `{}`)", name(figure), control.name())
+            }
         }
     }
 }
@@ -152,6 +160,8 @@ pub fn problems(case: &Case, rounds: &[Outcomes]) -> Vec<Problem> {
     problems.extend(ours.iter().any(|run| !run.has_recovered).then_some(Problem::NoRecovery));
     problems.extend(ours.iter().any(|run| run.exited > 0).then_some(Problem::MemberExited));
     problems.extend(ours.iter().any(|run| run.lost_writes > 0).then_some(Problem::LostWrite));
+    let has_overlap = ours.iter().any(|run| run.two_holders > NOTIFICATION_DELAY);
+    problems.extend((has_overlap && case.guarantees_one_holder()).then_some(Problem::SecondHolder));
     problems.extend(
         case.scenario.goals.iter().copied().filter(|goal| !is_met(*goal, &ours)).map(Problem::Missed),
     );
@@ -162,40 +172,71 @@ pub fn problems(case: &Case, rounds: &[Outcomes]) -> Vec<Problem> {
             continue;
         };
         for figure in worse_figures(case, &ours, control, &theirs) {
-            problems.push(match exception(case, figure, control, rounds) {
-                Some(index) => Problem::Excepted(figure, index),
-                None => Problem::Worse(figure, control),
-            });
+            problems.push(classify(case, figure, control, rounds));
         }
     }
     problems
 }
 
-/// Compares the totals over all rounds, except that no good round makes up for two holders of a lock.
-fn exceeds(case: &Case, figure: Figure, ours: &[&Outcome], theirs: impl Iterator<Item = i64>) -> bool {
-    let mut excesses =
-        ours.iter().zip(theirs).map(|(run, theirs)| figure.of(run) - figure.limit(case, theirs));
-    if figure == Figure::TwoHolders { excesses.any(|excess| excess > 0) } else { excesses.sum::<i64>() > 0 }
+/// A figure of the tested ensemble in each round, and the highest values that count as no worse than a reference.
+struct Series {
+    figure: Figure,
+    ours: Vec<i64>,
+    limits: Vec<i64>,
+}
+
+impl Series {
+    fn new(case: &Case, figure: Figure, ours: &[&Outcome], reference: impl Iterator<Item = i64>) -> Series {
+        let ours = ours.iter().map(|run| figure.of(run)).collect();
+        Series { figure, ours, limits: reference.map(|value| figure.limit(case, value)).collect() }
+    }
+
+    fn is_worse(&self) -> bool {
+        self.has_longer_overlap() || self.ours.iter().sum::<i64>() > self.limits.iter().sum()
+    }
+
+    /// No good round makes up for a lock that had two holders for longer than in any run of the control.
+    fn has_longer_overlap(&self) -> bool {
+        self.figure == Figure::TwoHolders && self.ours.iter().max() > self.limits.iter().max()
+    }
+
+    fn is_noise(&self) -> bool {
+        // A count has no margin, and the control may have won a client's race in all of its runs.
+        let least_spread = i64::from(self.figure.is_count());
+        !self.has_longer_overlap() && noise::explains(&self.ours, &self.limits, least_spread)
+    }
 }
 
 fn worse_figures(case: &Case, ours: &[&Outcome], control: Variant, theirs: &[&Outcome]) -> Vec<Figure> {
-    let judged = Figure::ALL.into_iter().filter(|figure| figure.is_judged(case, control));
-    judged.filter(|figure| exceeds(case, *figure, ours, theirs.iter().map(|run| figure.of(run)))).collect()
+    let series = |figure: Figure| Series::new(case, figure, ours, theirs.iter().map(|run| figure.of(run)));
+    Figure::ALL
+        .into_iter()
+        .filter(|figure| figure.is_judged(case, control) && series(*figure).is_worse())
+        .collect()
 }
 
-fn exception(case: &Case, figure: Figure, control: Variant, rounds: &[Outcomes]) -> Option<usize> {
-    if figure == Figure::TwoHolders {
-        return None;
+/// Returns the problem for a figure that is worse than the control's.
+fn classify(case: &Case, figure: Figure, control: Variant, rounds: &[Outcomes]) -> Problem {
+    let series = |basis, reference: &dyn Fn(&Outcome) -> i64| {
+        let references = runs(rounds, basis)?.into_iter().map(reference);
+        Some(Series::new(case, figure, &runs(rounds, Variant::Tested)?, references))
+    };
+    let mut exceeded = Vec::from_iter(series(control, &|run| figure.of(run)));
+    for (index, exception) in EXCEPTIONS.iter().enumerate() {
+        if exception.covers(case, figure, control)
+            && let Some(series) = series(exception.basis, &|run| (exception.ceiling)(case, figure, run))
+        {
+            if !series.is_worse() {
+                return Problem::Excepted(figure, index);
+            }
+            exceeded.push(series);
+        }
     }
-    let ours = runs(rounds, Variant::Tested)?;
-    EXCEPTIONS.iter().position(|exception| {
-        let ceiling = |basis| (exception.ceiling)(case, figure, basis);
-        exception.controls.contains(&control)
-            && exception.figures.contains(&figure)
-            && (exception.applies)(case)
-            && runs(rounds, exception.basis)
-                .is_some_and(|basis| !exceeds(case, figure, &ours, basis.into_iter().map(ceiling)))
-    })
+    if exceeded.iter().any(Series::is_noise) {
+        Problem::Noise(figure, control)
+    } else {
+        Problem::Worse(figure, control)
+    }
 }
 
 fn is_met(goal: Goal, runs: &[&Outcome]) -> bool {
@@ -248,7 +289,7 @@ mod tests {
         }
         let overlap = |two_holders| Outcome { two_holders, ..outage(0) };
         let problems = judge_rounds([0, 600, 0].map(overlap), [9000, 0, 9000].map(overlap));
-        assert_eq!(problems, worse_than_both(Figure::TwoHolders));
+        assert_eq!(problems, [Problem::SecondHolder]);
         assert!(problems[0].is_final() && Problem::LostWrite.is_final());
     }
 
@@ -285,6 +326,27 @@ mod tests {
     }
 
     #[test]
+    fn reads_may_stop_at_the_sync_limit_only_where_tls_delays_zookeeper() {
+        let reads = |read_outage| Outcome { read_outage, ..outage(71_000) };
+        let worse = [Problem::Worse(Figure::ReadOutage, Variant::ZooKeeper)];
+        assert_eq!(
+            judge("seed-98", &[&reads(13_000), &reads(0)]),
+            [Problem::Excepted(Figure::ReadOutage, 3)]
+        );
+        assert_eq!(judge("seed-98", &[&reads(13_001), &reads(0)]), worse);
+        assert_eq!(judge("seed-58", &[&reads(13_000), &reads(0)]), worse);
+    }
+
+    #[test]
+    fn a_reconfiguration_on_slow_disks_may_take_three_more_syncs() {
+        let problems = |name, time| judge(name, &[&outage(time), &outage(3000), &outage(time)]);
+        let worse = [Problem::Worse(Figure::WriteOutage, Variant::ZooKeeper)];
+        assert_eq!(problems("seed-53", 8600), [Problem::Excepted(Figure::WriteOutage, 8)]);
+        assert_eq!(problems("seed-53", 8601), worse);
+        assert_eq!(problems("seed-87", 8600), worse);
+    }
+
+    #[test]
     fn each_figure_is_compared_with_its_margin() {
         let exceeding = |excess: usize| {
             let time = 1000 + excess as i64;
@@ -304,8 +366,8 @@ mod tests {
         assert_eq!(judge("packet-loss", &[&late, &outage(0)]), [Problem::Excepted(Figure::LockRelease, 5)]);
         let worse = Outcome { lock_release: DEAD_CLIENT_TIMEOUT + 2001, ..exceeding(1) };
         let all = |control| Figure::ALL.map(|figure| Problem::Worse(figure, control));
-        assert_eq!(judge("packet-loss", &[&worse, &outage(0), &worse]), all(Variant::ZooKeeper));
-        assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)]), all(Variant::Previous)[..7]);
+        assert_eq!(judge("packet-loss", &[&worse, &outage(0), &worse])[1..], all(Variant::ZooKeeper));
+        assert_eq!(judge("packet-loss", &[&worse, &worse, &outage(0)])[1..], all(Variant::Previous)[..7]);
     }
 
     #[test]

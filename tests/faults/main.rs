@@ -1,14 +1,16 @@
 //! Compares the availability of this build with that of ZooKeeper and of the previous release, under faults of
 //! hosts, the network, the disks, the name server and the KDC. `make faults` runs the comparison, and
-//! tests/README.md describes its settings.
+//! tests/faults/README.md describes its settings.
 //!
 //! A case is one of the named [`scenarios`], or comes from a seed through [`draw`]. For each case, [`matrix`]
 //! starts a [`comparison`], which executes each [`run`] that it needs in separate namespaces. A run reduces what
-//! its clients noticed to an [`outcome`], and [`judge`] compares the outcomes.
+//! its clients noticed to an [`outcome`], and [`judge`] compares the outcomes. [`self_comparison`] and [`defects`]
+//! check the verdict itself.
 
 mod cases;
 mod clients;
 mod comparison;
+mod defects;
 mod draw;
 mod ensemble;
 mod exceptions;
@@ -20,11 +22,13 @@ mod locks;
 mod manual;
 mod matrix;
 mod name_server;
+mod noise;
 mod outcome;
 mod release;
 mod report;
 mod run;
 mod scenarios;
+mod self_comparison;
 mod setup;
 mod store;
 #[path = "../support/mod.rs"]

@@ -8,6 +8,8 @@ use crate::release::Variant;
 use crate::{Result, report};
 
 const PAGE: &str = "docs/reference/failover.md";
+const TABLE_START: &str = "| Fault |";
+const SOURCE_START: &str = "The figures come from";
 const FIGURES: [Figure; 4] = [Figure::WriteOutage, Figure::ReadOutage, Figure::Disconnects, Figure::Expired];
 
 /// The cases that the manual shows, with their descriptions.
@@ -47,10 +49,27 @@ pub fn update(comparisons: &[Comparison]) -> Result<()> {
         );
         table += &report::row(&cells);
     }
-    let page = fs::read_to_string(PAGE)?;
-    let old =
-        page.split("\n\n").find(|block| block.starts_with("| Fault |")).ok_or("the page has no table")?;
-    Ok(fs::write(PAGE, page.replace(old, table.trim_end()))?)
+    let source = format!(
+        "{SOURCE_START} `make faults` with Oxkeeper {}, on a machine with {} processors.\n\
+         Each is a single run, unless plus signs join several.",
+        env!("CARGO_PKG_VERSION"),
+        std::thread::available_parallelism()?
+    );
+    let page = replace_block(&fs::read_to_string(PAGE)?, TABLE_START, table.trim_end())?;
+    Ok(fs::write(PAGE, replace_block(&page, SOURCE_START, &source)?)?)
+}
+
+fn replace_block(page: &str, start: &str, new: &str) -> Result<String> {
+    let old = page.split("\n\n").find(|block| block.starts_with(start));
+    Ok(page.replace(old.ok_or(format!("no paragraph of {PAGE} starts with `{start}`"))?, new))
+}
+
+#[test]
+fn the_page_has_the_blocks_that_are_rewritten() {
+    let page = fs::read_to_string(PAGE).unwrap();
+    for start in [TABLE_START, SOURCE_START] {
+        assert!(replace_block(&page, start, "new").unwrap().contains("\n\nnew\n\n"));
+    }
 }
 
 #[test]

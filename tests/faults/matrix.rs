@@ -7,9 +7,13 @@ use std::{env, fs, thread};
 use crate::cases::{self, Case};
 use crate::comparison::{Comparison, Scope, Verdict};
 use crate::release::Variant;
+use crate::self_comparison::{self, SelfComparison};
 use crate::support::size;
 use crate::support::skip;
-use crate::{Result, manual, report, run, store, zookeeper};
+use crate::{Result, defects, manual, report, run, store, zookeeper};
+
+/// Cases whose figures depend on races.
+const NOISY_CASES: &str = "seed-28,raised-silence-6,seed-24,one-way-loss.3";
 
 #[test]
 fn compare() -> Result<()> {
@@ -21,16 +25,19 @@ fn compare() -> Result<()> {
         return Ok(());
     };
     let scope = Scope::parse(&scope)?;
-    let cases = cases::select(env::var("OXKEEPER_FAULTS").as_deref().unwrap_or("named,drawn"))?;
-    fs::create_dir_all(store::root())?;
-    if scope != Scope::None {
-        assert!(rustix::process::geteuid().is_root(), "creating network namespaces needs root");
-        prepare_java()?;
+    let selected = |default| cases::select(env::var("OXKEEPER_FAULTS").as_deref().unwrap_or(default));
+    match env::var("OXKEEPER_FAULTS_CHECK").as_deref().unwrap_or("build") {
+        "build" => check_build(&selected("named,drawn")?, scope),
+        "noise" => check_noise(&selected(NOISY_CASES)?, scope),
+        "defects" => check_defects(&defects::cases()?, scope),
+        _ => Err("OXKEEPER_FAULTS_CHECK must be build, noise or defects".into()),
     }
-    let comparisons = compare_all(&cases, scope);
+}
+
+fn check_build(cases: &[Case], scope: Scope) -> Result<()> {
+    let comparisons = compare_all(cases, scope, compare_with_controls)?;
     let page = report::page(&comparisons);
-    fs::write(store::root().join("table.md"), &page)?;
-    println!("\n{page}\nThe table and the logs are in {}.", store::root().display());
+    publish("table.md", &page)?;
     if env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
         fs::write("tests/faults/results.md", page)?;
         manual::update(&comparisons)?;
@@ -41,25 +48,64 @@ fn compare() -> Result<()> {
     Ok(())
 }
 
+fn check_noise(cases: &[Case], scope: Scope) -> Result<()> {
+    let comparisons = compare_all(cases, scope, SelfComparison::of)?;
+    publish("noise.md", &self_comparison::table(&comparisons))?;
+    let failed = comparisons.iter().filter(|comparison| comparison.fails_too_often());
+    let names: Vec<String> = failed.map(|comparison| comparison.case.name()).collect();
+    assert!(names.is_empty(), "the control fails against itself too often in {}", names.join(","));
+    Ok(())
+}
+
+fn check_defects(cases: &[Case], scope: Scope) -> Result<()> {
+    let comparisons = compare_all(cases, scope, compare_with_controls)?;
+    publish("defects.md", &report::page(&comparisons))?;
+    for (comparison, defect) in comparisons.iter().zip(defects::DEFECTS) {
+        let is_found =
+            comparison.verdict() == Verdict::Failed && comparison.problems.contains(&defect.symptom);
+        assert!(is_found, "{} did not fail with \"{}\"", defect.name, defect.symptom);
+    }
+    println!("Each injected defect was found.");
+    Ok(())
+}
+
+fn compare_with_controls(case: &Case, scope: Scope) -> Result<Comparison<'_>> {
+    let comparison = Comparison::of(case, scope)?;
+    println!("{}: {}", case.name(), report::verdict(&comparison));
+    Ok(comparison)
+}
+
+fn publish(file: &str, page: &str) -> Result<()> {
+    fs::write(store::root().join(file), page)?;
+    println!("\n{page}\n{file} and the logs are in {}.", store::root().display());
+    Ok(())
+}
+
 fn prepare_java() -> Result<()> {
     zookeeper::compile_client()?;
     zookeeper::jvm()?.prepare(|| {
         // A run with Kerberos, TLS and an election shows which classes belong in the archive.
         let case = cases::select("crash.3")?.remove(0);
-        run::execute(&case, Variant::ZooKeeper, &store::dir(&case, Variant::ZooKeeper)?)?;
+        run::execute(&case, Variant::ZooKeeper, &store::run_dir(&case, Variant::ZooKeeper, 0)?)?;
         Ok(())
     })
 }
 
-fn compare_all(cases: &[Case], scope: Scope) -> Vec<Comparison<'_>> {
+fn compare_all<'a, T: Send + Sync>(
+    cases: &'a [Case],
+    scope: Scope,
+    compare: fn(&'a Case, Scope) -> Result<T>,
+) -> Result<Vec<T>> {
+    fs::create_dir_all(store::root())?;
+    if scope != Scope::None {
+        assert!(rustix::process::geteuid().is_root(), "creating network namespaces needs root");
+        prepare_java()?;
+    }
     let slots: Vec<_> = cases.iter().map(|case| (case, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     let work = || {
         while let Some((case, slot)) = slots.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let comparison =
-                Comparison::of(case, scope).unwrap_or_else(|why| panic!("{}: {why}", case.name()));
-            println!("{}: {}", case.name(), report::verdict(&comparison));
-            slot.get_or_init(|| comparison);
+            slot.get_or_init(|| compare(case, scope).map_err(|why| format!("{}: {why}", case.name())));
         }
     };
     thread::scope(|threads| {
@@ -67,5 +113,5 @@ fn compare_all(cases: &[Case], scope: Scope) -> Vec<Comparison<'_>> {
             threads.spawn(work);
         }
     });
-    slots.into_iter().map(|(_, slot)| slot.into_inner().expect("every case was compared")).collect()
+    slots.into_iter().map(|(_, slot)| Ok(slot.into_inner().expect("every case was compared")?)).collect()
 }

@@ -1,6 +1,6 @@
 //! Reduces the clients' events to the figures that are compared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use jiff::Timestamp;
@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::Millis;
 use crate::{Result, locks};
+
+/// A reader that has had no reply for this long has missed at least one request.
+const READER_SILENCE: Millis = 2000;
+/// The time in which a client reports that its connection was closed.
+const CLOSE_DELAY: Millis = 500;
 
 /// Returns the wall-clock time, which the clients' events and the members' logs also use.
 pub fn now() -> Millis {
@@ -95,6 +100,10 @@ impl Event {
         }
     }
 
+    fn is_read(&self) -> bool {
+        matches!(self.kind, EventKind::Read { .. })
+    }
+
     fn written_epoch(&self) -> Option<u64> {
         if let EventKind::Wrote { epoch } = self.kind { Some(epoch) } else { None }
     }
@@ -117,6 +126,8 @@ pub struct Outcome {
     pub resume: Option<Millis>,
     pub failed: usize,
     pub disconnects: usize,
+    /// The sessions from before the faults that live clients have lost. How many replacements a client loses depends
+    /// on how soon it gets them, so those do not count.
     pub expired: usize,
     /// The locks that idle Curator clients have given up.
     pub idle_locks_lost: usize,
@@ -146,7 +157,7 @@ impl Outcome {
         Outcome {
             outage: longest_gap(within().filter(|event| event.written_epoch().is_some()), window),
             read_outage: longest_gap(
-                within().filter(|event| matches!(event.kind, EventKind::Read { .. })),
+                within().filter(|event| event.is_read() && !is_released_by_close(event, events)),
                 window,
             ),
             read_only_outage: longest_pinned_gap(events, window),
@@ -156,13 +167,22 @@ impl Outcome {
             failed: of_kind(EventKind::Failed).count(),
             // The client reports a state only when it changes, so failed attempts do not count again.
             disconnects: of_kind(EventKind::Disconnected).count(),
-            expired: of_kind(EventKind::Expired).count(),
+            expired: of_kind(EventKind::Expired).map(|event| &event.session).collect::<BTreeSet<_>>().len(),
             idle_locks_lost: of_kind(EventKind::GaveUp).count(),
             lost_writes: events.iter().filter(|event| event.kind == EventKind::LostWrite).count(),
             elections: epoch_at(window.end) - epoch_at(window.start),
             ..Outcome::default()
         }
     }
+}
+
+/// A member without a lease holds its replies back, but sends them when it closes the connection. Such a reply does
+/// not interrupt an outage.
+fn is_released_by_close(read: &Event, events: &[Event]) -> bool {
+    let own = || events.iter().filter(|event| event.session == read.session);
+    own().any(|event| event.kind == EventKind::Disconnected && (event.time - read.time).abs() <= CLOSE_DELAY)
+        && !own()
+            .any(|event| event.is_read() && (read.time - READER_SILENCE..read.time).contains(&event.time))
 }
 
 fn longest_gap<'a>(events: impl Iterator<Item = &'a Event>, window: &Range<Millis>) -> Millis {
@@ -212,6 +232,21 @@ mod tests {
     fn an_unfinished_outage_or_resume_lasts_until_the_end() {
         let outcome = outcome(&["0 a Wrote 1", "2 a Disconnected -", "3 a Dialing -"]);
         assert_eq!((outcome.outage, outcome.resume, outcome.disconnects), (8000, Some(6000), 1));
+    }
+
+    #[test]
+    fn a_held_reply_that_arrives_with_the_close_does_not_split_an_outage() {
+        assert_eq!(outcome(&["1 a Read 0", "5 a Read 0", "5.1 a Disconnected -"]).read_outage, 8000);
+        assert_eq!(outcome(&["1 a Read 0", "5 a Read 0", "5.1 b Disconnected -"]).read_outage, 4000);
+        assert_eq!(outcome(&["4 a Read 0", "5 a Read 0", "5.1 a Disconnected -"]).read_outage, 4000);
+    }
+
+    #[test]
+    fn replacement_sessions_do_not_count_as_expired() {
+        assert_eq!(
+            outcome(&["2 a Expired -", "3 a SyncConnected -", "5 a Expired -", "6 b Expired -"]).expired,
+            2
+        );
     }
 
     #[test]

@@ -11,16 +11,18 @@ const INTRODUCTION: &str = "# Results of `make faults`
 Each cell shows the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds. The runs of a
 repeated case are joined by plus signs.
 A dash marks a control that was not run because it could not change the verdict. The
-[README](../README.md#comparing-availability-with-zookeeper) explains the figures and the results.
+[README](README.md) explains the figures and the results.
 
 The members are listed with the leader first, and observers after a plus sign. They run the tested binary (T),
 ZooKeeper (Z), the previous release (P) or the one before it (O).";
 
 pub fn page(comparisons: &[Comparison]) -> String {
-    let [passed, excused, failed] = [Verdict::Passed, Verdict::Excused, Verdict::Failed]
-        .map(|verdict| comparisons.iter().filter(|comparison| comparison.verdict() == verdict).count());
+    let [passed, excused, noisy, failed] =
+        [Verdict::Passed, Verdict::Excused, Verdict::WithinNoise, Verdict::Failed]
+            .map(|verdict| comparisons.iter().filter(|comparison| comparison.verdict() == verdict).count());
     let mut page = format!(
-        "{INTRODUCTION}\n\nOf {} cases, {passed} passed, {excused} were excused, and {failed} failed.\n\n",
+        "{INTRODUCTION}\n\nOf {} cases, {passed} passed, {excused} were excused, {noisy} differed \
+         within the noise, and {failed} failed.\n\n",
         comparisons.len()
     );
     page +=
@@ -32,8 +34,10 @@ pub fn page(comparisons: &[Comparison]) -> String {
         cells.extend([verdict(comparison), details(case)]);
         page += &row(&cells);
     }
-    for (number, exception) in (1..).zip(EXCEPTIONS) {
-        page += &format!("\nException {number}: {}\n", exception.reason);
+    for (index, exception) in EXCEPTIONS.iter().enumerate() {
+        let is_use = |problem: &Problem| matches!(problem, Problem::Excepted(_, used) if *used == index);
+        let uses = comparisons.iter().filter(|comparison| comparison.problems.iter().any(is_use)).count();
+        page += &format!("\nException {}, used by {uses} of the cases: {}\n", index + 1, exception.reason);
     }
     page
 }
@@ -46,17 +50,19 @@ pub fn row(cells: &[String]) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
+pub fn number(figure: Figure, value: i64) -> String {
+    if figure.is_count() { value.to_string() } else { format!("{:.1}", value as f64 / 1000.0) }
+}
+
 pub fn cell(comparison: &Comparison, figure: Figure, variants: &[Variant]) -> String {
     if figure == Figure::ReadOnlyOutage && !comparison.case.scenario.setup.has_read_only_mode {
         return String::new();
     }
-    let number = |run| match figure.of(run) {
-        count if figure.is_count() => count.to_string(),
-        time => format!("{:.1}", time as f64 / 1000.0),
-    };
     let value = |variant: &Variant| match judge::runs(&comparison.rounds, *variant) {
         None => "-".to_owned(),
-        Some(runs) => runs.into_iter().map(number).collect::<Vec<_>>().join("+"),
+        Some(runs) => {
+            runs.into_iter().map(|run| number(figure, figure.of(run))).collect::<Vec<_>>().join("+")
+        }
     };
     variants.iter().map(value).collect::<Vec<_>>().join(" / ")
 }
@@ -65,6 +71,7 @@ pub fn verdict(comparison: &Comparison) -> String {
     let word = match comparison.verdict() {
         Verdict::Passed => "passed",
         Verdict::Excused => "excused",
+        Verdict::WithinNoise => "within noise",
         Verdict::Failed => "**failed**",
     };
     let mut parts = vec![word.to_owned()];
@@ -81,6 +88,9 @@ fn members(case: &Case) -> String {
 }
 
 fn details(case: &Case) -> String {
+    if let Some(defect) = case.defect {
+        return format!("injected defect: `{}`", defect.name);
+    }
     match &case.origin {
         Origin::Drawn { faults } => format!("{}: `{faults}`", case.scenario.setup),
         _ => case.scenario.goals.iter().map(|goal| format!("goal: {goal}")).collect::<Vec<_>>().join(", "),

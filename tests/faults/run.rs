@@ -11,6 +11,7 @@ use std::{env, fs};
 
 use crate::cases::{self, Case};
 use crate::clients::Clients;
+use crate::defects::DEFECTS;
 use crate::ensemble::Ensemble;
 use crate::fault::{LEAD_IN, Millis};
 use crate::outcome::{EventKind, Outcome, now};
@@ -20,7 +21,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::process::Process;
 use crate::{Result, injector, locks, output_of, store};
 
-/// The environment variable that passes the variant, the case and the directory to the copy.
+/// The environment variable that passes the variant, the case, its defect and the directory to the copy.
 pub const TASK: &str = "OXKEEPER_FAULTS_TASK";
 const RUN_LIMIT: Duration = Duration::from_secs(600);
 /// The time that clients get to find a member that serves.
@@ -50,8 +51,9 @@ pub fn execute(case: &Case, variant: Variant, dir: &Path) -> Result<Outcome> {
         "--kill-child",
     ]);
     command.arg(env::current_exe()?).args(["--exact", "matrix::compare", "--nocapture"]);
+    let defect = case.defect.map_or("-", |defect| defect.name);
     command
-        .env(TASK, format!("{} {} {}", variant.name(), case.name(), dir.display()))
+        .env(TASK, format!("{} {} {defect} {}", variant.name(), case.name(), dir.display()))
         .env("TMPDIR", scratch.path());
     command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH")?));
     let mut process = start_in_turn(command, &dir.join("run.log"))?;
@@ -73,11 +75,12 @@ fn start_in_turn(command: Command, log: &Path) -> Result<Process> {
 
 /// The entry point of the copy that [`execute`] starts.
 pub fn in_namespaces(task: &str) -> Result<()> {
-    let [variant, case, dir] = task.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+    let [variant, case, defect, dir] = task.splitn(4, ' ').collect::<Vec<_>>()[..] else {
         return Err("malformed task".into());
     };
     let variant = Variant::ALL.into_iter().find(|known| known.name() == variant).ok_or("unknown variant")?;
-    let case = cases::select(case)?.remove(0);
+    let defect = DEFECTS.iter().find(|known| known.name == defect);
+    let case = Case { defect, ..cases::select(case)?.remove(0) };
     let dir = Path::new(dir);
     prepare_namespaces()?;
     let mut ensemble = Ensemble::new(&case, variant)?;
@@ -144,6 +147,7 @@ fn measure(case: &Case, ensemble: &mut Ensemble, clients: &mut Clients) -> Resul
         return Err("the clients were not served before the first fault".into());
     }
     set_niceness(MEASURING_NICENESS)?;
+    ensemble.prepare_defect()?;
     ensemble.verify_roles()?;
     let snapshots_before = ensemble.snapshots_sent();
     let origin = injector::play(&case.scenario.steps, ensemble, clients)?;

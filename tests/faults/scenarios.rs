@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::fault::Fault::{Crash, DnsErrors, Lose, Pause, PowerLoss, SlowSyncs};
+use crate::fault::Fault::{Crash, DnsErrors, Lose, Pause, PowerLoss, Restart, SlowSyncs};
 use crate::fault::Members::{
     All, AllExceptFirstFollower, FirstFollower, Followers, FollowersExceptFirst, LastFollower, Leader,
 };
@@ -109,6 +109,7 @@ fn maintenance() -> Vec<Scenario> {
         scenario("zookeeper-leader-power-loss", &[PowerLoss(Leader).at(0)]).mix(&[ZooKeeper]),
         scenario("read-only-cut-off", &[cut(LastFollower, 75_000)])
             .setup(Setup { has_read_only_mode: true, ..Setup::LONG_TICKS }),
+        scenario("all-crash", &[Crash(All).at(0), Restart(All).at(1000)]),
         scenario("crash-during-promotion", &promotion).setup(with_observer),
         scenario("older-follower-blip", &[PowerLoss(FirstFollower).at(-LEAD_IN), cut(LastFollower, 2000)])
             .mix(&[Tested, Tested, Older]),

@@ -1,6 +1,7 @@
 //! Stores the outcome of each run next to its logs, so that later comparisons can use it again.
 //!
-//! The name of a run's directory is a checksum of the case, the client program and the members' programs.
+//! A run's directory is `<case>/<checksum>/<round>`. The checksum covers the case, the client program and the
+//! members' programs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,33 +12,33 @@ use crate::release::{Release, Variant};
 use crate::{Result, zookeeper};
 
 const RESULT: &str = "result.json";
+/// Increment this after changing how faults are injected or measured, so that no earlier outcome is reused.
+const METHOD_VERSION: u32 = 1;
 
 pub fn root() -> PathBuf {
     std::env::var_os("OXKEEPER_FAULTS_DIR")
         .map_or_else(|| Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults"), PathBuf::from)
 }
 
-/// Returns the directory of a variant's first run.
+/// Returns the directory of a variant's runs.
 pub fn dir(case: &Case, variant: Variant) -> Result<PathBuf> {
     let programs = case.releases(variant).into_iter().map(Release::checksum).collect::<Result<Vec<_>>>()?;
     let scenario = &case.scenario;
-    let definition =
-        format!("{:?} {:?} {programs:?} {}", scenario.setup, scenario.steps, zookeeper::CLIENT_SOURCE);
+    let inputs = (METHOD_VERSION, scenario.setup, &scenario.steps, programs, case.harm(variant));
+    let definition = format!("{inputs:?} {}", zookeeper::CLIENT_SOURCE);
     Ok(root().join(case.name()).join(format!("{:08x}", crc32fast::hash(definition.as_bytes()))))
 }
 
-/// Returns the directory of a repeated run. It lies within the first tested run, so that
-/// another binary gets fresh controls.
-pub fn repeat_dir(case: &Case, variant: Variant, repeat: usize) -> Result<PathBuf> {
-    let first = dir(case, variant)?;
-    let checksum = first.file_name().unwrap_or_default().display();
-    Ok(dir(case, Variant::Tested)?.join(format!("repeat{repeat}-{}-{checksum}", variant.name())))
+/// Returns the directory of a run. The directory of round 0 is named `1`.
+pub fn run_dir(case: &Case, variant: Variant, round: usize) -> Result<PathBuf> {
+    Ok(dir(case, variant)?.join((round + 1).to_string()))
 }
 
-/// Points `<case>/<variant>` to the variant's first run, for people who look for its logs.
+/// Points `<case>/<variant>` or `<case>/<defect>` to the runs, for people who look for their logs.
 pub fn link(case: &Case, variant: Variant) -> Result<()> {
     let dir = dir(case, variant)?;
-    let link = dir.with_file_name(variant.name());
+    let defect = case.defect.filter(|_| variant == Variant::Tested);
+    let link = dir.with_file_name(defect.map_or(variant.name(), |defect| defect.name));
     if link.is_symlink() {
         fs::remove_file(&link)?;
     }
