@@ -7,7 +7,7 @@
 //! A new role never receives a completion for a write of the previous role, because an election starts only
 //! after the disk has completed all of those writes.
 
-use super::{Member, MemberPhase};
+use super::{HandOverAttempts, Member, MemberPhase};
 use crate::disk::Durable;
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
@@ -172,7 +172,7 @@ impl Member {
             StorageState::Full if waiting > 0 => self.handle_log_full(now),
             StorageState::Full => self.handle_disk_nearly_full(now),
             StorageState::Good => {
-                self.storage.has_tried_hand_over = false;
+                self.storage.hand_over = HandOverAttempts::None;
                 if let MemberPhase::Electing(electing) = &mut self.phase {
                     electing.space_available(&mut self.cx);
                 }
@@ -196,12 +196,18 @@ impl Member {
     fn handle_disk_nearly_full(&mut self, now: Now) {
         match &mut self.phase {
             MemberPhase::Electing(electing) => electing.space_available(&mut self.cx),
-            MemberPhase::Leading(leading) if !self.storage.has_tried_hand_over => {
-                self.storage.has_tried_hand_over = true;
+            MemberPhase::Leading(leading) => {
+                self.storage.hand_over = match (self.storage.hand_over, leading.serving_epoch()) {
+                    (HandOverAttempts::None, Some(epoch)) => HandOverAttempts::One { epoch },
+                    (HandOverAttempts::One { epoch }, Some(next)) if next == epoch + 1 => {
+                        HandOverAttempts::Exhausted
+                    }
+                    _ => return,
+                };
                 // If no follower can take over, this member remains the leader.
                 let _ = leading.hand_over(None, now);
             }
-            MemberPhase::Leading(_) | MemberPhase::Learning(_) => {}
+            MemberPhase::Learning(_) => {}
         }
     }
 }

@@ -74,15 +74,23 @@ impl LeaseWatch {
 #[derive(Debug)]
 struct StorageHealth {
     state: StorageState,
-    /// Whether this member has tried to transfer the leadership since its disk became nearly full. It tries
-    /// only once. If this member is elected again, the other members are presumably short of space too, and
-    /// further attempts would only cause more elections.
-    has_tried_hand_over: bool,
+    /// This member's attempts to transfer the leadership since its disk became nearly full.
+    hand_over: HandOverAttempts,
+}
+
+/// If a member with a nearly full disk leads again after another one has, the others are presumably short of space too,
+/// and further transfers would only cause more elections. But if it leads the very next epoch, its successor was late
+/// for the election, and it tries once more.
+#[derive(Clone, Copy, Debug)]
+enum HandOverAttempts {
+    None,
+    One { epoch: u32 },
+    Exhausted,
 }
 
 impl StorageHealth {
     fn new() -> StorageHealth {
-        StorageHealth { state: StorageState::Good, has_tried_hand_over: false }
+        StorageHealth { state: StorageState::Good, hand_over: HandOverAttempts::None }
     }
 }
 

@@ -57,6 +57,8 @@ pub(crate) struct Server {
     tree: crate::tree::TreeConfig,
     /// While this is set, the member's disk completes no operations.
     pub stalled: bool,
+    /// Whether the disk reports that little space is left.
+    pub is_nearly_full: bool,
 }
 
 pub(crate) struct Cluster {
@@ -185,6 +187,7 @@ impl Cluster {
             transferred: Vec::new(),
             tree,
             stalled: false,
+            is_nearly_full: false,
         };
         self.servers.insert(id, server);
     }
@@ -290,7 +293,12 @@ impl Cluster {
         }
         let done = s.worker.handle(&mut s.ops);
         s.worker.refresh();
-        for answer in done {
+        for mut answer in done {
+            if s.is_nearly_full
+                && let DiskDone::Logged { state, .. } = &mut answer
+            {
+                *state = crate::replica::StorageState::Full;
+            }
             let reloaded = matches!(answer, DiskDone::Reloaded { .. });
             s.member.handle(MemberInput::Disk(answer), now);
             if reloaded {
