@@ -21,19 +21,23 @@ impl ClientAuthenticator {
     pub fn new(outward: InitiatorConfig) -> ClientAuthenticator {
         ClientAuthenticator(Arc::new(Initiator::new(outward)))
     }
+
+    /// Starts an exchange with `host`. If the KDC has no principal for it, the principal of `fallback` is used.
+    pub(crate) fn begin_with_fallback(&self, host: String, fallback: Option<String>) -> Box<dyn SaslSession> {
+        Box::new(ClientSaslExchange(ExchangeState::NotStarted { initiator: self.0.clone(), host, fallback }))
+    }
 }
 
 impl SaslClient for ClientAuthenticator {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String> {
-        let state = ExchangeState::NotStarted { initiator: self.0.clone(), host: server.host.clone() };
-        Ok(Box::new(ClientSaslExchange(state)))
+        Ok(self.begin_with_fallback(server.host.clone(), None))
     }
 }
 
 /// The state of a SASL exchange.
 enum ExchangeState {
     /// No token has been produced yet. The mechanism starts in the first step, because starting it may block.
-    NotStarted { initiator: Arc<Initiator>, host: String },
+    NotStarted { initiator: Arc<Initiator>, host: String, fallback: Option<String> },
     /// Tokens are being exchanged.
     InProgress(Conversation),
     /// The client has sent its last token, and expects a reply without a token as confirmation.
@@ -67,9 +71,15 @@ impl SaslSession for ClientSaslExchange {
 
 /// Processes the server's challenge, and returns the next state and the next action. This function may block.
 fn advance(state: ExchangeState, challenge: Option<&[u8]>) -> Result<(ExchangeState, SaslStep), AuthRefusal> {
-    use crate::auth::reason::Reason::SaslSequence;
+    use crate::auth::reason::Reason::{KrbWrongService, SaslSequence};
     let mut conversation = match state {
-        ExchangeState::NotStarted { initiator, host } => initiator.begin(&host)?,
+        ExchangeState::NotStarted { initiator, host, fallback } => {
+            let start = |host: &str| advance(ExchangeState::InProgress(initiator.begin(host)?), challenge);
+            return start(&host).or_else(|refusal| match fallback {
+                Some(other) if refusal.reason == KrbWrongService => start(&other).or(Err(refusal)),
+                _ => Err(refusal),
+            });
+        }
         ExchangeState::InProgress(conversation) => conversation,
         ExchangeState::AwaitingConfirmation if challenge.unwrap_or_default().is_empty() => {
             return Ok((ExchangeState::Finished, SaslStep::Done));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::client::{ClientAuthenticator, HostPort, SaslClient, SaslSession};
 use crate::config::Settings;
-use crate::kerberos::initiator::InitiatorConfig;
+use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials};
 use crate::kerberos::resolver::reverse_lookup;
 
 pub(crate) fn is_local(host: &str) -> bool {
@@ -51,10 +51,16 @@ pub(super) fn authenticator(
     servers: &[HostPort],
 ) -> Arc<dyn SaslClient> {
     let mut names = BTreeMap::new();
+    let mut shared_name = None;
     if let Some(settings) = settings.filter(|_| config.service.wants_canonical())
         && let Some(own) = own_name.filter(|own| own.parse::<IpAddr>().is_err())
     {
         let has_aliases = is_own_full_name(&own, settings);
+        let is_server = match &config.credentials {
+            InitiatorCredentials::Keytab { principal, .. } => principal.contains(&format!("/{own}@")),
+            InitiatorCredentials::TicketCache { .. } | InitiatorCredentials::Password { .. } => false,
+        };
+        shared_name = (has_aliases && is_server).then(|| own.clone());
         let hosts = servers.iter().map(|server| &server.host);
         // Other server lines may have aliases even if this member's line has `0.0.0.0` or its full name.
         let unnamed = hosts.filter(|host| {
@@ -67,18 +73,21 @@ pub(super) fn authenticator(
             has_aliases || completes_host || host.parse::<IpAddr>().is_ok()
         }));
     }
-    Arc::new(FullNameAuthenticator { inner: ClientAuthenticator::new(config), names })
+    Arc::new(FullNameAuthenticator { inner: ClientAuthenticator::new(config), names, shared_name })
 }
 
 struct FullNameAuthenticator {
     inner: ClientAuthenticator,
     /// Looked up in advance, because `begin` must not block.
     names: BTreeMap<String, String>,
+    /// The local member's name, if the others may share its principal. The configuration does not say whether they do,
+    /// but the KDC then has none for them.
+    shared_name: Option<String>,
 }
 
 impl SaslClient for FullNameAuthenticator {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String> {
         let host = self.names.get(&server.host).unwrap_or(&server.host).clone();
-        self.inner.begin(&HostPort { host, port: server.port })
+        Ok(self.inner.begin_with_fallback(host, self.shared_name.clone()))
     }
 }

@@ -7,6 +7,7 @@ use crate::support;
 mod caches;
 mod child;
 mod machine_account;
+mod shared_principal;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
