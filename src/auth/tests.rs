@@ -121,3 +121,10 @@ fn an_entry_with_an_empty_scheme_is_invalid() {
     assert!(!providers.valid("", ""));
     assert!(providers.valid("sasl", "alice@R"));
 }
+
+#[test]
+fn a_disabled_digest_provider_does_not_even_accept_the_super_digest() {
+    let p = Providers { digest: None, ..providers() };
+    assert!(matches!(p.authenticate("digest", b"super:test", localhost(), &[]), AuthOutcome::Failed(_)));
+    assert!(!p.matches("digest", "a:b", "a:b"));
+}

@@ -671,3 +671,21 @@ async fn only_a_revocation_by_its_own_ca_ends_an_open_connection() {
     assert!(read.unwrap_err().to_string().contains("revoked"));
     assert_eq!(reason(handshake_with_host(&server, &client, "localhost").await.0), Reason::TlsRevoked);
 }
+
+#[tokio::test]
+async fn a_revocation_list_in_der_revokes() {
+    let bench = TlsFixture::new();
+    let file = bench.path("list.crl");
+    let server = TlsSide { crl_path: vec![file.clone()], ..bench.server() };
+    for (serial, expected) in [(8, None), (7, Some(Reason::TlsRevoked))] {
+        std::fs::write(&file, &crl::parse(bench.ca.revoke(serial, 2100).as_bytes())[0]).unwrap();
+        assert_eq!(handshake(&server, &bench.client()).await.0.err().map(|why| why.reason), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_asks_for_no_certificate_grants_no_identity() {
+    let bench = TlsFixture::new();
+    let server = TlsSide { client_auth: ClientAuth::None, ..bench.server() };
+    assert!(handshake(&server, &bench.client()).await.0.unwrap().is_none());
+}

@@ -231,3 +231,13 @@ fn only_rules_that_deny_ignore_the_case_of_a_system_account() {
     }
     assert!(may(&access, "sasl:ann", "/a", CREATE) && !may(&access, "sasl:Ann", "/a", CREATE));
 }
+
+/// Its connection is about to be closed, but requests may already be on their way.
+#[test]
+fn a_denied_client_has_no_rights_even_where_anonymous_clients_may_read() {
+    let access = control("access.deny.leak=sasl:eve\naccess.anonymous.read=/a");
+    let eve = grants(&access, "sasl:eve");
+    assert!(eve.check("/a", READ).is_refusal() && eve.check("/b", WRITE).is_refusal());
+    assert!(!eve.is_known_readable(b"/a") && !eve.waives_authentication());
+    assert!(may(&access, "sasl:ann", "/b", WRITE));
+}

@@ -152,3 +152,69 @@ fn a_long_chunk_of_a_snapshot_is_synced_in_pieces() {
     assert!(unsynced.clone().sum::<usize>() >= 9 * SNAPSHOT_WRITE_BUFFER);
     assert!(unsynced.max().unwrap() <= 2 * SNAPSHOT_WRITE_BUFFER);
 }
+
+#[test]
+fn a_file_with_the_name_of_the_next_segment_is_reused_only_if_it_has_no_record() {
+    for has_record in [false, true] {
+        let disk = MemDisk::new();
+        let (_, mut r) = open(&disk).unwrap();
+        append(&mut r.storage, 1..=2);
+        r.storage.roll();
+        let mut contents = disk.read_small(&at("log.1"), 1 << 20).unwrap();
+        if !has_record {
+            contents.truncate(format::HEADER);
+        }
+        disk.create_new(&at("log.3")).unwrap().write_all_at(&contents, 0).unwrap();
+        assert_eq!(r.storage.append(&batch([3])).is_err(), has_record);
+        if has_record {
+            assert_eq!(disk.read_small(&at("log.3"), 1 << 20).unwrap(), contents);
+        } else {
+            assert_eq!(open(&disk.crash_losing_all()).unwrap().0.zxids, [1, 2, 3]);
+        }
+    }
+}
+
+/// Returns a disk with these segments and, like ZooKeeper's, without marks that could reveal damage.
+fn segments_without_marks(segments: &[&[i64]]) -> MemDisk {
+    let disk = MemDisk::new();
+    let (_, mut r) = open(&disk).unwrap();
+    for zxids in segments {
+        append(&mut r.storage, zxids.iter().copied());
+        r.storage.roll();
+    }
+    let disk = MemDisk::with(disk.state());
+    for mark in ["/z/oxkeeper/mark.0", "/z/oxkeeper/mark.1"] {
+        disk.remove(Path::new(mark)).unwrap();
+    }
+    disk
+}
+
+/// The first transaction of an epoch may follow any zxid, so the lost ones would leave no gap.
+#[test]
+fn damage_in_the_last_segment_of_an_epoch_does_not_shorten_the_history() {
+    let disk = segments_without_marks(&[&[1, 2, 3], &[Zxid::new(1, 1).0]]);
+    let second = format::HEADER + format::FRAME + entry(1, 4).len();
+    assert!(disk.damage(&at("log.1"), |bytes| bytes[second + format::FRAME] ^= 1));
+    let error = open(&disk).map(drop).unwrap_err().to_string();
+    assert!(error.contains("log.1") && error.contains("the valid transaction 0x3 follows"), "{error}");
+}
+
+#[test]
+fn an_overwritten_last_segment_is_not_taken_for_an_empty_one() {
+    let disk = segments_without_marks(&[&[1, 2], &[3]]);
+    assert!(disk.damage(&at("log.3"), |bytes| bytes.fill(b'x')));
+    let error = open(&disk).map(drop).unwrap_err().to_string();
+    assert!(error.contains("log.3") && error.contains("not a transaction log"), "{error}");
+}
+
+#[test]
+fn a_damaged_snapshot_beyond_the_logs_is_not_replaced_by_an_older_one() {
+    let disk = MemDisk::new();
+    let (_, mut r) = open(&disk).unwrap();
+    append(&mut r.storage, 1..=2);
+    snapshot(&r.storage, 4);
+    let disk = disk.crash_losing_all();
+    assert!(disk.damage(&at("snapshot.4"), |bytes| bytes[150] ^= 1));
+    let error = open(&disk).map(drop).unwrap_err().to_string();
+    assert!(error.contains("snapshot.4") && error.contains("only reach 0x2"), "{error}");
+}

@@ -131,3 +131,60 @@ fn extensions(list: Option<Element<'_>>) -> Result<Vec<Extension<'_>>, Malformed
     }
     Ok(all)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+        let contents = parts.concat();
+        let length = u8::try_from(contents.len()).unwrap();
+        let header = if length < 0x80 { vec![tag, length] } else { vec![tag, 0x81, length] };
+        [header, contents].concat()
+    }
+
+    fn time() -> Vec<u8> {
+        der(0x17, &[b"250101000000Z"])
+    }
+
+    /// Returns the contents of a name that has only a common name.
+    fn name(common: &[u8]) -> Vec<u8> {
+        der(0x31, &[&der(SEQUENCE, &[&der(OID, &[&[0x55, 4, 3]]), &der(0x0c, &[common])])])
+    }
+
+    fn one_extension(id: &[u8], is_critical: bool, value: &[u8]) -> Vec<u8> {
+        let flag: &[u8] = if is_critical { &[1, 1, 0xff] } else { &[] };
+        der(SEQUENCE, &[&der(SEQUENCE, &[&der(OID, &[id]), flag, &der(0x04, &[value])])])
+    }
+
+    /// Returns an unsigned list from the CA `a`, in which `rest` follows the times.
+    fn list(rest: &[u8]) -> Vec<u8> {
+        let algorithm = der(SEQUENCE, &[&der(OID, &[&[42]])]);
+        der(
+            SEQUENCE,
+            &[&der(SEQUENCE, &[&algorithm, &der(SEQUENCE, &[&name(b"a")]), &time(), &time(), rest])],
+        )
+    }
+
+    #[test]
+    fn a_list_that_may_be_incomplete_is_not_used() {
+        let fault = |id, is_critical| {
+            ListFields::read(&list(&der(0xa0, &[&one_extension(id, is_critical, &[])]))).err()
+        };
+        assert_eq!(fault(DELTA_CRL_INDICATOR, false), Some(UnusableList::Delta));
+        assert_eq!(fault(&[42], true), Some(UnusableList::CriticalExtension));
+        assert_eq!(fault(&[42], false), None);
+    }
+
+    #[test]
+    fn the_issuer_of_an_entry_also_applies_to_the_following_entries() {
+        let names = der(SEQUENCE, &[&der(0xa4, &[&der(SEQUENCE, &[&name(b"b")])])]);
+        let entry =
+            |serial: u8, extensions: &[u8]| der(SEQUENCE, &[&[INTEGER, 1, serial], &time(), extensions]);
+        let of_b = entry(2, &one_extension(CERTIFICATE_ISSUER, true, &names));
+        let encoded = list(&der(SEQUENCE, &[&entry(1, &[]), &of_b, &entry(3, &[])]));
+        let revoked = ListFields::read(&encoded).unwrap().revoked().unwrap();
+        assert_eq!(revoked[&IssuerName::new(&name(b"a"))], BTreeSet::from([vec![1]]));
+        assert_eq!(revoked[&IssuerName::new(&name(b"b"))], BTreeSet::from([vec![2], vec![3]]));
+    }
+}
