@@ -178,3 +178,17 @@ fn one_signal_during_the_start_is_enough() {
     let by_signal = std::os::unix::process::ExitStatusExt::signal(&status);
     assert!(status.code() == Some(0) || by_signal == Some(15), "{status}: {}", server.log());
 }
+
+#[test]
+fn an_invalid_number_of_threads_is_named() {
+    let start = |threads: &str| {
+        let mut spec = Spec::new();
+        spec.env.push(("TOKIO_WORKER_THREADS".into(), threads.into()));
+        ox::start(&spec).map(drop)
+    };
+    start("1").unwrap();
+    for threads in ["0", "", "many"] {
+        let log = start(threads).unwrap_err();
+        assert!(log.contains("TOKIO_WORKER_THREADS is") && !log.contains("panicked"), "{log}");
+    }
+}

@@ -98,6 +98,12 @@ pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
 
 /// Builds the tokio runtime on which all connections run.
 pub(crate) fn runtime() -> io::Result<tokio::runtime::Runtime> {
+    // tokio reads this variable itself, but panics on an invalid value.
+    if let Some(value) = std::env::var_os("TOKIO_WORKER_THREADS")
+        && value.to_string_lossy().parse::<std::num::NonZeroUsize>().is_err()
+    {
+        return Err(io::Error::other(format!("TOKIO_WORKER_THREADS is {value:?}; use a positive number")));
+    }
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.thread_name("net").max_blocking_threads(BLOCKING_THREADS).enable_all().build()
 }
