@@ -125,7 +125,7 @@ process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 part
 	@packaging/setup.sh all
 	OXKEEPER_FULL=1 $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
-faults:     ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; 45 minutes)
+faults:     ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; over an hour; resumes)
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
 	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \

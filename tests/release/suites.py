@@ -50,6 +50,7 @@ SUITES = [
     Suite("verdicts", Subject.PACKAGE),
     Suite("runbooks", Subject.PACKAGE),
     Suite("faults", Subject.PACKAGE),
+    Suite("faults-defects", Subject.PACKAGE, ("faults", "ARGS=OXKEEPER_FAULTS_CHECK=defects")),
     *map(package_part, ["roots", "libraries", "hosts", "machines", "fresh"]),
     Suite("layouts", Subject.PACKAGE),
     Suite("rehearsal", Subject.PACKAGE),
