@@ -151,7 +151,8 @@ fn run(options: &Options) -> io::Result<ExitCode> {
     fs::copy(&options.oxkeeper, &programs.oxkeeper)?;
 
     let mut runner = Runner::new(options, &programs)?;
-    let mut record = Results::open(empty, file)?.complete(&options.plan, |results| runner.pass(results));
+    let mut record =
+        Results::open(empty, file.clone())?.complete(&options.plan, |results| runner.pass(results));
     record.conditions.extend(options.notes.iter().cloned());
     println!("\n{}", report::text(&record));
     if options.before.is_some() {
@@ -159,8 +160,10 @@ fn run(options: &Options) -> io::Result<ExitCode> {
     }
     println!("This took {:.1} minutes.", runner.minutes());
     report::check_complete(&options.plan, &record)?;
-    if options.is_full_run() {
+    if let Some(file) = file {
         report::publish(&record, root())?;
+        // Otherwise the next call would report these measurements as its own.
+        fs::remove_file(file)?;
     }
     Ok(judge(options, &record))
 }

@@ -27,11 +27,13 @@ SUITE_SECONDS = 12 * 3600
 # The time that a stopped suite gets to remove its hosts and mounts.
 CLEANUP_SECONDS = 60
 TIMED_OUT = 124
-PACKAGE_INPUTS = ["Cargo.toml", "Cargo.lock", "conf", "packaging", "src", "systemd"]
-# The suites themselves rewrite these.
-MEASUREMENTS = ["tests/bench/results.*", "docs/images/benchmarks.svg"]
+PACKAGE_INPUTS = [".cargo", "Cargo.*", "LICENSE", "conf", "docs", "packaging", "security", "src", "systemd"]
+# Git's pathspecs that exclude the files that the suites themselves rewrite.
+NO_MEASUREMENTS = [":!tests/bench/results.*", ":!docs/images/benchmarks.svg"]
 # make would pass the arguments of `make release-check` on to each suite.
-NOT_INHERITED = ["ARGS", "MAKEFLAGS", "MAKEOVERRIDES", "MFLAGS", "OXKEEPER_PROFILE", "OXKEEPER_TEST_BINARY"]
+NOT_INHERITED = ["ARGS", "MAKEFLAGS", "MAKEOVERRIDES", "MFLAGS"]
+# With these, a suite would test something other than this release.
+NOT_INHERITED += ["ARCH", "DIST", "RELEASE", "OXKEEPER_PROFILE", "OXKEEPER_TEST_BINARY"]
 
 
 class RefusedError(Exception):
@@ -47,7 +49,11 @@ def head() -> str:
 
 
 def uncommitted() -> str:
-    return git("status", "--porcelain", "--", ".", *(f":!{path}" for path in MEASUREMENTS))
+    return git("status", "--porcelain", "--", ".", *NO_MEASUREMENTS)
+
+
+def has_package_changed(since: str) -> bool:
+    return bool(git("diff", "--name-only", since, "--", *PACKAGE_INPUTS, *NO_MEASUREMENTS))
 
 
 def stop(process: "subprocess.Popen[bytes]") -> None:
@@ -83,10 +89,12 @@ class Check:
         self.binary = record.path / "oxkeeper"
         self.environment = {name: value for name, value in os.environ.items() if name not in NOT_INHERITED}
         self.environment["PATH"] += ":/usr/sbin:/sbin"
+        names = sorted(name for name in self.environment if name.startswith(("OXKEEPER_", "FUZZ_")))
+        self.settings = [f"{name}={self.environment[name]}" for name in names]
 
     def is_due(self, suite: Suite) -> bool:
         latest = self.record.latest(suite.name)
-        if latest is None or latest.status is None:
+        if latest is None or latest.status is None or (latest.is_altered() and latest.settings != self.settings):
             return True
         return latest.commit != head() and self.record.result(latest) is not Result.PASSED
 
@@ -96,8 +104,7 @@ class Check:
             return
         if changes := uncommitted():
             raise RefusedError(f"A result must belong to a commit. Commit or remove these changes:\n{changes}")
-        settings = [f"{name}={value}" for name, value in self.environment.items() if re.match("OXKEEPER_|FUZZ_", name)]
-        attempt = self.record.begin(suite.name, head(), sorted(settings))
+        attempt = self.record.begin(suite.name, head(), [] if suite is PACKAGE else self.settings)
         directory = self.record.directory(attempt)
         environment = {**self.environment, "OXKEEPER_NOT_RUN": str(directory / "not-run.txt")}
         if suite.subject is Subject.PACKAGE:
@@ -121,7 +128,7 @@ class Check:
     def provide_package(self) -> bool:
         """Builds the packages unless they have the checkout's code. Returns whether they are available."""
         built = self.record.latest(PACKAGE.name)
-        if built is None or self.is_due(PACKAGE) or git("diff", "--name-only", built.commit, "--", *PACKAGE_INPUTS):
+        if built is None or self.is_due(PACKAGE) or has_package_changed(built.commit):
             self.run(PACKAGE)
         return self.record.result(self.record.latest(PACKAGE.name)) is Result.PASSED
 

@@ -11,9 +11,11 @@ from dataclasses import asdict, dataclass
 from enum import Enum
 from pathlib import Path
 
-# tests/support/skip.rs ends a line with the name of the test.
+# tests/support/skip.rs ends a line with the name of the test, and tests/run may end one with the name of a suite.
 SKIPPING_TEST = re.compile(r" \[([\w:]+)\]$")
 STARTED_TEST = re.compile(r"^test ([\w:]+) \.\.\. (?!ignored)", re.MULTILINE)
+# Every other variable can select or shorten tests.
+HARMLESS_SETTING = re.compile(r"OXKEEPER_(CACHE|OFFLINE|KEEP|TEST_SECONDS|(PREVIOUS|OLDER)_\w+|\w+_(DIR|JOBS))=")
 
 
 class Result(Enum):
@@ -21,6 +23,8 @@ class Result(Enum):
     FAILED = "FAILED"
     # Nothing failed, but the suite skipped something that no other suite has run.
     INCOMPLETE = "INCOMPLETE"
+    # Nothing failed, but a variable may have shortened the suite.
+    ALTERED = "ALTERED"
     INTERRUPTED = "INTERRUPTED"
     NOT_RUN = "NOT RUN"
 
@@ -35,6 +39,9 @@ class Attempt:
     seconds: int = 0
     # None until the suite has ended by itself.
     status: int | None = None
+
+    def is_altered(self) -> bool:
+        return not all(HARMLESS_SETTING.match(setting) for setting in self.settings)
 
 
 class Record:
@@ -74,14 +81,18 @@ class Record:
             return Result.INTERRUPTED
         if attempt.status != 0:
             return Result.FAILED
+        if attempt.is_altered():
+            return Result.ALTERED
         return Result.INCOMPLETE if self.gaps(attempt) else Result.PASSED
 
     def gaps(self, attempt: Attempt) -> list[str]:
         """Returns the skips of `attempt`, except those of tests that have passed completely in another suite."""
         skips = self._skips(attempt)
         for other in self.attempts:
-            if skips and other.suite != attempt.suite and other.status == 0 and other is self.latest(other.suite):
-                complete = set(STARTED_TEST.findall(self._read(other, "log"))) - set(self._skips(other).values())
+            counts = other.status == 0 and not other.is_altered() and other is self.latest(other.suite)
+            if skips and counts and other.suite != attempt.suite:
+                started = {other.suite, *STARTED_TEST.findall(self._read(other, "log"))}
+                complete = started - set(self._skips(other).values())
                 skips = {line: test for line, test in skips.items() if test not in complete}
         return sorted(skips)
 

@@ -122,9 +122,20 @@ class ReleaseCheck(unittest.TestCase):
         self.assertFalse(self.passes("test"))
         self.assertEqual(self.results("test"), ["INTERRUPTED"])
 
-    def test_the_table_shows_a_shortened_suite(self):
-        self.assertTrue(self.passes("fuzz", "FUZZ_SECONDS=1"))
-        self.assertRegex(self.output, r"fuzz .* FUZZ_SECONDS=1\n")
+    def test_a_shortened_suite_is_no_pass_and_covers_no_skip(self):
+        self.suite("test", SKIP)
+        self.suite("process", "echo 'test a::b ... ok'")
+        self.passes("test", "OXKEEPER_CACHE=/elsewhere")
+        self.assertFalse(self.passes("process", "OXKEEPER_CHANGES=1"))
+        self.assertRegex(self.output, r"process .* ALTERED .* OXKEEPER_CHANGES=1\n")
+        self.assertEqual(self.results("test"), ["INCOMPLETE"])
+        self.assertTrue(self.passes(), self.output)
+        self.assertEqual(self.results("process"), ["ALTERED", "passed"])
+
+    def test_a_skip_can_name_a_whole_suite(self):
+        self.suite("test", "echo 'not run: no network [advisories]' >> $OXKEEPER_NOT_RUN")
+        self.assertFalse(self.passes("test"))
+        self.assertTrue(self.passes("test advisories"))
 
 
 class Lists(unittest.TestCase):
