@@ -181,14 +181,12 @@ fn one_signal_during_the_start_is_enough() {
 
 #[test]
 fn an_invalid_number_of_threads_is_named() {
-    let start = |threads: &str| {
-        let mut spec = Spec::new();
-        spec.env.push(("TOKIO_WORKER_THREADS".into(), threads.into()));
-        ox::start(&spec).map(drop)
-    };
-    start("1").unwrap();
+    let home = Dir::new("threads");
+    let config = home.write("zoo.cfg", &zoo_cfg(home.path(), "admin.enableServer=false\n"));
     for threads in ["0", "", "many"] {
-        let log = start(threads).unwrap_err();
-        assert!(log.contains("TOKIO_WORKER_THREADS is") && !log.contains("panicked"), "{log}");
+        let mut command = ox::command(&["serve", config.to_str().unwrap()]);
+        command.env("TOKIO_WORKER_THREADS", threads);
+        let (status, log) = process::run(command, None, Duration::from_secs(60)).unwrap();
+        assert!(status.code() == Some(1) && log.contains("TOKIO_WORKER_THREADS is"), "{log}");
     }
 }
