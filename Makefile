@@ -175,7 +175,7 @@ capacity: $(PACKAGED) ## compare the largest loads that Oxkeeper and ZooKeeper h
 	python3 -B tests/bench/capacity.py $(TESTED) $(ARGS)
 	python3 -B tests/bench/slow_links.py $(TESTED)
 
-fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" selects targets
+fuzz:       ## fuzz every decoder for FUZZ_SECONDS=600 each; ARGS="request log" selects targets (resumes)
 	@tests/fuzz/run $(ARGS)
 
 fips:       ## build for FIPS (needs Go and CMake), start the server and test what it rejects

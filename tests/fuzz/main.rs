@@ -1,10 +1,10 @@
 //! Replays the corpus of every fuzz target on stable Rust, and measures how much memory decoding uses.
 //!
-//! The fuzzers themselves need nightly Rust and run with `make fuzz`. The inputs that they find are kept in
+//! The fuzzer itself needs nightly Rust and runs with `make fuzz`. The inputs that it finds are kept in
 //! `corpus/<target>/`. `seeds.py` generates the initial inputs, mostly from recordings of Java servers and
 //! clients.
 //!
-//! Every target must have a fuzzer and at least [`CORPUS`] inputs. Decoding an input may use no more memory
+//! Every target must have at least [`CORPUS`] inputs. Decoding an input may use no more memory
 //! than a small multiple of its size plus a fixed reserve. The bounds for each target are in
 //! `targets/mod.rs`.
 
@@ -124,20 +124,4 @@ fn large_hostile_inputs_cost_no_more_than_their_bound() {
         let peak = check_cost(target, what, &data);
         println!("{name}, {what}: {peak} bytes for {}", data.len());
     }
-}
-
-#[test]
-fn every_target_has_a_fuzzer() {
-    let manifest = fs::read_to_string(home().join("Cargo.toml")).expect("the fuzzers' manifest");
-    for target in TARGETS {
-        let name = target.name;
-        let source = fs::read_to_string(home().join(format!("fuzz_targets/{name}.rs"))).expect("a fuzzer");
-        assert!(source.contains(&format!("targets::run(\"{name}\", data)")), "{name}");
-        assert!(
-            manifest.contains(&format!("name = \"{name}\"\npath = \"fuzz_targets/{name}.rs\"")),
-            "{name}"
-        );
-    }
-    let fuzzers = fs::read_dir(home().join("fuzz_targets")).expect("the fuzzers").count();
-    assert_eq!((fuzzers, manifest.matches("[[bin]]").count()), (TARGETS.len(), TARGETS.len()));
 }

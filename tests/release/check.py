@@ -22,7 +22,7 @@ from pathlib import Path
 from record import Attempt, Record, Result
 from suites import PACKAGE, SUITES, Subject, Suite
 
-# A suite that hangs must not keep the others from running. Fuzzing, the longest, takes seven hours.
+# A suite that hangs must not keep the others from running. Fuzzing, the longest, takes four hours on two cores.
 SUITE_SECONDS = 12 * 3600
 # The time that a stopped suite gets to remove its hosts and mounts.
 CLEANUP_SECONDS = 60

@@ -1,4 +1,4 @@
-//! The fuzz targets, one for each decoder. The fuzzers call them, and CI replays the corpus through
+//! The fuzz targets, one for each decoder. The fuzzer calls them, and CI replays the corpus through
 //! them.
 //!
 //! A target must not panic on any input. Where an encoder exists, a decoded value must also keep its meaning
@@ -13,9 +13,9 @@ mod web;
 mod wire;
 
 /// A decoder under test.
-#[allow(dead_code)] // the fuzzers use only `name` and `check`
+#[allow(dead_code)] // the fuzzer uses only `name` and `check`
 pub struct Target {
-    /// The name of the target, its corpus directory and its fuzzer.
+    /// The name of the target and of its corpus directory.
     pub name: &'static str,
     /// Decodes the input, drops the result, and returns whether the input was accepted. Memory use is
     /// measured on this function.
@@ -92,11 +92,4 @@ targets! {
     disk::datadir 16 64 BUFFERS;
     disk::archive 16 32 BUFFERS;
     web::http 16 32 RESERVE;
-}
-
-/// Runs the target with this name. This is the entry point of the fuzzers.
-#[allow(dead_code)] // used only by the fuzzers
-pub fn run(name: &str, data: &[u8]) {
-    let target = TARGETS.iter().find(|t| t.name == name).expect("a target of that name");
-    (target.check)(data);
 }

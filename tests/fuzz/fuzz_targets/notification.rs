@@ -1,6 +1,0 @@
-//! The libFuzzer entry point for the `notification` target, which is defined in `tests/fuzz/targets`.
-#![no_main]
-#[path = "../targets/mod.rs"]
-mod targets;
-
-libfuzzer_sys::fuzz_target!(|data: &[u8]| targets::run("notification", data));
