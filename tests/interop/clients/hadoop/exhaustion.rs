@@ -12,16 +12,18 @@ use crate::support::size::is_full;
 use crate::support::small_disk::SmallDisk;
 
 const OPEN_FILES: usize = 400;
+/// Nothing purges the small disk, which has room for only a few snapshots of a full tree.
+const SNAP_COUNT: usize = 5000;
 const SESSION_MS: i32 = 120_000;
 const LOCK: &str = "/hadoop-ha/cluster/ActiveStandbyElectorLock";
 
 fn limit(member: &mut Member, disk: &SmallDisk) {
     member.resource_limits = vec![format!("--nofile={OPEN_FILES}"), format!("--data={}", 256 << 20)];
     member.put_data_in(&disk.path().join(member.id.to_string()));
-    // Only the clients that cause the load do not authenticate. Frequent snapshots make the members open files.
-    let lines =
-        ["sessionRequireClientSASLAuth=false", "preAllocSize=64", "snapCount=500", "peerSilenceMs=5000"];
+    // Only the clients that cause the load do not authenticate.
+    let lines = ["sessionRequireClientSASLAuth=false", "preAllocSize=64", "peerSilenceMs=5000"];
     member.lines.extend(lines.map(str::to_owned));
+    member.lines.push(format!("snapCount={SNAP_COUNT}"));
 }
 
 fn elector(field: &Testbed<'_>, name: &str) -> Actor {
@@ -62,7 +64,8 @@ fn exhaust_descriptors(field: &mut Testbed<'_>, active: &mut Actor) {
         assert!((1..OPEN_FILES).contains(&clients.len()), "{}", member.log_end());
         crowd.extend(clients);
     }
-    for _ in 0..600 {
+    // Each member must open a snapshot and a new log meanwhile.
+    for _ in 0..SNAP_COUNT + 100 {
         assert_eq!(crowd[0].create("/busy-", b"", 2).unwrap(), 0);
     }
     assert_still_active(field, active);
