@@ -114,7 +114,7 @@ oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, a
 
 clients:    ## run real clients and Curator's full test suite against Java and Oxkeeper (15 minutes)
 	@packaging/setup.sh all
-	OXKEEPER_FULL=1 $(PLAIN) --test interop clients:: -- --nocapture --test-threads=1 $(ARGS)
+	OXKEEPER_FULL=1 $(PLAIN) --test interop clients:: -- --nocapture --test-threads=1 --skip clients::hadoop --skip clients::kazoo $(ARGS)
 
 hadoop:     ## run Hadoop, HBase, Kafka and kazoo's suite against secure three-member ensembles, Oxkeeper and Java (30 minutes)
 	@packaging/setup.sh all

@@ -6,7 +6,7 @@
 //! kinds.
 //!
 //! CI runs the whole suite on a standalone server, and uses ensembles only for the tests that need
-//! them. `make hadoop` and `make clients` also run the whole suite on ensembles.
+//! them. `make hadoop` also runs the whole suite on ensembles.
 //!
 //! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output
 //! lists the retries.
