@@ -328,6 +328,25 @@ fn an_io_error_while_receiving_a_snapshot_fails_the_storage() {
 }
 
 #[test]
+fn a_full_disk_postpones_the_marks_and_an_io_error_fails_the_storage() {
+    for (fault, fails) in [(InjectedIoError::Io, true), (InjectedIoError::NoSpace, false)] {
+        // Each of the two copies is written and synced.
+        for operation in 1..=4 {
+            let mut rig = open(&MemDisk::new());
+            rig.submit([DiskOp::SetAcceptedEpoch(1), DiskOp::SetCurrentEpoch(1)]);
+            rig.submit(appends(epoch(1, 1..=3)));
+            rig.disk.fail_at(rig.disk.ops() + operation, fault, false);
+            rig.worker.settle();
+            let done = rig.submit(appends(epoch(1, 4..=5)));
+            assert_eq!(done.iter().any(|d| matches!(d, DiskDone::Failed(_))), fails, "{operation}: {done:?}");
+            rig.worker.settle();
+            let last = open(&rig.disk.crash_losing_all()).start.durable_state.last_zxid;
+            assert_eq!(*last.get(), Zxid::new(1, if fails { 3 } else { 5 }), "{operation}");
+        }
+    }
+}
+
+#[test]
 fn a_late_snapshot_from_an_abandoned_link_does_not_replace_the_staged_one() {
     let (bytes, zxid) = encoded_snapshot(epoch(4, 1..=5));
     let mut rig = open(&MemDisk::new());

@@ -102,8 +102,10 @@ impl<D: Disk> LogWorker<D> {
 
     /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
     pub(crate) fn settle(&mut self) {
+        // The marks may lag behind the log, so a full disk only postpones them.
         if self.failure.is_none()
             && let Err(e) = self.storage.sync_marks()
+            && !e.is_full()
         {
             self.failure = Some(e);
         }
