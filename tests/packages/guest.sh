@@ -27,7 +27,9 @@ send() { (exec 3<> "/dev/tcp/127.0.0.1/$1" && printf %b "$2" >&3 && timeout 60 c
 http_get() { send "$1" "GET $2 HTTP/1.0\r\nHost: localhost\r\n\r\n"; }
 plain_client() { oxkeeper shell -server localhost:2181 "$@"; }
 tls_client() { oxkeeper shell -client-configuration /test/client.properties -server localhost:2281 "$@"; }
-kerberos_client() { KRB5CCNAME=/test/ccache tls_client -Djava.security.auth.login.config=/test/client.jaas "$@"; }
+kerberos_client() {
+    KRB5CCNAME=/test/ccache tls_client -Djava.security.auth.login.config=/test/client.jaas "$@" || fail_with_journal
+}
 
 read_only_but_for_its_data() {
     local root
