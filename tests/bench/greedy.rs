@@ -5,8 +5,8 @@
 //!
 //! * The greedy client is a separate process at normal priority, so its own CPU use does not affect the
 //!   result.
-//! * The p99 is computed for each second, and the median of those is used. The greedy client affects every
-//!   second, while a pause of the host affects only one.
+//! * The baseline is the median of the per-second p99 values, while the p99 beside the greedy client covers
+//!   its whole phase. A brief disturbance of the machine can therefore only make the result worse.
 //! * Phases with and without the greedy client alternate on the same server, because the host's performance
 //!   varies from minute to minute.
 
@@ -18,6 +18,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::alone::RealtimeGuard;
+use crate::hiccup::without_long_pauses;
 use crate::open::{self, Outcome, Schedule};
 use crate::results::Results;
 use crate::rows::Measurement;
@@ -123,7 +124,8 @@ fn measure(pid: u32, sessions: &mut [Session]) -> io::Result<Outcome> {
     let warm = Duration::from_secs(1);
     let schedule =
         Schedule { rate: RATE, length: Duration::from_secs(3) + warm, warm, conns: sessions.len() };
-    open::run_on(sessions, schedule, &[wire::read(op::GET, "/bench/get", false)], |_| {})
+    let frames = [wire::read(op::GET, "/bench/get", false)];
+    without_long_pauses(|| open::run_on(sessions, schedule, &frames, |_| {}))
 }
 
 /// The main function of the greedy client, which writes until its standard input is closed.

@@ -18,6 +18,7 @@
 //! * The sleep interval is as long as the row allows, because detection has a cost. With 0.2 ms sleeps, the
 //!   median latency of 500 writes/s rose by 0.1 ms for both Java and Oxkeeper.
 
+use std::io;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,6 +44,23 @@ pub const FOR_READS: Sensitivity =
 /// For requests that wait for the disk. Detects only the host's own pauses, which last about a millisecond.
 pub const FOR_WRITES: Sensitivity =
     Sensitivity { interval: Duration::from_millis(1), threshold: Duration::from_micros(200) };
+/// For the rows that measure how much another load slows requests down. The interrupts of that load can delay
+/// a detector thread briefly, and must count. Only long pauses are detected, such as those of up to 100 ms with
+/// which a host enforces a CPU quota.
+const FOR_SLOWDOWNS: Sensitivity =
+    Sensitivity { interval: Duration::from_millis(5), threshold: Duration::from_millis(10) };
+
+/// Runs `load`, and discards the requests that a long pause of the host affected.
+pub fn without_long_pauses(load: impl FnOnce() -> io::Result<Outcome>) -> io::Result<Outcome> {
+    let hiccups = Hiccups::start(FOR_SLOWDOWNS);
+    let mut outcome = load()?;
+    print_discarded(hiccups.discard_affected(&mut outcome));
+    Ok(outcome)
+}
+
+pub fn print_discarded(share: f64) {
+    println!("             discarded because of host pauses: {:.2} %", share * 100.0);
+}
 
 /// An interval during which one of this machine's CPUs was paused.
 #[derive(Clone, Copy)]

@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 
 use crate::alone::{RealtimeGuard, normal_priority_command};
 use crate::floor;
+use crate::hiccup::without_long_pauses;
 use crate::load::{self, Shape, Template};
 use crate::open::{self, Outcome, Sample, Schedule};
 use crate::procfs::rss;
@@ -259,7 +260,7 @@ fn latency_during_backups(
     let ended = AtomicBool::new(false);
     let (outcome, backups) = thread::scope(|s| {
         let backups = s.spawn(|| backups(programs, kind, data, &ended));
-        let outcome = open::run(server.addr, schedule, &frames, |_| {});
+        let outcome = without_long_pauses(|| open::run(server.addr, schedule, &frames, |_| {}));
         ended.store(true, Ordering::Relaxed);
         (outcome, backups.join().unwrap_or_else(|_| Err(io::Error::other("the backups panicked"))))
     });

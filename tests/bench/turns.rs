@@ -86,7 +86,7 @@ impl FixedRateLoad {
 
 /// Builds the measurement for a run, and prints the share of requests that were discarded.
 pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64, warm_up: WarmUp) -> Measurement {
-    println!("             discarded because of host pauses: {:.2} %", left_out * 100.0);
+    hiccup::print_discarded(left_out);
     Measurement { warm_up: Some(warm_up), ..Measurement::quantile(latency, quantile) }
 }
 

@@ -18,6 +18,7 @@ use super::crowd::{BAD_LOGINS, HALF_OPEN};
 use super::environment::SecureEnv;
 use super::login::Clients;
 use crate::alone::RealtimeGuard;
+use crate::hiccup::without_long_pauses;
 use crate::open::{self, Outcome, Schedule};
 use crate::procfs::Meter;
 use crate::rows::Measurement;
@@ -111,15 +112,11 @@ fn check_sessions_alive(sessions: &mut [Session]) -> io::Result<()> {
 
 fn measure_realtime(pid: u32, sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
     let _alone = RealtimeGuard::acquire(&[pid]);
-    measure(sessions, length)
-}
-
-fn measure(sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
     let warm = Duration::from_secs(1);
     let schedule = Schedule { rate: RATE, length: length + warm, warm, conns: READERS };
     let readers = sessions.get_mut(..READERS).unwrap_or_default();
     let frames = [wire::read(op::GET, "/bench/get", false)];
-    open::run_on(readers, schedule, &frames, |_| {})
+    without_long_pauses(|| open::run_on(readers, schedule, &frames, |_| {}))
 }
 
 /// A handle to the helper process in `crowd.rs`.
