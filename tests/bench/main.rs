@@ -309,16 +309,7 @@ fn assert_generated(root: &Path) {
 
 #[test]
 fn the_published_page_is_generated_from_the_record() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    if root.join(report::RECORD).exists() {
-        assert_generated(root);
-    } else {
-        let page = fs::read_to_string(root.join(report::PAGE)).unwrap();
-        assert!(
-            page.contains("**These figures are from earlier builds.**"),
-            "a page without a record must say so"
-        );
-    }
+    assert_generated(Path::new(env!("CARGO_MANIFEST_DIR")));
 }
 
 #[test]
