@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use std::{env, fs};
+use std::{env, fs, thread};
+
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::cases::{self, Case};
 use crate::clients::Clients;
@@ -88,7 +90,7 @@ pub fn in_namespaces(task: &str) -> Result<()> {
         println!("{STARTED}: {}", case.scenario.setup);
         ensemble.age_tickets();
         let mut clients = Clients::start(&case, &ensemble)?;
-        let outcome = measure(&case, &mut ensemble, &mut clients).or_else(|error| {
+        let outcome = measure(&case, dir, &mut ensemble, &mut clients).or_else(|error| {
             // A run that fails is repeated, which must not hide a crash or a lost write.
             let exited = ensemble.count_exited();
             let lost_writes =
@@ -142,7 +144,22 @@ fn wait_for_recovery(case: &Case, clients: &mut Clients) -> Result<bool> {
         && clients.wait_served(deadline)?)
 }
 
-fn measure(case: &Case, ensemble: &mut Ensemble, clients: &mut Clients) -> Result<Outcome> {
+/// Waits for a position within the tick that depends only on the case and on the round, which names `dir`.
+///
+/// ZooKeeper expires sessions when the monotonic clock reaches a multiple of the tick, so the position of a fault
+/// decides whether a late client keeps its session. A round ends with an expiry, and the variants of the next one
+/// start in a fixed order. Without this wait, the same variant could get the bad position in every round.
+fn align_with_tick(case: &Case, dir: &Path) -> Result<()> {
+    let round = dir.file_name().unwrap_or_default().to_string_lossy();
+    let position = Millis::from(crc32fast::hash(format!("{} {round}", case.name()).as_bytes()));
+    let clock = Duration::try_from(clock_gettime(ClockId::Monotonic))?;
+    let wait =
+        (position - Millis::try_from(clock.as_millis())?).rem_euclid(case.scenario.setup.ticks.length());
+    thread::sleep(Duration::from_millis(wait.try_into()?));
+    Ok(())
+}
+
+fn measure(case: &Case, dir: &Path, ensemble: &mut Ensemble, clients: &mut Clients) -> Result<Outcome> {
     if !clients.wait_served(now() + Millis::try_from(SETTLE.as_millis())?)? {
         return Err("the clients were not served before the first fault".into());
     }
@@ -150,6 +167,7 @@ fn measure(case: &Case, ensemble: &mut Ensemble, clients: &mut Clients) -> Resul
     ensemble.prepare_defect()?;
     ensemble.verify_roles()?;
     let snapshots_before = ensemble.snapshots_sent();
+    align_with_tick(case, dir)?;
     let origin = injector::play(&case.scenario.steps, ensemble, clients)?;
     let has_recovered = wait_for_recovery(case, clients)?;
     // The lead-in counts, because a background fault can disturb the clients by itself.
