@@ -86,6 +86,8 @@ pub fn paused_follower(scene: &mut Scene) -> Prepared {
     let follower = scene.start().group.follower().unwrap();
     let leader = scene.group.leader(SETTLE).unwrap();
     scene.subject = follower;
+    // A 3.4 follower that joins after the quorum has formed begins with a snapshot.
+    let first_point_after_snapshot = if scene.files("snapshot.").is_empty() { 1 } else { 0 };
     judge_end(scene.write(), "a backup before the gap");
     scene.backed_up = scene.points.last().cloned();
     scene.group.member(follower).signal(Signal::STOP);
@@ -98,7 +100,7 @@ pub fn paused_follower(scene: &mut Scene) -> Prepared {
     scene.write().accident();
     // Its snapshots do not record which later changes they contain.
     if scene.group.member(follower).kind == Kind::Java3414 {
-        scene.lose_from(1);
+        scene.lose_from(first_point_after_snapshot);
     }
     let extended = std::mem::replace(&mut scene.archive, scene.home.path().join("after-the-gap"));
     scene.backup_options = "";
