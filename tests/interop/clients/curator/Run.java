@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import org.apache.zookeeper.util.ServiceUtils;
 import org.junit.platform.engine.DiscoverySelector;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
@@ -26,6 +27,8 @@ public final class Run {
     private static final String LIMIT = "120 s";
 
     public static void main(String[] args) throws Exception {
+        // A ZooKeeper member in this JVM would end all remaining tests if another process took its election port.
+        ServiceUtils.setSystemExitProcedure(ServiceUtils.LOG_ONLY);
         List<DiscoverySelector> wanted = new ArrayList<>();
         for (int i = 1; i < args.length; i++) {
             wanted.add(args[i].contains("#")
