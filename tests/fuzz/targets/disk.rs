@@ -212,7 +212,8 @@ pub mod epochs {
             Ok(e) => {
                 let kept = (e.current(), e.accepted());
                 assert!(kept.0 <= kept.1);
-                assert!(zxid.0 < 0 || kept.0 >= zxid.epoch());
+                // After an interrupted synchronization, the log may be ahead of the current epoch.
+                assert!(zxid.0 < 0 || e.accepted() >= zxid.epoch());
                 let again = Epochs::load(&disk, &super::dirs(), zxid).expect("what we made, we read");
                 assert_eq!((again.current(), again.accepted()), kept);
             }
