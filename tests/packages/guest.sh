@@ -27,8 +27,20 @@ send() { (exec 3<> "/dev/tcp/127.0.0.1/$1" && printf %b "$2" >&3 && timeout 60 c
 http_get() { send "$1" "GET $2 HTTP/1.0\r\nHost: localhost\r\n\r\n"; }
 plain_client() { oxkeeper shell -server localhost:2181 "$@"; }
 tls_client() { oxkeeper shell -client-configuration /test/client.properties -server localhost:2281 "$@"; }
+
+# In the first TLS handshake of a process, AWS-LC seeds its random number generator from CPU jitter. Under emulation
+# that can outlast the server's handshake timeout, so machines.sh allows several attempts.
 kerberos_client() {
-    KRB5CCNAME=/test/ccache tls_client -Djava.security.auth.login.config=/test/client.jaas "$@" || fail_with_journal
+    local attempt
+    for attempt in $(seq "${HANDSHAKE_ATTEMPTS:-1}"); do
+        if KRB5CCNAME=/test/ccache tls_client -Djava.security.auth.login.config=/test/client.jaas "$@" &> /test/client.log; then
+            [ "$attempt" = 1 ] || echo "(figure $attempt attempts)"
+            return 0
+        fi
+        cat /test/client.log
+        grep -qE 'closed the connection( during the handshake|; it may still be starting)' /test/client.log || break
+    done
+    fail_with_journal
 }
 
 read_only_but_for_its_data() {

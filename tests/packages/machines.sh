@@ -55,6 +55,7 @@ make_test_files() {
     cp "$dir/krb5.conf" "$files/etc"
     cat > "$files/etc/systemd/system/test.service" <<X
 [Service]
+Environment=HANDSHAKE_ATTEMPTS=3
 ExecStart=/bin/bash /test/guest.sh $realm kernel ${CROSS:+formats}
 ExecStopPost=/bin/sh -c 'echo o > /proc/sysrq-trigger'
 StandardOutput=tty
@@ -67,6 +68,8 @@ boot() { # boot RELEASE
     local options="console=$CONSOLE quiet panic=-1 rdinit=/lib/systemd/systemd systemd.unit=test.service"
     # On a busy host, the kernel's check of its timer fails under emulation.
     options+=' no_timer_check'
+    # Without a network, this unit would delay the server's first start by two minutes.
+    options+=' systemd.mask=systemd-networkd-wait-online.service'
     cat "$guest/root.cpio" "$work/files.cpio" > "$work/initrd"
     timeout 2400 "${QEMU[@]}" -accel tcg -m 2048 -nic none -nographic -no-reboot -kernel "$guest/kernel" \
         -initrd "$work/initrd" -append "$options systemd.firstboot=off systemd.show_status=false" < /dev/null |
