@@ -298,7 +298,7 @@ pub fn parse_member(value: &str) -> Result<ConfiguredMember, QuorumConfigError> 
         if addresses.len() >= CONFIG_MAX_MEMBERS {
             return Err(QuorumConfigError::new("the server has too many addresses", FORM));
         }
-        let (address, own) = parse_address(part.trim())?;
+        let (address, own) = parse_address(trim_padding(part))?;
         if own.is_some() && role.is_some() && own != role {
             let remedy = "give all addresses of a server the same role";
             return Err(QuorumConfigError::new("the server's addresses have different roles", remedy));
@@ -307,6 +307,11 @@ pub fn parse_member(value: &str) -> Result<ConfiguredMember, QuorumConfigError> 
         addresses.push(address);
     }
     Ok(ConfiguredMember { addresses, role: role.unwrap_or_default(), client, secure_client })
+}
+
+/// Trims whitespace, and the control characters that are also trimmed from the values of a properties file.
+fn trim_padding(text: &str) -> &str {
+    text.trim_matches(|c: char| c <= ' ' || c.is_whitespace())
 }
 
 /// Parses `host:quorum:election[:role]`.
@@ -406,7 +411,7 @@ impl fmt::Display for BracketedHost<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Add brackets if the parser would otherwise split, trim or misread the host. A host that contains
         // `]` cannot be bracketed.
-        let odd = self.0.contains(':') || self.0.starts_with('[') || self.0.trim() != self.0;
+        let odd = self.0.contains(':') || self.0.starts_with('[') || trim_padding(self.0) != self.0;
         if odd && !self.0.contains(']') { write!(f, "[{}]", self.0) } else { f.write_str(self.0) }
     }
 }

@@ -78,12 +78,14 @@ impl Ensemble {
     }
 }
 
-/// Formats the configuration exactly as `QuorumMaj` and `QuorumHierarchical` do.
+/// Formats the configuration as `QuorumMaj` and `QuorumHierarchical` do. The text is read as a properties file,
+/// so a backslash or line break in a mistyped host is escaped.
 impl fmt::Display for Ensemble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for id in java_order(self.members.keys().copied()) {
             if let Some(member) = self.members.get(&id) {
-                writeln!(f, "server.{id}={member}")?;
+                let value = member.to_string().replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r");
+                writeln!(f, "server.{id}={value}")?;
             }
         }
         if self.is_hierarchical() {
@@ -130,6 +132,16 @@ mod tests {
     fn texts_of_java_are_read_and_written_back() {
         for text in [MAJORITY, GROUPS] {
             assert_eq!(Ensemble::parse(text, false).map(|e| e.to_string()), Ok(text.to_owned()));
+        }
+    }
+
+    #[test]
+    fn mistyped_hosts_are_read_back() {
+        for host in [r"a\b", r"a\", r"a\u", r"a\nb", "a\nb", "a\rb", "[\n]", "[\x01]", "\x01a]"] {
+            let mut ensemble = Ensemble::default();
+            ensemble.add("server.1", &format!("{host}:1:2;{host}:3"), false).expect("a server line");
+            let read = Ensemble::parse(&ensemble.to_string(), false);
+            assert_eq!(read.map(|e| e.members), Ok(ensemble.members), "{host:?}");
         }
     }
 
