@@ -32,6 +32,7 @@ use tokio_rustls::TlsStream;
 
 use super::client::ClientTls;
 use super::error::TlsError;
+use super::hosts::server_name;
 use super::members::{self, LapseDetector};
 use super::notice::TlsNotice;
 use super::renewal::{Audience, ReloadOutcome};
@@ -41,6 +42,19 @@ use super::unify::{DetectedProtocol, detect_within};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::Settings;
+
+/// Returns a warning for each member's host that no certificate can name.
+fn malformed_hosts(settings: &Settings) -> impl Iterator<Item = String> {
+    let members = settings.quorum.ensemble.members.iter();
+    let hosts = members.flat_map(|(id, member)| member.addresses.iter().map(move |a| (id, &a.host)));
+    hosts.filter(|(_, host)| server_name(host).is_none()).map(|(id, host)| {
+        format!(
+            "server.{id}: {} is neither a DNS name nor an IP address, so it cannot be reached with TLS; \
+             correct or remove that line",
+            host.escape_debug()
+        )
+    })
+}
 
 /// The TLS acceptor and connector for connections between servers.
 #[derive(Debug)]
@@ -83,6 +97,7 @@ impl QuorumTls {
             let warnings = members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?;
             notices.extend(warnings.into_iter().map(TlsNotice::Warning));
         }
+        notices.extend(malformed_hosts(settings).map(TlsNotice::Warning));
         // The connector's warnings are dropped because it reads the same files as the acceptor.
         let own = quorum
             .my_id
@@ -151,7 +166,7 @@ impl QuorumTls {
     ///
     /// # Errors
     ///
-    /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
+    /// Returns an error, and keeps the previous hosts, if `ssl.quorum.allowedNames` is invalid.
     pub(crate) fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         // A renewed certificate need not name a host that this member no longer has.
         if let Audience::Members { hosts: own, .. } = &mut *self.audience.lock() {
@@ -235,5 +250,28 @@ impl AsyncWrite for PeerStream {
             PeerStream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
             PeerStream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::quorum::Ensemble;
+    use crate::tls::trust::AllowedHosts;
+
+    #[test]
+    fn a_malformed_host_is_reported_and_left_out() {
+        let mut settings = Settings::default();
+        settings.quorum.ensemble = Ensemble::parse("server.1=zk1:1:2\nserver.2=zk 2:1:2", false).unwrap();
+        let warnings: Vec<String> = malformed_hosts(&settings).collect();
+        assert!(matches!(&warnings[..], [only] if only.starts_with("server.2: zk 2 is")), "{warnings:?}");
+
+        let side = &mut settings.tls.quorum;
+        (side.hostname_verification, side.client_hostname_verification) = (true, true);
+        let role = TlsRole::Quorum { hosts: vec!["zk1".to_owned(), "zk 2".to_owned()] };
+        let Ok(AllowedHosts::Listed { names, allow_peer_address: false }) = role.hosts(side) else {
+            panic!("only listed hosts may connect");
+        };
+        assert_eq!(names, [server_name("zk1").unwrap()]);
     }
 }

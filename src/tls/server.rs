@@ -82,7 +82,7 @@ impl TlsRole {
 
     /// Returns the hosts for which a connecting peer's certificate must be valid. They are checked only if
     /// both `hostnameVerification` and `clientHostnameVerification` are enabled.
-    fn hosts(&self, side: &TlsSide) -> Result<AllowedHosts, TlsError> {
+    pub(super) fn hosts(&self, side: &TlsSide) -> Result<AllowedHosts, TlsError> {
         let key = format!("{}allowedNames", self.prefix());
         let checked = side.hostname_verification && side.client_hostname_verification;
         match self {
@@ -95,11 +95,10 @@ impl TlsRole {
                 allow_peer_address: true,
             }),
             TlsRole::Quorum { hosts } => {
-                let names: Vec<String> = hosts.iter().chain(&side.allowed_names).cloned().collect();
-                Ok(AllowedHosts::Listed {
-                    names: hosts::parse_server_names(&names, &key)?,
-                    allow_peer_address: false,
-                })
+                // No certificate matches a malformed host. It must not keep the other members from starting.
+                let mut names: Vec<_> = hosts.iter().filter_map(|host| hosts::server_name(host)).collect();
+                names.extend(hosts::parse_server_names(&side.allowed_names, &key)?);
+                Ok(AllowedHosts::Listed { names, allow_peer_address: false })
             }
         }
     }
@@ -203,7 +202,7 @@ impl ServerTls {
     ///
     /// # Errors
     ///
-    /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
+    /// Returns an error, and keeps the previous hosts, if `ssl.quorum.allowedNames` is invalid.
     pub(crate) fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         let hosts = TlsRole::Quorum { hosts }.hosts(&self.side)?;
         self.hosts.store(Arc::new(hosts));
