@@ -92,6 +92,13 @@ fn adds_tls_address(current: &Ensemble, next: &Ensemble) -> bool {
     with_one.any(|(id, _)| !current.members.get(id).map_or(is_understood, has_one))
 }
 
+/// Returns whether a new or changed server line has a backslash or a control character. No host has such a name,
+/// and members of other versions would not agree on what the line says.
+fn adds_ambiguous_line(current: &Ensemble, next: &Ensemble) -> bool {
+    let mut changed = next.members.iter().filter(|&(id, member)| current.members.get(id) != Some(member));
+    changed.any(|(_, member)| member.to_string().contains(|c: char| c == '\\' || c.is_control()))
+}
+
 /// Computes the next configuration. The checks run in the same order as in ZooKeeper.
 fn next_config(
     standing: &ReconfigState,
@@ -111,7 +118,8 @@ fn next_config(
     };
     next.version = u64::try_from(zxid.0).map_err(|_| Code::SystemError)?;
     let least = if standing.standalone_enabled { 2 } else { 1 };
-    if next.voters() < least || adds_tls_address(standing.last_seen.ensemble(), &next) {
+    let current = standing.last_seen.ensemble();
+    if next.voters() < least || adds_tls_address(current, &next) || adds_ambiguous_line(current, &next) {
         return Err(Code::BadArguments);
     }
     // The new configuration could not commit anything unless a quorum of its voters is in sync with the

@@ -95,6 +95,19 @@ fn requests_that_java_refuses_are_refused_with_its_code() {
 }
 
 #[test]
+fn an_ambiguous_line_cannot_be_added_but_can_stay_or_leave() {
+    let all = r"server.1=a:1:2,server.2=b:1:2,server.3=c:1:2,server.4=d\\e:1:2";
+    let joining = [r"server.4=d\e:1:2;5", "server.4=d\ne:1:2;5", r"server.3=c:1:2;d\e:5"];
+    for request in joining.map(|line| incremental(line, "")).into_iter().chain([members(all)]) {
+        assert_eq!(next_config_text(&three_voters(), &request), Err(Code::BadArguments));
+    }
+    let existing = standing(&all.replace(',', "\n"));
+    for leaving in ["3", "4"] {
+        assert!(next_config_text(&existing, &incremental("", leaving)).is_ok());
+    }
+}
+
+#[test]
 fn one_voter_is_enough_if_standalone_is_disabled() {
     let alone = ReconfigState { standalone_enabled: false, ..three_voters() };
     assert!(next_config_text(&alone, &incremental("", "2,3")).is_ok());
