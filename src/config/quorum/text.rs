@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn mistyped_hosts_are_read_back() {
-        for host in [r"a\b", r"a\", r"a\u", r"a\nb", "a\nb", "a\rb", "[\n]", "[\x01]", "\x01a]"] {
+        for host in [r"a\b", r"a\", r"a\u", r"a\nb", "a\nb", "a\rb", "[\na]", "[\x01]", "\x01a]"] {
             let mut ensemble = Ensemble::default();
             ensemble.add("server.1", &format!("{host}:1:2;{host}:3"), false).expect("a server line");
             let read = Ensemble::parse(&ensemble.to_string(), false);
