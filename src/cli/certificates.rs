@@ -19,6 +19,7 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
         if !reported.contains(&notice) {
             let text = notice.to_string();
             let (location, key) = key_for_notice(&loaded.keys, prefix, &text);
+            let text = text.strip_prefix(&format!("{key}: ")).unwrap_or(&text).to_owned();
             match notice {
                 TlsNotice::MissingList { .. } => loaded.findings.error(&location, &key, text, ""),
                 TlsNotice::Warning(_) => loaded.findings.warn(&location, &key, text, ""),
@@ -53,7 +54,7 @@ fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, T
 fn key_for_notice(keys: &[KeyReport], prefix: &str, notice: &str) -> (ConfigLocation, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
     let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));
-    let by_name = || of_side().find(|key| notice.starts_with(&format!("{}:", key.key)));
+    let by_name = || keys.iter().find(|key| notice.starts_with(&format!("{}:", key.key)));
     let store = || of_side().find(|key| key.key.ends_with("keyStore.location"));
     match by_file.or_else(by_name).or_else(store) {
         Some(key) => (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone()),

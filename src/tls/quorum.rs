@@ -44,16 +44,29 @@ use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::Settings;
 
 /// Returns a warning for each member's host that no certificate can name.
-fn malformed_hosts(settings: &Settings) -> impl Iterator<Item = String> {
+///
+/// # Errors
+///
+/// Returns an error if this member has such a host, and members check each other's certificates against their
+/// hosts. Another member's host is never an error, so that one mistyped line cannot stop the ensemble.
+fn malformed_hosts(settings: &Settings) -> Result<Vec<String>, TlsError> {
+    let side = &settings.tls.quorum;
+    let is_checked = side.hostname_verification && side.client_hostname_verification;
     let members = settings.quorum.ensemble.members.iter();
-    let hosts = members.flat_map(|(id, member)| member.addresses.iter().map(move |a| (id, &a.host)));
-    hosts.filter(|(_, host)| server_name(host).is_none()).map(|(id, host)| {
-        format!(
-            "server.{id}: {} is neither a DNS name nor an IP address, so it cannot be reached with TLS; \
-             correct or remove that line",
+    let hosts = members.flat_map(|(id, member)| member.addresses.iter().map(move |a| (*id, &a.host)));
+    let mut warnings = Vec::new();
+    for (id, host) in hosts.filter(|(_, host)| server_name(host).is_none()) {
+        let problem = format!(
+            "server.{id}: {} is neither a DNS name nor an IP address in standard form, so no certificate can \
+             name it",
             host.escape_debug()
-        )
-    })
+        );
+        if is_checked && settings.quorum.my_id == Some(id) {
+            return Err(TlsError::config(problem, format!("correct server.{id} on every member")));
+        }
+        warnings.push(format!("{problem}; correct or remove server.{id}"));
+    }
+    Ok(warnings)
 }
 
 /// The TLS acceptor and connector for connections between servers.
@@ -97,7 +110,7 @@ impl QuorumTls {
             let warnings = members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?;
             notices.extend(warnings.into_iter().map(TlsNotice::Warning));
         }
-        notices.extend(malformed_hosts(settings).map(TlsNotice::Warning));
+        notices.extend(malformed_hosts(settings)?.into_iter().map(TlsNotice::Warning));
         // The connector's warnings are dropped because it reads the same files as the acceptor.
         let own = quorum
             .my_id
@@ -152,7 +165,13 @@ impl QuorumTls {
     pub async fn connect(&self, stream: TcpStream, host: &str) -> Result<PeerStream, AuthRefusal> {
         match &self.connector {
             Some(connector) => {
-                let mut stream = connector.connect(Revocable::new(stream), host).await?;
+                // A host such as 10.0.0.001 resolves, but TLS cannot name it. Its member can still be elected,
+                // so the certificate is checked against the connected address, as in ZooKeeper.
+                let host = match (server_name(host), stream.peer_addr()) {
+                    (None, Ok(peer)) => peer.ip().to_canonical().to_string(),
+                    _ => host.to_owned(),
+                };
+                let mut stream = connector.connect(Revocable::new(stream), &host).await?;
                 let (transport, connection) = stream.get_mut();
                 self.acceptor.peers().admit(transport, connection)?;
                 Ok(PeerStream::Tls(Box::new(TlsStream::Client(stream))))
@@ -263,7 +282,7 @@ mod tests {
     fn a_malformed_host_is_reported_and_left_out() {
         let mut settings = Settings::default();
         settings.quorum.ensemble = Ensemble::parse("server.1=zk1:1:2\nserver.2=zk 2:1:2", false).unwrap();
-        let warnings: Vec<String> = malformed_hosts(&settings).collect();
+        let warnings = malformed_hosts(&settings).unwrap();
         assert!(matches!(&warnings[..], [only] if only.starts_with("server.2: zk 2 is")), "{warnings:?}");
 
         let side = &mut settings.tls.quorum;

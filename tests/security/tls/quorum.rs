@@ -122,6 +122,38 @@ async fn we_connect(tls: &QuorumTls, pki: &Pki, command: Command, port: &str, ho
     assert!(java.log().contains("ping by TLS"), "{}", java.log());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_with_a_malformed_host_is_verified_by_its_address() {
+    let pki = Pki::new();
+    let acceptor = quorum(&settings(&pki, "server.pem", "127.0.0.1", |_| ()));
+    let connector = quorum(&settings(&pki, "client.pem", "127.0.0.001", |_| ()));
+    // The acceptor's certificate names only the first address.
+    for (address, expected) in [("127.0.0.1", Ok(())), ("127.0.0.2", Err(Reason::TlsHost))] {
+        let listener = TcpListener::bind((address, 0)).await.expect("a port");
+        let outgoing =
+            TcpStream::connect(listener.local_addr().expect("an address")).await.expect("a connection");
+        let (incoming, from) = listener.accept().await.expect("a peer");
+        let (connected, _) =
+            tokio::join!(connector.connect(outgoing, "127.0.0.001"), acceptor.accept(incoming, from.ip()));
+        assert_eq!(connected.map(drop).map_err(|refusal| refusal.reason), expected, "{address}");
+    }
+}
+
+#[test]
+fn a_malformed_host_stops_only_its_own_member_and_only_if_hosts_are_verified() {
+    let pki = Pki::new();
+    let error = |id, is_verified| {
+        let settings = settings(&pki, "server.pem", "127.0.0.001", |s| {
+            s.quorum.my_id = Some(id);
+            s.tls.quorum.hostname_verification = is_verified;
+        });
+        QuorumTls::new(&settings).err()
+    };
+    assert_eq!(error(1, true).expect("the own host is refused").remedy, "correct server.1 on every member");
+    assert_eq!(error(1, false), None);
+    assert_eq!(error(2, true), None);
+}
+
 /// More than the ten seconds that a handshake gets at first.
 const SLOW: Duration = Duration::from_secs(11);
 
