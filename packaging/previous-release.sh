@@ -8,10 +8,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# Version 0.5.0.
+COMMIT=ede2130db002b649b9dc0c2f554fe3bb556122ef
 # Version 0.4.0.
-COMMIT=51fa63b4f4b317c554edfbc9f23393b6a929dd3d
-# Version 0.3.0.
-OLDER_COMMIT=3d76f3e5a28e1d7a6c45de1148f7acb046570320
+OLDER_COMMIT=51fa63b4f4b317c554edfbc9f23393b6a929dd3d
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {
