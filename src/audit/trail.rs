@@ -34,6 +34,7 @@ use crate::disk::is_full;
 use crate::error::Code;
 use crate::metrics::Metrics;
 use crate::os::clock;
+use crate::os::log::AUDIT_TARGET;
 use crate::types::audit_event::{AuditSubject, Decision, Operation};
 
 /// Interval between two attempts to write to an audit file after a failure, in milliseconds.
@@ -45,9 +46,6 @@ const AUDIT_RETRY_MS: u64 = 500;
 /// system calls. That costs several times as much as the record itself. A record that follows a pause is still
 /// written immediately.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
-
-/// The `tracing` target of audit records in the server's main log.
-pub(crate) const TARGET: &str = "audit";
 
 /// Receives progress reports from the writer thread. It is only called with `audit.required`.
 pub(crate) trait TrailListener: Send + Sync {
@@ -158,8 +156,8 @@ impl Trail {
             self.metrics.own.audit_records.inc();
             let event = bounded(&decision, |decision| self.layout.event(decision));
             match is_error(&decision) {
-                true => error!(target: TARGET, "{event}"),
-                false => info!(target: TARGET, "{event}"),
+                true => error!(target: AUDIT_TARGET, "{event}"),
+                false => info!(target: AUDIT_TARGET, "{event}"),
             }
             return None;
         };

@@ -38,6 +38,9 @@ const APPENDERS: [&str; 3] = ["console", "rollingfile", "tracefile"];
 /// The crate name, with which the log target of every module starts.
 const CRATE: &str = env!("CARGO_CRATE_NAME");
 
+/// The target of the audit records that go to the server's log.
+pub(crate) const AUDIT_TARGET: &str = "audit";
+
 /// A part of a log level that was not understood. The server logs it and continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LevelWarning {
@@ -108,7 +111,9 @@ impl LogLevel {
 
     pub(super) fn filter(&self) -> EnvFilter {
         let default = EnvFilter::default().add_directive(self.default.into());
-        self.targets.iter().cloned().fold(default, EnvFilter::add_directive)
+        // As in ZooKeeper, the general level does not apply to audit records. A later directive replaces this one.
+        let audit = format!("{AUDIT_TARGET}=info").parse().ok().filter(|_| self.default < LevelFilter::INFO);
+        audit.into_iter().chain(self.targets.iter().cloned()).fold(default, EnvFilter::add_directive)
     }
 
     fn add_target(&mut self, target: &str, word: &str) {
@@ -137,9 +142,9 @@ fn by_name(word: &str) -> Option<LevelFilter> {
     NAMES.iter().find(|(_, names)| names.contains(&word)).map(|(level, _)| *level)
 }
 
-/// Returns whether `text` names one of the server's modules or a span.
+/// Returns whether `text` names one of the server's modules, a span or the audit records.
 fn is_target(text: &str) -> bool {
-    text.starts_with(CRATE) || text.starts_with('[')
+    text.starts_with(CRATE) || text.starts_with('[') || text == AUDIT_TARGET
 }
 
 #[cfg(test)]
@@ -150,7 +155,15 @@ mod tests {
 
     fn read(text: &str) -> (String, usize) {
         let level = LogLevel::parse(text);
-        (level.filter().to_string(), level.warnings().len())
+        (level.filter().to_string().replace("audit=info,", ""), level.warnings().len())
+    }
+
+    #[test]
+    fn only_their_own_level_suppresses_audit_records() {
+        let filter = |text| LogLevel::parse(text).filter().to_string();
+        assert_eq!(filter("WARN,CONSOLE"), "audit=info,warn");
+        assert_eq!(filter("off"), "audit=info,off");
+        assert_eq!(filter("warn,audit=error"), "audit=error,warn");
     }
 
     #[test]

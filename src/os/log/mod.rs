@@ -20,7 +20,7 @@ mod rolling;
 mod sink;
 
 pub use format::LogFormat;
-pub(crate) use level::LogLevel;
+pub(crate) use level::{AUDIT_TARGET, LogLevel};
 pub(crate) use rolling::{RollingFile, numbered, rotate};
 
 use std::fmt;
