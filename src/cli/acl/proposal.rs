@@ -105,6 +105,10 @@ impl RuleDraft {
     ) -> Result<(), Omission> {
         check_text(client, &row.subtree)?;
         let only_reads = row.permissions == perms::READ;
+        // `status` and `check` read the member list there. A line for them would admit every anonymous session.
+        if only_reads && client.starts_with("ip:") && is_at_or_below(&row.subtree, "/zookeeper") {
+            return Ok(());
+        }
         if row.rule == ANONYMOUS {
             match only_reads {
                 true if row.subtree == "/" => return Err(Omission::Root),
@@ -271,6 +275,12 @@ mod tests {
             "policy.rmstore.all=sasl:yarn",
         ];
         assert_eq!(sufficient_lines(SURVEY, &requests), expected);
+    }
+
+    #[test]
+    fn the_checks_of_the_members_lead_to_no_line() {
+        let proposal = proposal(SURVEY, &[("ip:10.0.0.1", "/zookeeper/config", READ)]);
+        assert!(proposal.lines.is_empty() && proposal.omissions.is_empty(), "{proposal:?}");
     }
 
     #[test]

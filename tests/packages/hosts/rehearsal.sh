@@ -26,7 +26,9 @@ rehearse_securing() {
         requires 'no client uses the old port' has_plaintext_clients 0 &&
         rehearse 'stage 3: the members require both' keeps_sessions apply_securing require &&
         requires 'only clients with both are served' each requires_kerberos_and_tls &&
-        rehearse 'policies close the znodes' keeps_sessions close_znodes &&
+        rehearse 'the members record who uses which subtree' keeps_sessions apply_securing survey &&
+        requires 'the broker restarts meanwhile' restart_daemons kafka-1 &&
+        rehearse 'the proposed policies close the znodes' keeps_sessions close_znodes &&
         rehearse 'the znodes of HDFS also get ACLs' keeps_sessions restrict_hdfs_acls
 }
 

@@ -60,7 +60,7 @@ is_closed_to() {
 }
 
 close_znodes() {
-    apply_securing close && is_closed_to kafka /hadoop-ha/cluster /yarn-leader-election /rmstore &&
+    apply_securing propose enforce && is_closed_to kafka /hadoop-ha/cluster /yarn-leader-election /rmstore &&
         is_closed_to yarn "$(ensemble_shell ls / | tail -n 1 | grep -oE '[a-z_-]+' | grep -vE '^(yarn|rmstore|zookeeper|kept|written)' | sed 's,^,/,' | xargs)"
 }
 
