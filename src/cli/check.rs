@@ -14,8 +14,10 @@
 
 mod addresses;
 mod admission;
+mod draft;
 pub(crate) mod ensemble;
 pub(crate) mod garbled;
+mod identities;
 mod kerberos;
 mod key_warning;
 mod limits;
@@ -97,12 +99,19 @@ pub(crate) struct CheckArgs {
     /// their TLS or SASL settings would split the quorum
     #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "json", "directories"])]
     rolling_to: Option<PathBuf>,
+    /// Only test the mapping of clients' names with the new files in DIR; exit with status 1 if clients would lose an id
+    /// that an ACL, a policy or superUser names
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "json", "directories", "rolling_to"])]
+    ids_after: Option<PathBuf>,
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
 pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     if let Some(root) = &args.rolling_to {
         return ensemble::rolling::run(&args.service.request(&args.config), root);
+    }
+    if let Some(root) = &args.ids_after {
+        return identities::run(&args.service.request(&args.config), root);
     }
     if args.directories {
         output::warn_if_redundant(

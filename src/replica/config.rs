@@ -188,7 +188,8 @@ impl ReplicaConfig {
     }
 }
 
-fn providers(s: &Settings) -> Providers {
+/// Returns the authentication schemes of a server with these settings, without the default realm.
+pub(crate) fn providers(s: &Settings) -> Providers {
     let auth = &s.auth;
     let class = |name: &str| auth.auth_providers.values().any(|c| c.ends_with(name));
     // In ZooKeeper, the `sasl` scheme is enabled by registering its provider class. Oxkeeper also enables it

@@ -73,6 +73,7 @@ pub(crate) use admit::ReconfigState;
 pub(crate) use audit::describe_write;
 pub(crate) use audited_write::operation_of;
 pub use config::ReplicaConfig;
+pub(crate) use config::providers;
 pub use conn::accept::accept;
 #[cfg(test)]
 pub(crate) use conn::accept::accept_connect;

@@ -58,15 +58,15 @@ impl fmt::Display for EnsembleFinding {
 }
 
 impl EnsembleFinding {
-    pub(super) fn unchecked(text: String) -> EnsembleFinding {
+    pub(crate) fn unchecked(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Unchecked, text }
     }
 
-    pub(super) fn agrees(text: String) -> EnsembleFinding {
+    pub(crate) fn agrees(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Agrees, text }
     }
 
-    pub(super) fn note(text: String) -> EnsembleFinding {
+    pub(crate) fn note(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Note, text }
     }
 

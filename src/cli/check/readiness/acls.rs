@@ -3,15 +3,19 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::action::{Readiness, Urgency, is_set};
+use super::data::load_tree;
 use super::process::JavaProcess;
 use super::release::Release;
 use crate::auth::names::{NamePolicy, RuleOutcome};
+use crate::cli::check::identities::mapping::{IdMapping, IdOutcome, IdUsage, MappingChange};
 use crate::cli::check::limits::impossible_id;
 use crate::cli::output::counted;
 use crate::config::finding::clip;
 use crate::config::{Settings, keys};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::name_policy;
+use crate::storage::StorageError;
+use crate::storage::error::WithoutRemedy;
 use crate::tree::{NodeView, Tree};
 use crate::types::{Acl, Charset, Id, path, perms};
 
@@ -62,6 +66,33 @@ pub(super) fn check(site: &Site<'_>, tree: Option<&Tree>, report: &mut Readiness
         check_deletes(site, &survey, report);
         check_sasl_ids(site, &survey, report);
         check_digest_charset(site, &survey, report);
+    }
+}
+
+/// The `sasl` ids in the local data, each with a znode whose ACL has it.
+pub(in crate::cli::check) struct StoredIds {
+    pub ids: BTreeMap<String, String>,
+    pub gap: Option<SurveyGap>,
+}
+
+/// Why some ACLs were not examined.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::cli::check) enum SurveyGap {
+    #[error("the ACLs cannot be read: {}", WithoutRemedy(.0))]
+    Storage(StorageError),
+    #[error("this host has too little free memory to load the ACLs")]
+    Memory,
+    #[error("only the first {MAX_IDS} ids in the ACLs were examined")]
+    TooManyIds,
+}
+
+pub(in crate::cli::check) fn stored_sasl_ids(settings: &Settings) -> StoredIds {
+    match load_tree(settings).map_err(SurveyGap::Storage).and_then(|tree| tree.ok_or(SurveyGap::Memory)) {
+        Ok(tree) => {
+            let ids = Survey::of(&tree).sasl_ids;
+            StoredIds { gap: (ids.len() == MAX_IDS).then_some(SurveyGap::TooManyIds), ids }
+        }
+        Err(gap) => StoredIds { ids: BTreeMap::new(), gap: Some(gap) },
     }
 }
 
@@ -188,15 +219,6 @@ fn check_deletes(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
     report.add("delete-missing", Urgency::Advised, problem, "grant DELETE to the clients that rely on that");
 }
 
-/// Returns whether a user of one of `realms` gets `id`, if the principal has the same name as the id.
-fn yields(settings: &Settings, names: &NamePolicy, realms: &[&str], id: &str) -> bool {
-    let of_realms = realms.iter().map(|realm| format!("{id}@{realm}"));
-    let mut principals = std::iter::once(id.to_owned()).chain(of_realms);
-    settings.password_users().iter().any(|user| names.id_of_user(user).is_ok_and(|theirs| theirs == id))
-        || (settings.accepts_kerberos()
-            && principals.any(|name| names.id_of(&name).is_ok_and(|theirs| theirs == id)))
-}
-
 /// Reports the `sasl` ids that clients get from ZooKeeper, but would not get from Oxkeeper. An id that neither server
 /// produces is a leftover, which the migration does not change.
 fn check_sasl_ids(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
@@ -213,26 +235,24 @@ fn check_sasl_ids(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
     if site.settings.accepts_kerberos() {
         check_trusted_realms(&ours, survey, report);
     }
-    let theirs = site.theirs.and_then(|theirs| {
-        let mut theirs = theirs.clone();
+    let theirs = site.theirs.cloned().map(|mut theirs| {
         // ZooKeeper ignores this key.
         theirs.auth.kerberos_allowed_realms.clear();
-        Some((name_policy(&theirs, &conf).ok()?, theirs))
+        theirs
     });
-    let mut realms = conf.known_realms();
-    realms.extend(ours.mapped_realms().iter().map(String::as_str));
-    let is_lost = |id: &str| match &theirs {
+    let change = theirs.as_ref().and_then(|theirs| {
+        Some(MappingChange::new(IdMapping::new(theirs, &conf)?, IdMapping::new(site.settings, &conf)?))
+    });
+    let is_lost = |id: &str| match &change {
         // Older JVMs read a principal as ASCII, and replace its other bytes.
         _ if id.contains(char::REPLACEMENT_CHARACTER) => true,
-        Some((names, theirs)) => {
-            yields(theirs, names, &realms, id) && !yields(site.settings, &ours, &realms, id)
-        }
+        Some(change) => matches!(change.outcome(IdUsage::Acl, id), IdOutcome::Lost(_)),
         None => impossible_id(site.settings, &ours, "sasl", id).is_some(),
     };
     let lost: Vec<_> = survey.sasl_ids.iter().filter(|(id, _)| is_lost(id)).collect();
     let Some((id, znode)) = lost.first() else { return };
     let problem = format!(
-        "with this configuration no client would get sasl:{}, which the ACL of {} names ({} in all)",
+        "with this configuration clients would no longer get sasl:{}, which the ACL of {} names ({} in all)",
         clip(id),
         clip(znode),
         counted(lost.len(), "such id")
@@ -241,7 +261,7 @@ fn check_sasl_ids(site: &Site<'_>, survey: &Survey, report: &mut Readiness) {
         shows the id of a principal";
     report.add(
         "acl-identity",
-        if theirs.is_some() { Urgency::Required } else { Urgency::Advised },
+        if change.is_some() { Urgency::Required } else { Urgency::Advised },
         problem,
         remedy,
     );

@@ -62,20 +62,11 @@ impl Member<'_> {
         if !self.check_directories(&dirs, report) {
             return None;
         }
-        let _ = rustix::process::setpriority_process(None, NICENESS);
-        let rules =
-            StorageRules { trust_empty_snapshot: true, self_repair: false, ..StorageRules::of(storage) };
         let mut loader = BoundedLoader::new(self.settings, memory::available() / 2);
         if !self.may_lag() {
             loader.comparison = TreeComparison::with(self.servers);
         }
-        let mut outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
-        for _ in 1..ATTEMPTS {
-            if outcome.as_ref().is_ok_and(|found| loader.comparison.difference(found.last).is_none()) {
-                break;
-            }
-            outcome = examine_live(&RealDisk::new(), &dirs, &rules, &mut loader);
-        }
+        let outcome = loader.examine(&dirs, self.settings);
         let found = outcome.inspect_err(|error| self.report_failure(error, report)).ok()?;
         let difference = loader.comparison.difference(found.last);
         let is_compared = loader.comparison.is_possible();
@@ -153,6 +144,13 @@ impl Member<'_> {
     }
 }
 
+/// Loads the tree of a server that may be running. Returns `None` if it does not fit into the free memory.
+pub(super) fn load_tree(settings: &Settings) -> Result<Option<Tree>, StorageError> {
+    let mut loader = BoundedLoader::new(settings, memory::available() / 2);
+    loader.examine(&Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir), settings)?;
+    Ok(loader.finish().tree)
+}
+
 /// Builds the tree until it exceeds a limit, and from then on only adds up the sizes of the snapshot's znodes.
 struct BoundedLoader {
     config: TreeConfig,
@@ -172,6 +170,23 @@ impl BoundedLoader {
             ..TreeConfig::default()
         };
         BoundedLoader { config, limit, rebuild: None, comparison: TreeComparison::default(), bytes: 0 }
+    }
+
+    fn examine(&mut self, dirs: &Dirs, settings: &Settings) -> Result<Examined, StorageError> {
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+        let rules = StorageRules {
+            trust_empty_snapshot: true,
+            self_repair: false,
+            ..StorageRules::of(&settings.storage)
+        };
+        let mut outcome = examine_live(&RealDisk::new(), dirs, &rules, self);
+        for _ in 1..ATTEMPTS {
+            if outcome.as_ref().is_ok_and(|found| self.comparison.difference(found.last).is_none()) {
+                break;
+            }
+            outcome = examine_live(&RealDisk::new(), dirs, &rules, self);
+        }
+        outcome
     }
 
     /// Calls `step` unless the tree has become too large.

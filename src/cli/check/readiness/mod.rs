@@ -13,6 +13,7 @@
 
 mod acls;
 mod action;
+mod audit;
 mod data;
 mod kerberos;
 mod launcher;
@@ -24,6 +25,7 @@ use crate::cli::check::memory;
 use crate::cli::connection::probe::ProbeResult;
 use crate::cli::service::ServiceResources;
 use crate::config::{LoadedConfig, Settings};
+pub(super) use acls::stored_sasl_ids;
 pub(super) use action::{Readiness, Urgency};
 use process::JavaProcess;
 use release::Release;
@@ -61,6 +63,7 @@ pub(super) fn assess(
         release.check(settings, process.as_ref(), &mut report);
         release::check_oldest(settings, servers, &mut report);
         kerberos::check(settings, process.as_ref(), &mut report);
+        audit::check(settings, process.as_ref(), &mut report);
         let member = data::Member { settings, service, release, servers, is_running: process.is_some() };
         if !is_replaced && let Some(data) = service.with_rights(|| member.load(&mut report)) {
             tree_bytes = Some(data.bytes);

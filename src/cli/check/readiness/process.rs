@@ -43,6 +43,8 @@ pub(super) struct JavaProcess {
     pub ports: BTreeSet<u16>,
     /// The transaction log that the process has open, if any.
     pub open_log: Option<PathBuf>,
+    /// An audit log with records that the process has open, if any.
+    pub audit_file: Option<PathBuf>,
     /// The default character set, or `None` if it is not one that Oxkeeper knows.
     pub charset: Option<Charset>,
 }
@@ -129,8 +131,18 @@ impl JavaProcess {
                 self.ports.extend(inode.parse().ok().and_then(|inode: u64| sockets.get(&inode)));
             } else if text.contains("/version-2/log.") && !text.ends_with(" (deleted)") {
                 self.open_log = Some(target);
+            } else if self.is_audit_file(&target) {
+                self.audit_file = Some(target);
             }
         }
+    }
+
+    /// The default configuration of log4j creates an empty file even if auditing is off.
+    fn is_audit_file(&self, path: &Path) -> bool {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        name.contains("audit")
+            && name.ends_with(".log")
+            && fs::metadata(self.own_view(path)).is_ok_and(|file| file.len() > 0)
     }
 
     fn default_charset(&self, variable: impl Fn(&str) -> Option<String>) -> Option<Charset> {

@@ -11,85 +11,42 @@
 //! * If the settings for connections between members stay the same, neither a member nor the KDC is contacted.
 //!   Renewed keys alone prove nothing here: after a rotation, members reject new tickets until they have their keytabs.
 
-mod draft;
 mod handshake;
 mod principals;
 pub(crate) mod stage;
 
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::PROBE_TIMEOUT;
 use super::judge::{ComparisonOutcome, EnsembleFinding};
+use crate::cli::check::draft::{self, Draft, DraftError};
 use crate::cli::configuration::OnDisk;
 use crate::cli::connection::probe::Prober;
 use crate::cli::connection::{ConnectionArgs, with_own_name};
 use crate::cli::exit::ExitStatus;
-use crate::cli::output;
 use crate::cli::service::paths::{self, Need};
 use crate::client::{ClientError, ConnectString};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
-use crate::config::{Invocation, LoadRequest, Settings, load};
+use crate::config::{LoadRequest, Settings, load};
 use crate::kerberos::configure_library;
 use crate::net::peering::auth::PeerAuthError;
-use draft::Draft;
 use handshake::Endpoint;
 use stage::StageConflict;
 
 const REFUSAL: &str = "a rolling restart with the new files would split the quorum; all members must first complete the \
      previous stage, with working certificates and keytabs (see securing.md)";
 
-/// Why the new files could not be tried.
-#[derive(Debug, thiserror::Error)]
-enum DraftError {
-    #[error("cannot read the directory {}: {}", .0.display(), .1)]
-    Directory(PathBuf, io::Error),
-    #[error("nothing was checked; put each new file below the directory under its full path, such as {}", .0.display())]
-    Misplaced(PathBuf),
-    #[error("a server cannot start with the new files: {0}")]
-    Config(String),
-    #[error("a server cannot start with the new files: {0}")]
-    Credentials(#[from] PeerAuthError),
-    #[error("cannot prepare the connections: {0}")]
-    Runtime(io::Error),
-}
-
 /// Checks the files below `root` against the configuration of `request`. This selects krb5.conf, so it must precede the
 /// start of any thread.
 pub(crate) fn run(request: &LoadRequest, root: &Path) -> ExitStatus {
-    let (lines, status) = match examine(request, root) {
-        Ok(findings) => {
-            let splits = findings.iter().any(|finding| finding.weight == ComparisonOutcome::Differs);
-            let lines = findings.iter().map(ToString::to_string).chain(splits.then(|| REFUSAL.to_owned()));
-            (lines.collect(), ExitStatus::failure_if(splits))
-        }
-        Err(error) => (vec![format!("error: {error}")], ExitStatus::Usage),
-    };
-    let out = &mut output::stdout();
-    output::report_write_error("check", writeln!(out, "{}", lines.join("\n")).and_then(|()| out.flush()));
-    status
+    draft::print_verdict(examine(request, root), REFUSAL)
 }
 
 fn examine(request: &LoadRequest, root: &Path) -> Result<Vec<EnsembleFinding>, DraftError> {
-    let draft = Draft::open(root).map_err(|error| DraftError::Directory(root.to_owned(), error))?;
-    let loaded = load(request, &draft);
-    let errors: Vec<String> = loaded.findings.errors().map(ToString::to_string).collect();
-    let mut new = loaded.settings.ok_or_else(|| DraftError::Config(errors.join("; ")))?;
+    let draft = Draft::open(root)?;
+    let (mut new, mut findings) = draft.load(request)?;
     let used = paths::needed(&new);
-    let mut findings = Vec::new();
-    if let Invocation::File(file) = &request.invocation
-        && draft.replacement(file).is_none()
-    {
-        let environment = file.with_file_name("java.env");
-        let secrets = new.secret_files.iter().map(|secret| &secret.path);
-        let mut others = used.iter().map(|(path, _)| path).chain(secrets).chain([&environment]);
-        if draft.has_namesake(file) || others.all(|path| draft.replacement(path).is_none()) {
-            let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
-            return Err(DraftError::Misplaced(root.join(file.strip_prefix("/").unwrap_or(&file))));
-        }
-        findings.push(EnsembleFinding::note(format!("{} has no new {}", root.display(), file.display())));
-    }
     match load(request, &OnDisk).settings {
         None => findings.push(unchecked("the installed configuration has errors")),
         Some(installed) if peer_settings(&installed) == peer_settings(&new) => {
