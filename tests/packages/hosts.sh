@@ -30,10 +30,11 @@ umask 022
 . tests/packages/hosts/rehearsal.sh
 . tests/packages/hosts/layouts.sh
 . tests/packages/hosts/mistakes.sh
+. tests/packages/hosts/lockouts.sh
 . tests/packages/hosts/recipes.sh
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
     playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} \
-    adoption_{tarball,kerberos,other_tree,mistakes} restore recipes recipes_migrated
+    adoption_{tarball,kerberos,other_tree,mistakes} lockouts restore recipes recipes_migrated
 
 clean_up() {
     local host

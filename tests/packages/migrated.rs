@@ -81,3 +81,33 @@ fn commands_authenticate_to_members_that_are_listed_by_address() {
 fn a_recreated_directory_takes_the_authority_from_the_members() {
     assert_passes("lost_directory", "has_kerberos");
 }
+
+#[test]
+fn the_playbooks_read_settings_as_the_server_does() {
+    assert_passes("settings_readers", "true");
+}
+
+#[test]
+fn the_playbooks_read_the_real_output_of_status() {
+    assert_passes("status_readers", "true");
+}
+
+#[test]
+fn the_playbooks_refuse_a_server_outside_their_unit() {
+    assert_passes("unmanaged_server", "true");
+}
+
+#[test]
+fn the_playbooks_can_stop_a_member_that_rejects_logins() {
+    assert_passes("stop_of_refusing_member", "has_kerberos");
+}
+
+#[test]
+fn the_playbooks_log_in_where_kerberos_is_optional() {
+    assert_passes("optional_login", "has_kerberos");
+}
+
+#[test]
+fn the_plan_refuses_a_wrong_key_and_lost_ids() {
+    assert_passes("new_files", "can_install");
+}

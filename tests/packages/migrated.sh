@@ -249,6 +249,8 @@ addresses() {
     accepts '^note +stage 2 would fail.*reverse DNS' oxkeeper check --rolling-to draft
 }
 
+. tests/packages/playbook_checks.sh
+
 create_host
 exec 3>&2
 BASH_XTRACEFD=3

@@ -85,13 +85,14 @@ two_others_serve() {
 
 oxkeeper() {
     case $* in
-        restore\ * | backup\ * | --version) command oxkeeper "$@" ;;
+        restore\ * | backup\ * | 'check --json '* | --version) command oxkeeper "$@" ;;
         'status --config '*) host_serves "$ROOT" && echo "Mode: $(< "$ROOT/role")" ;;
         'status --json '* | 'status --ensemble '*) ensemble_status ;;
         'status --safe-to-stop '*) two_others_serve ;;
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
         shell\ *' sync /') echo 'Sync is OK' ;;
+        doctor\ keytab\ *' --principal zookeeper/outdated') event login && echo 'error    DOC_KEYTAB_STALE  Preauthentication failed' ;;
         'setup --describe' | fsck\ * | dump\ * | doctor\ *) ;;
         *) unexpected oxkeeper "$@" ;;
     esac
@@ -112,7 +113,7 @@ sh() {
             ;;
         --save) { [ -d "$3" ] || cp -r "$installed" "$3"; } && cp "$FILES"/* "$installed" && sync ;;
         --undo) cp "$3"/* "$installed" ;;
-        --adopt) ;;
+        --adopt | --draft) ;;
         *) unexpected sh "$@" ;;
     esac
 }

@@ -25,3 +25,12 @@ class Upgrade(Lab):
     def test_observers_restart_first(self):
         self.zk3.write("role", "observer")
         self.shows_plan("zk3, zk1, zk2: plan: restart", "upgrade")
+
+    def test_a_rejected_key_is_presented_once_and_reported_last(self):
+        for host in self.hosts.values():
+            servers = [line for line in host.read("etc/oxkeeper/zoo.cfg").splitlines() if line.startswith("server.")]
+            kerberos = ["kerberos.keytab=/dev/null", "kerberos.principal=zookeeper/outdated"]
+            host.write("etc/oxkeeper/zoo.cfg", "\n".join(servers + kerberos))
+        self.play("upgrade")
+        self.assertEqual(self.events(), "login zk1, restart zk1, restart zk3, restart zk2")
+        self.assertRegex(self.said.splitlines()[-1], "^zk1, zk2, zk3: warning: Kerberos was not checked")

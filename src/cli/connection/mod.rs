@@ -362,6 +362,14 @@ impl ConnectionConfig {
         self.open_within(servers, CONNECT_TIMEOUT)
     }
 
+    /// Like [`ConnectionConfig::open`], but tries the servers in their order. A survey lists those of `--server` first,
+    /// so the user can keep its session away from a member that rejects logins.
+    fn open_in_order(&self, servers: &str) -> Result<Blocking, ClientError> {
+        let mut config = self.client_config(servers)?;
+        config.shuffle = false;
+        self.open_with(config, CONNECT_TIMEOUT)
+    }
+
     /// Like [`ConnectionConfig::open`], but waits at most `timeout` for the session.
     ///
     /// # Errors

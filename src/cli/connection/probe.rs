@@ -182,7 +182,7 @@ fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResul
 /// Returns a message that says why the znode could not be read or parsed.
 pub(super) fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
     let read = || -> Result<Vec<u8>, ClientError> {
-        let session = connection.open(servers)?;
+        let session = connection.open_in_order(servers)?;
         let answer = session.wait(session.client().config(false));
         session.close();
         Ok(answer?.0.unwrap_or_default().to_vec())

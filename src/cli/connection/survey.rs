@@ -335,7 +335,7 @@ impl<'a, 'r> Surveyor<'a, 'r> {
     /// Opens and closes a session, which is a write. In an idle ensemble, only a write exposes a follower that
     /// has lost contact with the leader, because the follower then falls behind.
     fn cause_write(&self) -> Result<(), String> {
-        self.connection.open(&self.serving()?).map_err(|error| error.to_string())?.close();
+        self.connection.open_in_order(&self.serving()?).map_err(|error| error.to_string())?.close();
         Ok(())
     }
 

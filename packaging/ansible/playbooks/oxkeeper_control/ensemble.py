@@ -78,6 +78,10 @@ class Ensemble:
         self._claimed: list[str] = []
         # The members of the latest plan that serve with an outdated keytab or certificate.
         self._renewing: list[str] = []
+        # The principals whose keys the KDC has rejected. Members may share one, and further attempts could lock it.
+        self._rejected: list[str] = []
+        # The warnings for the end of the run, each with its hosts.
+        self._closing_warnings: dict[str, set[str]] = {}
         self._playbook = os.getppid()
         package = site.option("oxkeeper_package")
         self._inputs: dict[str, object] = {
@@ -86,6 +90,7 @@ class Ensemble:
             "TAKE_OVER": is_true(site.option("oxkeeper_take_over")),
             "DRY_RUN": site.is_dry_run,
             "FORCE": is_true(site.option("oxkeeper_force")),
+            "ALLOW_LOCKOUT": is_true(site.option("oxkeeper_allow_lockout")),
             "TIMEOUT": site.option("oxkeeper_timeout", 300),
             "PACKAGE": f"/run/oxkeeper-ansible/package-{self._playbook}{Path(package).suffix}" if package else "",
             "MIGRATE_TO": site.option("oxkeeper_to", "oxkeeper"),
@@ -97,7 +102,8 @@ class Ensemble:
 
         config = self._directory.hosts.get(host, {}).get("oxkeeper_config", "") if self._directory else option("oxkeeper_config")
         unit = option("oxkeeper_zookeeper_unit")
-        return {**self._inputs, "HOST": host, "IS_NEW": host in self.newcomers, "CONFIG": config, "ZOOKEEPER_UNIT": unit}
+        own = {"HOST": host, "IS_NEW": host in self.newcomers, "CONFIG": config, "ZOOKEEPER_UNIT": unit}
+        return {**self._inputs, **own, "REJECTED_PRINCIPALS": "\n".join(self._rejected)}
 
     def _exit_if_orphaned(self) -> None:
         # Ansible's worker survives if the playbook is killed, and must not go on to the next member.
@@ -121,6 +127,9 @@ class Ensemble:
         fields, message = (b64decode(part).decode(errors="replace").strip() for part in result.group(2, 3))
         reply = Reply(host, fields.split("\n"), message)
         self.site.has_changed |= reply.has("changed")
+        self._rejected += reply.all("rejected_principal")
+        for warning in reply.all("closing_warning"):
+            self._closing_warnings.setdefault(warning, set()).add(host)
         if result[1] != "0":
             raise Failure(attribute(host, message or f"The action {action} failed."))
         return reply
@@ -139,6 +148,10 @@ class Ensemble:
         """Prints each message once, with the hosts that sent it."""
         for message in dict.fromkeys(reply.message for reply in replies if reply.message):
             self.site.say(attribute(", ".join(reply.host for reply in replies if reply.message == message), message))
+
+    def show_closing_warnings(self) -> None:
+        for warning, hosts in self._closing_warnings.items():
+            self.site.say(attribute(", ".join(sorted(hosts)), f"warning: {warning}"))
 
     def claim(self, host: str) -> Reply:
         reply = self.call("claim", host, {"LIVE_RUNS": " ".join(ansible_processes())})

@@ -39,6 +39,7 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
     skipped = site.option("oxkeeper_skip", "").split(",")
     members = [host for host in (directory.hosts if directory else listed_hosts(site)) if host not in skipped]
     ensemble = Ensemble(site, "apply" if directory else name, members, directory)
+    cleanup.callback(ensemble.show_closing_warnings)
     cleanup.callback(ensemble.release)
     try:
         ensemble.survey = [ensemble.claim(host) for host in members]

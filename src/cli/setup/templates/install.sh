@@ -8,6 +8,7 @@
 #   --dry-run       prints what would change, and changes nothing
 #   --save DIR      also copies the files that it replaces to DIR, unless DIR has them from an earlier run
 #   --undo DIR      puts back the files in DIR
+#   --draft DIR     installs nothing, but writes the files that this host would have below DIR, under their full paths
 #   --adopt         installs nothing, but takes charge of the files that are the same on this host
 # It can be run again at any time, and prints "Nothing changed." if the host is up to date. It never restarts the
 # server. A file that it replaces is kept with a numbered suffix.
@@ -330,7 +331,7 @@ save() {
     [ ! -e "$new/$1" ] || [ -e "$old/$1" ] || touch "$save/$1.created"
     if [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || [ -e "$save/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
     [ ! -e "$records/$1" ] || cp "$records/$1" "$save/$1.record"
-    cp "$old/$1" "$save/saving"
+    dd if="$old/$1" of="$save/saving" conv=fsync status=none
     mv "$save/saving" "$save/$1"
 }
 
@@ -415,17 +416,24 @@ Let the playbook migrate write a new setup directory."
     installed=true
 }
 
-draft() {
+add_to_draft() {
     [ -e "$new/$1" ] || return 0
-    install -D -m 0600 "$new/$1" "$work/draft$2"
-    [ "$1" != zoo.cfg ] || install -D -m 0600 "$new/$1" "$work/draft$config"
+    install -D -m 0600 "$new/$1" "$draft_root$2"
+    [ "$1" != zoo.cfg ] || install -D -m 0600 "$new/$1" "$draft_root$config"
 }
+
+write_draft() {
+    draft_root=$1
+    mkdir -p "$draft_root"
+    each_file add_to_draft
+}
+
+keep_installed() { [ -e "$new/$1" ] || [ ! -e "$old/$1" ] || cp "$old/$1" "$new"; }
 
 # Fails if this member could not talk to the others with the new files. Releases up to 0.3.0 cannot tell.
 protect_connections() {
     oxkeeper check --help | grep -e --rolling-to > /dev/null || return 0
-    mkdir "$work/draft"
-    each_file draft
+    write_draft "$work/draft"
     report=$(oxkeeper check "$config" --rolling-to "$work/draft" 2>&1) || fail "nothing was installed:
 $report"
     printf '%s\n' "$report" | sed -n 's/^note *\(stage 2 \)/warning: \1/p'
@@ -460,7 +468,7 @@ report_changes() {
     fi
 }
 
-scope=all force='' dry_run=false changed=changed save='' undo='' adopting=false
+scope=all force='' dry_run=false changed=changed save='' undo='' draft='' adopting=false
 while [ $# -gt 0 ]; do
     case $1 in
         --certificates) scope=certificates ;;
@@ -470,8 +478,9 @@ while [ $# -gt 0 ]; do
         --force) force=--force ;;
         --dry-run) dry_run=true changed='would change' ;;
         --save) save=$(realpath -m "${2:?--save needs a directory}") && shift ;;
+        --draft) draft=$(realpath -m "${2:?--draft needs a directory}") && shift ;;
         --undo) undo=$(realpath -e "${2:?--undo needs a directory}") || exit 1; shift ;;
-        *) fail "unknown option $1: the options are --certificates, --keytabs, --credentials, --force, --dry-run, --save, --undo and --adopt" ;;
+        *) fail "unknown option $1: the options are --certificates, --keytabs, --credentials, --force, --dry-run, --draft, --save, --undo and --adopt" ;;
     esac
     shift
 done
@@ -525,8 +534,13 @@ Move your changes to site.cfg in the setup directory, and then run this with --f
     each_file protect_edits
     if [ "$installed_host" = "$host" ] && [ -e "$data/version-2" ] && [ -e "$new/zoo.cfg" ] && [ -e "$old/zoo.cfg" ]; then
         protect_quorum
-        protect_connections
+        [ -n "$draft" ] || protect_connections
     fi
+fi
+if [ -n "$draft" ]; then
+    each_file keep_installed
+    write_draft "$draft"
+    exit 0
 fi
 
 worked=false report=''

@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # main.sh sets $folder
 # apply.sh: installs this member's files from the setup directory, with the server lines in SERVERS.
 
+. "${BASH_SOURCE[0]%/*}/draft.sh"
+
 CONFIG=${CONFIG:-$(unit_config)}
 TIMER=oxkeeper-backup.timer
 ZOOKEEPER_UNIT=${ZOOKEEPER_UNIT:-zookeeper}
@@ -30,12 +32,14 @@ set_servers() {
         END { for (i = 1; i <= count; i++) if (!(id_of(lines[i]) in seen)) print lines[i] }' "$1" > "$1.new" && mv "$1.new" "$1"
 }
 
-run_installer() {
+installer() {
     local options=("$@")
     ! $FORCE || options+=(--force)
     # The playbook has no counterpart of that option.
-    { sh "$FILES/install.sh" "${options[@]}" > "$folder/installed"; } 2>&1 | sed '/^To install only certificates/d' >&2
+    { sh "$FILES/install.sh" "${options[@]}" 2>&1 >&3 | sed '/^To install only certificates/d' >&2; } 3>&1
 }
+
+run_installer() { installer "$@" > "$folder/installed"; }
 
 is_timer_wrong() {
     case $BACKUPS in
@@ -55,19 +59,8 @@ set_timer() {
     fi || fail "The backup timer could not be changed. See journalctl -u oxkeeper-backup on $HOST."
 }
 
-changes_keytab() { grep -q '^would change: .*keytab$' "$folder/installed"; }
-
-# A running server keeps its old keys if the new ones are wrong, so a reload would not reveal them reliably. Only the KDC
-# is asked: after a rotation, the member rejects every new ticket until it has this keytab.
-test_keytab() {
-    local principal
-    changes_keytab && is_serving || return 0
-    principal=$(sed -nE '/^[[:space:]]*Server\>/,/}/s/.*principal *= *"([^"]*)".*/\1/p' "$FILES/jaas.conf" 2> /dev/null | head -n 1)
-    # Only the server can expand a placeholder.
-    [[ $principal =~ ^[^*$]+$ && $principal != *_HOST* ]] || return 0
-    oxkeeper doctor keytab "$FILES/zookeeper.keytab" --principal "$principal" > "$folder/doctor" 2>&1
-    ! grep -E '^error +(DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY|KRB_WRONG_KEY) ' "$folder/doctor" >&2 ||
-        fail "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one."
+changes_keytab() {
+    grep -qs '^would change' "$folder/installed" && { [ "${keytab_change:-none}" != none ] || grep -q '^would change: .*keytab$' "$folder/installed"; }
 }
 
 # Sets `need` to nothing, verify, reload, restart, start or hand-over.
@@ -118,7 +111,7 @@ would_boot_zookeeper() {
 # A dynamicConfigFile does not imply that the server accepts `reconfig`.
 require_reconfig() {
     $RECONFIG && ${CHANGES_MEMBERS:-false} && is_serving || return 0
-    grep -qaiE ' reconfigEnabled=true( |$)' <<< "$(oxkeeper check "$CONFIG" 2>&1)" ||
+    grep -qix reconfigEnabled=true <<< "$(read_settings)" ||
         fail "The members are listed in $(members_file), but reconfig is disabled, so they were not changed." \
             "Add reconfigEnabled=true to site.cfg, and to $CONFIG on each running member." \
             "Restart those members with the playbook upgrade and -i HOST,HOST,..., and run this again."
@@ -137,6 +130,7 @@ plan() {
     find_need
     grep -aE '^(kept|warning): ' "$folder/installed" >&2
     test_keytab
+    test_ids
     if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
     names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
     # An edit on this host that has been carried over to the setup directory must not block the next change.
@@ -154,6 +148,12 @@ install_files() {
         set_servers "$CONFIG"
         return
     fi
+    # The installer restores all files of a run if one of them does not work, so a rotated keytab gets a run of its own.
+    if [ "${keytab_change:-}" = rotation ] && changes_keytab; then
+        run_installer --save "$PENDING/files" --keytabs 2> /dev/null
+        discard_previous_keytab
+        forget_rejected_login
+    fi
     run_installer --save "$PENDING/files" "$@" || return 1
     forget_rejected_login
     grep '^warning: ' "$folder/installed" >&2 || true
@@ -170,7 +170,7 @@ restore_files() {
 put_back() {
     restore_files || return 1
     case $need in
-        reload) reload && verify ;;
+        reload) reload && verify_service ;;
         restart | start) restart_as_before ;;
     esac
 }
@@ -190,7 +190,7 @@ can_rejoin() {
     # A member does not serve under a new leader that it still lists as an observer. Its restart then costs nothing.
     [ -z "$absent" ] || ! is_serving || { echo "These voters are not in sync: $absent"; return 1; }
     ! restart_risks || return 1
-    [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || return 0
+    ! is_off quorum.auth.learnerRequireSasl || return 0
     with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1
     # The principal of the member that is being replaced may be gone.
     ! grep -v '^warning .* ticket for server\.' "$folder/doctor" | grep -E '^error |no KDC answers|\(-17653[0-9]+\)'
@@ -213,6 +213,7 @@ renew() {
     local need interrupted
     run_installer --dry-run --credentials || exit 1
     grep -q '^would change' "$folder/installed" || return 0
+    test_keytab
     interrupted=$(cat "$PENDING/need" 2> /dev/null)
     need=${interrupted:-reload}
     reload_first --credentials
@@ -231,8 +232,11 @@ has_current_credentials() { ! outdated_credentials > /dev/null; }
 change() {
     local need
     find_need
-    if [ "$need" = restart ]; then
-        if has_rejected_file; then reload_first; elif changes_keytab; then reload_first --keytabs; fi
+    test_keytab
+    if [ "$need" = restart ] && has_rejected_file; then
+        reload_first
+    elif [ "$need" = restart ] && changes_keytab && [ "$keytab_change" != principal ]; then
+        reload_first --keytabs
     fi
     case $need in
         nothing) return 0 ;;
@@ -269,11 +273,12 @@ start() {
     if [ "$need" = restart ] && [[ $(own_status) != *'"role": "not-serving"'* ]]; then
         fail "$HOST is running, but oxkeeper status cannot ask it. Repair that, or stop the server yourself."
     fi
+    test_keytab
     begin_installation
     install_files || give_up restore_files
     if [ "$need" = reload ]; then
         reload
-    elif [ "$(setting systemd.readyWhen)" = quorum ]; then
+    elif grep -qix quorum <<< "$(setting systemd.readyWhen)"; then
         systemctl restart --no-block oxkeeper
     else
         restart

@@ -40,6 +40,7 @@ refuse_unfinished_restore() {
 }
 
 claim() {
+    refuse_unmanaged_server
     refuse_unfinished_restore
     mkdir -p "$CLAIMS" || exit 1
     if ! $DRY_RUN; then

@@ -49,6 +49,7 @@ reply_plan() {
 . "$folder/service.sh"
 . "$folder/package.sh"
 . "$folder/zookeeper.sh"
+. "$folder/unmanaged.sh"
 # shellcheck disable=SC1090 # each procedure is checked by itself
 . "$folder/$PROCEDURE.sh"
 

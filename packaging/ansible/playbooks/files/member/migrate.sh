@@ -85,8 +85,7 @@ prepare() {
 
 # With the draft of the drop-in, the report takes the service's user, sandbox and memory limit into account.
 readiness() {
-    SYSTEMD_UNIT_PATH=$folder/units:$SITE_UNITS:/run/systemd/system:/usr/lib/systemd/system:/lib/systemd/system \
-        with_login oxkeeper check "$CONFIG" --unit oxkeeper --against "$@"
+    SYSTEMD_UNIT_PATH=$folder/units:$UNIT_DIRECTORIES with_login oxkeeper check "$CONFIG" --unit oxkeeper --against "$@"
 }
 
 is_ready() { readiness > "$folder/report" 2>&1; }
@@ -135,12 +134,12 @@ use_oxkeeper() {
     install_drop_in && stop_zookeeper || return 1
     UNIT=oxkeeper
     expect_log_without_snapshot
-    { is_running || check_data; } && quietly systemctl enable oxkeeper && restart && verify
+    { is_running || check_data; } && quietly systemctl enable oxkeeper && restart && verify_service
 }
 
 use_zookeeper() {
     UNIT=$ZOOKEEPER_UNIT
-    quietly systemctl stop oxkeeper && quietly systemctl disable oxkeeper && start_zookeeper && verify || return 1
+    quietly systemctl stop oxkeeper && quietly systemctl disable oxkeeper && start_zookeeper && verify_service || return 1
     # Nothing else would keep a second server off ZooKeeper's data.
     ! is_drop_in_unedited || { rm "$DROP_IN" && systemctl daemon-reload; }
 }
@@ -168,7 +167,7 @@ change() {
     reply changed true
     # ZooKeeper reports no problems to compare with.
     rm -f "$PENDING/problems"
-    { "use_$MIGRATE_TO" && verify_tree; } || give_up put_back
+    { "use_$MIGRATE_TO" && verify_login && verify_tree; } || give_up put_back
     keep_log_without_snapshot
     problems=$(problem_kinds < "$folder/status" | tr -d '();')
     [ ! -e "$PENDING/no-snapshot" ] || problems=$(grep -v damaged_files_kept <<< "$problems")

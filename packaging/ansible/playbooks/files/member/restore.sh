@@ -39,7 +39,8 @@ refuse_unsuitable_member() {
         fail "oxkeeper.service is not configured as a member of an ensemble. On a new machine, install the package and" \
             "run the member's install.sh, but do not start it. A standalone server needs the manual steps in recovery.md."
     [ "$(unit_config)" -ef "$CONFIG" ] || fail "Oxkeeper uses $(unit_config), and not $CONFIG. Correct oxkeeper_config."
-    [ -z "$(setting secondSite.servers)" ] || fail "The playbook cannot restore an ensemble with two sites. $MANUAL_STEPS"
+    read_settings > /dev/null || fail "$CONFIG cannot be read. See oxkeeper check."
+    is_off secondSite.servers || fail "The playbook cannot restore an ensemble with two sites. $MANUAL_STEPS"
 }
 
 refuse_tampered_restore() {
@@ -198,7 +199,7 @@ start_restored() {
 
 verify_restored() {
     timeout "$TIMEOUT" systemctl start oxkeeper 2> /dev/null
-    verify
+    verify_service
 }
 
 compare_tree() { verify_tree && say "done: in sync, with as many znodes as the others"; }

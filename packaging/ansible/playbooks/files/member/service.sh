@@ -1,6 +1,9 @@
 # shellcheck shell=bash disable=SC2154 # main.sh sets $folder
 # service.sh: the state of this member's server, whether it is safe to stop, and whether it works.
 
+. "${BASH_SOURCE[0]%/*}/settings.sh"
+. "${BASH_SOURCE[0]%/*}/kerberos.sh"
+
 # How long to wait for the other members, which may still be settling after the previous change.
 GUARD_SECONDS=$((TIMEOUT < 60 ? TIMEOUT : 60))
 UNIT=oxkeeper
@@ -43,7 +46,6 @@ retry() {
     done
 }
 
-setting() { sed -n "s/^[[:space:]]*$1[[:space:]]*[=:][[:space:]]*//p" "$CONFIG" 2> /dev/null | tr -d '\r' | tail -n 1; }
 unit_property() { systemctl show -p "$2" "$1" | cut -d= -f2-; } # unit_property UNIT NAME
 is_running() { systemctl is-active --quiet "$UNIT"; }
 mode() { oxkeeper status --config "$CONFIG" 2> /dev/null | sed -n 's/^Mode: //p'; }
@@ -52,7 +54,6 @@ directories() { oxkeeper check --directories "$CONFIG"; }
 member_id() { head -n 1 "$(directories | head -n 1)/myid" | tr -dc 0-9; }
 
 unit_config() { unit_property oxkeeper ExecStart | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p'; }
-members_file() { setting dynamicConfigFile | grep . || echo "$CONFIG"; }
 
 # Prints the server lines in the form that `oxkeeper setup` writes. The last line for an ID counts.
 server_lines() {
@@ -61,17 +62,19 @@ server_lines() {
         sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | grep -a . | tac | LC_ALL=C sort -sut= -k1,1
 }
 
-# Prints maxSessionTimeout in seconds.
-longest_session() {
-    local limit tick
-    limit=$(setting maxSessionTimeout | grep -oE '^[1-9][0-9]*')
-    tick=$(setting tickTime | grep -oE '^[1-9][0-9]*')
-    echo $(((${limit:-$((20 * ${tick:-3000}))} + 999) / 1000))
+# Succeeds while the installed keytab is about to be replaced, which only apply.sh does.
+changes_keytab() { false; }
+
+# A keytab that is being replaced may be outdated, and a member's own state can be read without a login.
+status_json() {
+    local anonymous=
+    ! changes_keytab || anonymous=-Dzookeeper.sasl.client=false
+    with_login oxkeeper status --json --config "$CONFIG" $anonymous
 }
 
 # Prints this member's object in the output of `status --json`.
 own_status() {
-    with_login oxkeeper status --json --config "$CONFIG" 2> /dev/null | sed -n "/^      \"id\": $(member_id),/,/^    }/p"
+    status_json 2> /dev/null | sed -n "/^      \"id\": $(member_id),/,/^    }/p"
 }
 
 # Prints the kinds of the problems in own_status. Differences between members have no kind, and are expected during a
@@ -81,7 +84,7 @@ problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | gre
 # If the rejected file is zoo.cfg, `status --json` cannot read it either.
 has_rejected_file() {
     [[ $(own_status) =~ (_rejected|startup_file_unusable)\) ]] ||
-        [[ $(with_login oxkeeper status --json --config "$CONFIG" 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
+        [[ $(status_json 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
 }
 
 # Unlike own_status, this never logs in.
@@ -90,7 +93,7 @@ outdated_credentials() { grep -E "\(($MAY_NOT_REJOIN)\);" <<< "$(oxkeeper status
 # Prints the problems with which the member may not come back from a restart. Fails if there are none.
 restart_risks() {
     local harmless='^$'
-    [ "$(setting quorum.auth.learnerRequireSasl)" = true ] || harmless=keytab_outdated
+    ! is_off quorum.auth.learnerRequireSasl || harmless=keytab_outdated
     { is_serving && outdated_credentials | grep -v "$harmless"; } || grep -E "\(($MAY_NOT_RETURN)\);" <<< "$(own_status)"
 }
 
@@ -101,7 +104,24 @@ advise_manual_restart() {
         "Wait until that member serves before you restart another, and then run the playbook again."
 }
 
-is_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" > "$folder/verdict" 2>&1; }
+ask_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" "$@" > "$folder/verdict" 2>&1; }
+
+# Prints the connect string of the other members that are in sync.
+other_addresses() {
+    status_json 2> /dev/null | tr -d '",' | awk -v own="$(member_id)" '
+        { field[$1] = $2 }
+        /^    }/ && field["id:"] != own && field["in_sync:"] == "true" { print field["address:"] }' | paste -sd, -
+}
+
+# The check needs a session, which this member cannot provide if a change has made it reject logins. Releases up to 0.5.0 pick
+# any member despite --server, so they may need several of the caller's attempts.
+is_safe_to_stop() {
+    local others
+    ask_safe_to_stop && return
+    grep -qE 'needs a session|could not be confirmed' "$folder/verdict" || return 1
+    others=$(other_addresses)
+    [ -n "$others" ] && ask_safe_to_stop --server "$others"
+}
 
 # may_stop: a server that does not run is not part of the quorum. The verdict goes to the operator if it is negative.
 may_stop() {
@@ -151,9 +171,9 @@ begin_change() {
     fi
     mkdir "$PENDING" || exit 1
     ! is_running || touch "$PENDING/was-running"
-    is_serving || return 0
-    own_status > "$folder/status"
+    { ! is_serving || own_status; } > "$folder/status"
     [ ! -s "$folder/status" ] || problem_kinds < "$folder/status" > "$PENDING/problems"
+    record_login
 }
 
 end_change() { rm -rf "$PENDING"; }
@@ -176,8 +196,8 @@ is_in_sync() {
         ! problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -qvxFf "$PENDING/problems"
 }
 
-# verify: succeeds if the member is in sync, has no new problem, and accepts a client.
-verify() {
+# Succeeds if the member is in sync, has no new problem, and accepts a client.
+verify_service() {
     retry "$TIMEOUT" has_stopped_or_serves
     if ! is_running || ! is_serving; then
         say "$HOST is not serving. The end of its log:"
@@ -191,6 +211,8 @@ verify() {
     fi
     accepts_client "$(own_address < "$folder/status")" || { say "A client cannot authenticate at $HOST."; return 1; }
 }
+
+verify() { verify_service && verify_login; }
 
 # The unit has no time limit for its start.
 restart() {
@@ -218,7 +240,7 @@ restart_as_before() {
     elif is_serving && ! may_stop; then
         return 1
     else
-        restart && verify
+        restart && verify_service
     fi
 }
 
@@ -226,5 +248,6 @@ restart_as_before() {
 give_up() {
     "$@" || fail "The change failed, and $HOST could not be put back. Repair it, and run the playbook again."
     end_change
+    [ ! -e "$folder/keytab-kept" ] || say "The new keytab was kept, because the previous one may be outdated."
     fail "The change failed, so $HOST was put back. The remaining members were not changed."
 }

@@ -8,6 +8,9 @@ runs_installed_binary() { [ "/proc/$(unit_property oxkeeper MainPID)/exe" -ef /u
 # Sets `need` to nothing, restart or install.
 find_need() {
     [ -e "$CONFIG" ] || fail "$HOST has no configured oxkeeper.service. Use the playbook apply or migrate for it."
+    is_running || systemctl is-enabled --quiet oxkeeper || [ -n "$(CONFIG=$(unit_config) server_lines)" ] ||
+        fail "oxkeeper.service on $HOST is not configured as a member. Use the playbook apply or migrate for it." \
+            'If a manager starts its server, see "Under a cluster manager" in migration-details.md.'
     # Starting Oxkeeper would stop a ZooKeeper that runs in its place.
     is_running || systemctl is-enabled --quiet oxkeeper || fail "oxkeeper.service is disabled on $HOST. Enable it, or skip the host."
     [ -z "$PACKAGE" ] || require_package
@@ -65,7 +68,7 @@ change() {
         reply changed true
     fi
     if ! restart || ! verify; then
-        [ -n "$PACKAGE" ] || fail "$HOST did not come back. The remaining members were not restarted."
+        [ -n "$PACKAGE" ] || fail "$HOST does not work after its restart. The remaining members were not restarted."
         give_up put_back
     fi
     end_change

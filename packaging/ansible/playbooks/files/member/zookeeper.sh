@@ -4,10 +4,14 @@
 # What the way back needs to know about the ZooKeeper that was replaced.
 SAVED=$STATE/zookeeper
 SITE_UNITS=/etc/systemd/system
+# shellcheck disable=SC2034 # the procedures put their drafts before it
+UNIT_DIRECTORIES=$SITE_UNITS:/run/systemd/system:/usr/lib/systemd/system:/lib/systemd/system
 
 saved() { cat "$SAVED/$1" 2> /dev/null; }
 process_status() { awk -v key="$2:" '$1 == key { $1 = ""; print substr($0, 2) }' "/proc/$1/status"; } # process_status PID KEY
 process_id_of() { process_status "$1" "$2" | cut -d' ' -f2; } # process_id_of PID Uid|Gid
+
+is_outside_containers() { [ "$(readlink "/proc/$1/ns/pid")" = "$(readlink /proc/self/ns/pid)" ]; }
 
 # config_of PID: zkServer.sh passes a path such as bin/../conf/zoo.cfg. Links are kept, because they outlive releases.
 config_of() {
@@ -21,7 +25,8 @@ config_of() {
 zookeeper_processes() {
     local pid
     grep -lasF zookeeper.server.quorum.QuorumPeerMain /proc/[0-9]*/cmdline | cut -d/ -f3 | while read -r pid; do
-        [[ $(readlink "/proc/$pid/exe") =~ /java[^/]*$ && $(readlink "/proc/$pid/ns/pid") = "$(readlink /proc/self/ns/pid)" ]] || continue
+        [[ $(readlink "/proc/$pid/exe") =~ /java[^/]*$ ]] || continue
+        is_outside_containers "$pid" || continue
         if [ -z "$CONFIG" ] || [ "$(config_of "$pid")" -ef "$CONFIG" ]; then echo "$pid"; fi
     done
 }

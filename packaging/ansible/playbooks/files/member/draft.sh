@@ -1,0 +1,126 @@
+# shellcheck shell=bash disable=SC2154 # main.sh sets $folder, and kerberos.sh the variables of a login
+# draft.sh: tests, before they are installed, whether this member's new files would lock clients out.
+
+# The files that this host would have, under their full paths.
+DRAFT_ROOT=$folder/draft
+
+write_draft() {
+    local name
+    [ ! -d "$DRAFT_ROOT" ] || return 0
+    # `setup` does not update an installer that the operator has edited.
+    grep -qse --draft "$FILES/install.sh" || return 1
+    installer --draft "$DRAFT_ROOT" > /dev/null || exit 1
+    for name in java.env zookeeper-env.sh environment; do
+        name=${CONFIG%/*}/$name
+        [ -e "$DRAFT_ROOT$name" ] || [ ! -e "$name" ] || install -D -m 600 "$(drafted "$name")" "$DRAFT_ROOT$name"
+    done
+}
+
+# drafted PATH: prints the file that has the future contents of PATH. A path in java.env may be relative to the draft.
+drafted() {
+    local file path=${1#"$DRAFT_ROOT"}
+    while read -r file; do
+        if [ "$file" = "$path" ] || [ "$file" -ef "$path" ]; then echo "$DRAFT_ROOT$file"; return; fi
+    done < <(find "$DRAFT_ROOT" -type f -printf '/%P\n')
+    echo "$path"
+}
+
+draft_settings() {
+    local jaas CONFIG=$DRAFT_ROOT$CONFIG
+    local -x SYSTEMD_UNIT_PATH=$DRAFT_ROOT$SITE_UNITS:$UNIT_DIRECTORIES
+    jaas=$(value_in "$(read_settings --unit oxkeeper)" java.security.auth.login.config)
+    jaas=${jaas#=}
+    read_settings --unit oxkeeper ${jaas:+"-Djava.security.auth.login.config=$(drafted "${jaas#file:}")"}
+}
+
+# Like find_login, for the new files. Without a draft, only the keytab is taken from them.
+find_new_login() {
+    if write_draft; then
+        find_login "$(draft_settings)" drafted
+    else
+        find_login "$(read_settings)" && keytab=$FILES/zookeeper.keytab
+    fi
+}
+
+has_same_contents() { [ "$(sha256sum < "$1")" = "$(sha256sum < "$2")" ]; } 2> /dev/null
+is_appended_to() { has_same_contents "$1" <(head -c "$(wc -c < "$1")" "$2"); } 2> /dev/null # is_appended_to OLD NEW
+
+refuse_lockout() {
+    $ALLOW_LOCKOUT || fail "$@" "$HOST was not changed. $LOCKOUT_HINT"
+    say "warning: Accepted by oxkeeper_allow_lockout:" "$@"
+}
+
+# Tests the new keytab, principal and krb5.conf at the KDC. The member is not asked, because after a rotation it rejects every
+# new ticket until it has this keytab. Sets `keytab_change` to none, rotation, replacement or principal.
+test_keytab() {
+    local keytab='' principal='' krb5_conf='' realm_flags=''
+    keytab_change=none
+    grep -q '^would change' "$folder/installed" || return 0
+    find_login "$(read_settings)"
+    local old_keytab=$keytab old_principal=$principal old_krb5_conf=$krb5_conf old_realm_flags=$realm_flags
+    find_new_login || return 0
+    has_same_contents "$old_keytab" "$keytab" || keytab_change=replacement
+    [ "$keytab_change" != none ] || [ "$principal" != "$old_principal" ] || changes_realm_settings || return 0
+    try_key
+    [ "$key_state" != wrong ] || fail "$(key_errors | sed "s|$DRAFT_ROOT||g")" \
+        "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one, or correct the principal."
+    if [ -n "$old_keytab" ]; then compare_logins; fi
+    [ "$key_state" = valid ] || report_unchecked "$key_problem"
+}
+
+changes_realm_settings() { [ "$realm_flags" != "$old_realm_flags" ] || ! has_same_contents "$old_krb5_conf" "$krb5_conf"; }
+
+compare_logins() {
+    if [ "$principal" != "$old_principal" ]; then
+        [ "$keytab_change" = none ] || keytab_change=principal
+        ! is_serving || keeps_old_principal ||
+            refuse_lockout "The server would be $principal, and would reject the clients that request tickets for $old_principal."
+    elif [ "$keytab_change" = replacement ] && { [ "$key_state" = valid ] || is_appended_to "$old_keytab" "$keytab"; }; then
+        keytab_change=rotation
+        rotated_keytab=$keytab
+    fi
+    if [ "$key_state" = untested ] && changes_realm_settings && works_with_old_realm_settings; then
+        refuse_lockout "The key works with the present krb5.conf and realm settings, but with the new ones $key_problem."
+    fi
+}
+
+# A server accepts the tickets for every principal of its service that is in its keytab.
+keeps_old_principal() {
+    [ "${principal%%[/@]*}" = "${old_principal%%[/@]*}" ] && grep -qixF "$old_principal" <<< "$(principals_in "$keytab")"
+}
+
+works_with_old_realm_settings() {
+    local krb5_conf=$old_krb5_conf realm_flags=$old_realm_flags key_state key_problem
+    try_key
+    [ "$key_state" = valid ]
+}
+
+# After a rotation, the previous keytab may lack the KDC's key, so no rollback may bring it back.
+discard_previous_keytab() {
+    local file
+    has_same_contents "$rotated_keytab" "${rotated_keytab#"$DRAFT_ROOT"}" || return 0
+    for file in "$FILES"/*; do
+        ! has_same_contents "$file" "$rotated_keytab" || rm -f "$PENDING/files/${file##*/}"{,.record}
+    done
+    touch "$folder/keytab-kept"
+}
+
+# Refuses a mapping with which clients would lose the ids that the ACLs, the policies or superUser name. Only a restart
+# applies another mapping.
+test_ids() {
+    local report status unchecked="It was not checked whether clients keep their ids"
+    grep -q '^Restart needed' "$folder/installed" && [ -n "$(server_lines)" ] || return 0
+    if [[ $(oxkeeper check --help) != *--ids-after* ]] || ! write_draft; then
+        ! grep -qE '^(jaas\.|kerberos\.keytab=)' <<< "$(read_settings)" ||
+            warn_at_end "$unchecked, which needs release 0.6.0 on the members and its install.sh."
+        return 0
+    fi
+    report=$(oxkeeper check "$CONFIG" --ids-after "$DRAFT_ROOT" 2>&1)
+    status=$?
+    grep -a '^not checked: ' <<< "$report" | reply_list closing_warning
+    case $status in
+        0) ;;
+        1) refuse_lockout "$(sed '/^not checked: /d; s/^DIFFERS //' <<< "$report")" ;;
+        *) warn_at_end "$unchecked: ${report//$'\n'/ }" ;;
+    esac
+}

@@ -1,0 +1,116 @@
+# shellcheck shell=bash disable=SC2016 # the members' scripts expand the quoted commands
+# playbook_checks.sh: the cases of migrated.sh that run the playbooks' shell functions against real servers and a real KDC.
+
+MEMBER_SCRIPTS=$PWD/packaging/ansible/playbooks/files/member
+
+# as_playbook COMMANDS: runs them as one action of apply. This host has no systemd, so a running service is assumed.
+as_playbook() {
+    mkdir -p state
+    env folder="$(mktemp -d)" CONFIG="$CONFIG" STATE="$PWD/state" FILES="$PWD/$FOLDER" HOST=127.0.0.11 TIMEOUT=60 FORCE=false \
+        PROCEDURE="${PROCEDURE:-apply}" bash -uo pipefail -c '
+        . <(grep -E "^(say|fail|reply|reply_list|has)\(\)" "$0/main.sh")
+        for name in service zookeeper unmanaged data apply; do . "$0/$name.sh"; done
+        systemctl() { :; }
+        journalctl() { :; }
+        '"$1" "$MEMBER_SCRIPTS"
+}
+
+reads() { [ "$(as_playbook "$1")" = "$2" ]; } # reads COMMANDS OUTPUT
+reload_server() { oxkeeper reload --pid $!; }
+
+# The others start first, so that the member of CONFIG is a follower.
+serve_three() {
+    local id
+    configure clientPortAddress=127.0.0.11 server.{2=127.0.0.12,3=127.0.0.13}:2888:3888
+    for id in 2 3; do
+        mkdir "member$id"
+        echo $id > "member$id/myid"
+        sed -E "s,=$DATA,=$PWD/member$id,; /^clientPortAddress/s/11/1$id/" "$CONFIG" > "member$id/zoo.cfg"
+        oxkeeper serve "member$id/zoo.cfg" > "member$id/log" 2>&1 &
+    done
+    serve
+    as_playbook 'all_in_sync() { [ "$(ids_without_lag | xargs)" = "1 2 3" ]; }; retry 120 all_in_sync'
+}
+
+settings_readers() {
+    configure quorum.auth.{enableSasl,learnerRequireSasl}=True reconfigEnabled=False 'maxSessionTimeout 90000' "dynamicConfigFile=$DATA/myid "
+    echo 'JVMFLAGS=-Dzookeeper.secondSite.servers=4,5' > /etc/zk/java.env
+    as_playbook '! is_off quorum.auth.learnerRequireSasl && ! is_off secondSite.servers && is_off reconfigEnabled && is_off sslQuorum'
+    reads 'longest_session; members_file' $'90\n'"$DATA/myid"
+    reads 'oxkeeper() { return 127; }; is_off sslQuorum || { longest_session; members_file; }' $'90\n'"$DATA/myid"
+}
+
+status_readers() {
+    serve_three
+    reads 'begin_change && is_in_sync && own_address < "$folder/status"' 127.0.0.11:2181
+    reads other_addresses 127.0.0.12:2181,127.0.0.13:2181
+    reads 'sample_trees | cut -d" " -f3 | sort | xargs' 'follower follower leader'
+    as_playbook 'has_same_tree && ! has_rejected_file && ! restart_risks && QUIET_SECONDS=0 await_sessions'
+    configure access.deny.typo=nobody
+    refuses typo reload_server
+    sed -i '$d' "$CONFIG"
+    reads 'own_status | problem_kinds' '(config_rejected);'
+    as_playbook 'has_rejected_file && restart_risks && ! is_in_sync'
+}
+
+unmanaged_server() {
+    serve
+    refuses "outside oxkeeper.service .*with $CONFIG" as_playbook refuse_unmanaged_server
+    PROCEDURE=upgrade CONFIG=/etc/oxkeeper/zoo.cfg refuses 'outside oxkeeper.service' as_playbook refuse_unmanaged_server
+    CONFIG=/etc/oxkeeper/zoo.cfg as_playbook refuse_unmanaged_server
+    stop
+    as_playbook refuse_unmanaged_server
+}
+
+stop_of_refusing_member() {
+    OWN=zookeeper/shared.test add_kerberos
+    login Server zookeeper/shared.test > /etc/zk/jaas.conf
+    configure sessionRequireClientSASLAuth=true
+    serve_three
+    stop
+    configure kerberos.allowedRealms=OTHER
+    serve
+    refuses 'needs a session' oxkeeper status --safe-to-stop 1
+    as_playbook may_stop
+    kill %1
+    wait %1 || true
+    as_playbook '! is_safe_to_stop'
+}
+
+optional_login() {
+    add_kerberos
+    serve
+    reads 'begin_change && verify' ''
+    configure access.deny.own=sasl:zookeeper
+    reload_server
+    refuses 'rejects a valid Kerberos ticket' as_playbook verify
+    accepts 'not checked.*oxkeeper_allow_lockout' as_playbook 'ALLOW_LOCKOUT=true verify'
+    accepts 'not checked.*as it did before' as_playbook 'end_change && begin_change && verify'
+    kadmin.local modprinc +requires_preauth "$OWN"
+    kadmin.local cpw -randkey "$OWN"
+    accepts 'not checked.*rejected the key' as_playbook 'end_change && begin_change && verify'
+    accepts 'Failed password attempts: 1$' kadmin.local getprinc "$OWN"
+    sed -i s/127.0.0.1:8888/127.0.0.1:8889/ /etc/krb5.conf
+    accepts 'not checked.*no ticket' as_playbook verify
+}
+
+plan_new_files() { oxkeeper setup --out ensemble && as_playbook 'run_installer --dry-run && test_keytab && test_ids && echo "$keytab_change"'; }
+
+new_files() {
+    add_kerberos
+    configure kerberos.remove{Host,Realm}FromPrincipal=true superUser=admin
+    serve
+    oxkeeper shell -waitforconnection create /hadoop-ha x sasl:nn:cdrwa
+    write_directory
+    installer --adopt
+    echo 'security.auth_to_local=RULE:[1:$1@$0](.*@FAR)s/@.*//' >> ensemble/site.cfg
+    refuses 'no longer match sasl:nn in the ACL of /hadoop-ha' plan_new_files
+    grep 'sasl:admin in superUser' said
+    ALLOW_LOCKOUT=true accepts '^warning: Accepted' plan_new_files
+    sed -i '$s/$/ DEFAULT/' ensemble/site.cfg
+    add_key "$COPY" "$OWN"
+    accepts '^rotation$' plan_new_files
+    lacks closing_warning said
+    kadmin.local cpw -randkey "$OWN"
+    refuses 'keytab in hosts/.* does not work' plan_new_files
+}
