@@ -156,6 +156,8 @@ impl Operator {
             "oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /var/backups/oxkeeper --keep-days 7",
         );
 
+        self.site.set("ZOO_CFG", "/etc/oxkeeper/zoo.cfg");
+        self.site.step(&THREE, "restore-config");
         self.site.step(&THREE, "stop");
         self.site.set("BACKUP", "/var/backups/manual");
         let output = self.site.step(&["zk1"], "restore-first");
@@ -167,6 +169,7 @@ impl Operator {
         self.site.step(&THREE[1..], "restore-others");
         self.site.step(&THREE, "start");
         self.verify(&THREE, "the restore");
+        self.site.step(&THREE, "restore-check");
     }
 }
 
