@@ -11,10 +11,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::damage;
 use super::point::{self, PointSpec, Position, parse_time};
 use crate::backup::archive::daily::{DailyArchive, IN_PROGRESS_MARKER};
 use crate::backup::archive::manifest::{FOLDER, MANIFEST};
-use crate::backup::archive::{Archive, CopyThrottle, folder, open, verify};
+use crate::backup::archive::open::open_partial;
+use crate::backup::archive::{Archive, folder, source};
 use crate::os::disk::RealDisk;
 use crate::tool::error::{CommandError, sanitize};
 use crate::tool::progress::Progress;
@@ -102,13 +104,15 @@ impl Candidates {
         open_verified: impl FnOnce(&Path, &mut Progress) -> Result<Archive<RealDisk>, CommandError>,
         on_newest_unusable: impl FnOnce(&Path, &Path),
     ) -> Result<Archive<RealDisk>, CommandError> {
-        match (self.paths.as_slice(), at) {
+        let archive = match (self.paths.as_slice(), at) {
             ([only], _) => open_verified(only, progress),
             ([newest, next, ..], PointSpec::End) => {
                 open_verified(newest, progress).inspect_err(|_| on_newest_unusable(newest, next))
             }
             _ => self.covering(disk, at, progress),
-        }
+        }?;
+        self.warnings.extend(damage::warning(&archive));
+        Ok(archive)
     }
 
     /// After a restore, the next archive skips from the restored point to a new epoch, and so appears to cover
@@ -121,19 +125,25 @@ impl Candidates {
     ) -> Result<Archive<RealDisk>, CommandError> {
         let mut covering = Vec::new();
         let mut refusing = Vec::new();
+        let mut damaged = Vec::new();
         let mut reasons = Vec::new();
         for path in &self.paths {
-            match open(disk, path).map(|archive| (locate(&archive, at), archive)) {
-                Ok((Ok(position), archive)) => covering.push((position, archive)),
-                Ok((Err(CommandError::Refused(why)), archive)) => {
+            match examine(disk, path, at, progress) {
+                Ok((Coverage::At(position), archive)) => covering.push((position, archive)),
+                Ok((Coverage::Refused(why), archive)) => {
                     reasons.push(format!("{}: {why}", path.display()));
                     refusing.push(archive);
                 }
-                Ok((Err(e), _)) | Err(e) => {
-                    self.warnings.push(format!("{} is not used: {e}", path.display()))
+                Ok((Coverage::Damaged(e), archive)) => {
+                    self.warnings.push(format!("{} is not used: {e}", path.display()));
+                    damaged.push(archive);
                 }
+                Err(e) => self.warnings.push(format!("{} is not used: {e}", path.display())),
             }
         }
+        covering.retain(|(position, archive)| {
+            damaged.iter().all(|lost| can_replace(archive, *position, lost, at))
+        });
         covering.sort_by_key(|(position, _)| Reverse(*position));
         if let Some(&(closest, ref archive)) = covering.first() {
             if let Some(later) = refusing.iter().find(|other| comes_closer(other, at, closest)) {
@@ -148,8 +158,8 @@ impl Candidates {
                 ));
             }
         }
-        for (_, archive) in covering {
-            match verify::verify(&archive, &mut CopyThrottle::new(None), progress) {
+        for (_, mut archive) in covering {
+            match damage::verify_for(&mut archive, at, progress) {
                 Ok(()) => return Ok(archive),
                 Err(e) => self.warnings.push(format!("{} is not used: {e}", archive.path.display())),
             }
@@ -169,6 +179,68 @@ impl Candidates {
             count => format!("archive: {path} (chosen from {count}, last updated {})", chosen.manifest.made),
         }
     }
+}
+
+/// Opens and verifies a server's files, whose logs may be in `log_dir`, or else a backup as [`damage::open_for`] does.
+pub(crate) fn open_verified(
+    disk: &RealDisk,
+    path: &Path,
+    log_dir: Option<&Path>,
+    at: Option<PointSpec>,
+    progress: &mut Progress,
+    on_notice: &dyn Fn(&str),
+) -> Result<Archive<RealDisk>, CommandError> {
+    match source::open_server_files(disk, path, log_dir, progress, on_notice)? {
+        Some(archive) => Ok(archive),
+        None => damage::open_for(disk, path, at, progress),
+    }
+}
+
+/// What an archive can do for a point.
+enum Coverage {
+    At(Position),
+    Refused(String),
+    Damaged(CommandError),
+}
+
+/// Opens an archive and looks for `at`. The archive is verified only if that meets damage.
+fn examine(
+    disk: &RealDisk,
+    path: &Path,
+    at: PointSpec,
+    progress: &mut Progress,
+) -> Result<(Coverage, Archive<RealDisk>), CommandError> {
+    let mut archive = open_partial(disk, path)?;
+    let mut located = locate(&archive, at);
+    if matches!(located, Err(CommandError::Archive(_) | CommandError::Storage(_))) {
+        if let Err(e) = damage::verify_for(&mut archive, at, progress) {
+            return Ok((Coverage::Damaged(e), archive));
+        }
+        located = locate(&archive, at);
+    }
+    match located {
+        Ok(position) => Ok((Coverage::At(position), archive)),
+        Err(CommandError::Refused(why)) => Ok((Coverage::Refused(why), archive)),
+        Err(e) => Err(e),
+    }
+}
+
+/// Returns whether `archive`, which resolves `at` to `position`, comes as close to it as the `damaged` one would have.
+fn can_replace(
+    archive: &Archive<RealDisk>,
+    position: Position,
+    damaged: &Archive<RealDisk>,
+    at: PointSpec,
+) -> bool {
+    if let PointSpec::Time(time) = at
+        && let Some(log) =
+            damaged.manifest.logs.iter().find(|log| (log.first_time..log.latest_time).contains(&time))
+    {
+        // That log may be unreadable, so the other archive must have its transactions on both sides of the time.
+        let next = point::neighbours(archive, time).ok().and_then(|(_, next)| next);
+        return position.zxid >= log.first.0 && next.is_some_and(|next| next <= log.last.0);
+    }
+    !comes_closer(damaged, at, position)
 }
 
 /// Returns the transaction to which the archive resolves `at`. Its time counts only if `at` is a time.

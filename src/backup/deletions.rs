@@ -256,6 +256,10 @@ pub(crate) fn scan<D: Disk>(
     let mut scanner = Scanner::default();
     let mut previous = Zxid::ZERO;
     for log in &archive.manifest.logs {
+        if archive.require(&log.file).is_err() {
+            scanner.interrupt();
+            continue;
+        }
         if !log.continues(previous) {
             scanner.interrupt();
         }

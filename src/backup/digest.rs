@@ -83,10 +83,20 @@ pub(crate) fn check<D: Disk>(
     successor: Option<&Record>,
     progress: &mut Progress,
 ) -> Result<DigestCheck, StorageError> {
+    Ok(check_and_count(disk, range, successor, progress)?.0)
+}
+
+/// Like [`check`], but also returns the number of znodes as a server reports it, if the tree fits into memory.
+pub(crate) fn check_and_count<D: Disk>(
+    disk: &D,
+    range: &ReplayRange,
+    successor: Option<&Record>,
+    progress: &mut Progress,
+) -> Result<(DigestCheck, Option<usize>), StorageError> {
     // A server may be running on this host, and even in this control group.
     let budget = (memory::available() / 2).min(memory::limit().bytes / 4);
     let Some(mut replay) = load_snapshot(disk, range, budget, progress)? else {
-        return Ok(DigestCheck::Unverified(Unverified::Memory));
+        return Ok((DigestCheck::Unverified(Unverified::Memory), None));
     };
     let mut applied = 0;
     walk(disk, &range.logs, range.snapshot.zxid, &mut |step| {
@@ -101,16 +111,18 @@ pub(crate) fn check<D: Disk>(
         Ok(ControlFlow::Continue(()))
     })?;
     if replay.tree.footprint() > budget {
-        return Ok(DigestCheck::Unverified(Unverified::Memory));
+        return Ok((DigestCheck::Unverified(Unverified::Memory), None));
     }
     let digest = replay.tree.digest();
+    let znodes = replay.tree.node_count();
     if let Some(successor) = successor {
         replay.apply(successor);
     }
-    Ok(match replay.finish() {
+    let check = match replay.finish() {
         DigestCheck::Matches(_) => DigestCheck::Matches(digest),
         other => other,
-    })
+    };
+    Ok((check, Some(znodes)))
 }
 
 /// Returns `None` if the tree needs more than `budget` bytes.

@@ -7,6 +7,7 @@
 //! | [`choice`], [`point`] | choose the archive and the transaction for a requested point |
 //! | [`point_in_time`] | rebuilds znodes as they were at a transaction |
 //! | [`digest`], [`coverage`] | compare a tree with its log, and find the points that cannot be restored |
+//! | [`damage`] | decides whether a point needs a missing or damaged file |
 //! | [`deletions`] | finds recursive deletes in the log |
 //! | [`offline`] | replaces the data of a stopped server |
 //! | [`live`] | brings znodes back into a running ensemble |
@@ -18,6 +19,7 @@ pub mod archive;
 pub(crate) mod choice;
 pub(crate) mod coverage;
 pub(crate) mod create;
+pub(crate) mod damage;
 pub(crate) mod deletions;
 pub(crate) mod digest;
 pub(crate) mod live;

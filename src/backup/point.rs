@@ -24,9 +24,9 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::str::FromStr;
 
-const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the backup with oxkeeper backup --config ZOO_CFG --to DIR \
-     (the directory of this backup, or a new directory together with --all) and try again. To restore \
-     the newest state in the backup, use --at end";
+const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the backup and try again: run systemctl start oxkeeper-backup for \
+     a scheduled backup, or else oxkeeper backup --config ZOO_CFG --to DIR (the directory of this backup, or a new \
+     directory together with --all). To restore the newest state in the backup, use --at end";
 
 /// The restore point as given on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -159,7 +159,11 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
         PointSpec::Zxid(zxid) => (zxid, None),
         PointSpec::Time(time) => last_before(archive, time)?,
     };
-    let (snapshot, logs) = select_members(m, target)?;
+    let (snapshot, mut logs) = select_members(m, target)?;
+    // A log that begins before the snapshot adds nothing to the snapshot's own state.
+    logs.retain(|log| target > snapshot.zxid.0 || archive.require(&log.file).is_ok());
+    archive.require(&snapshot.file)?;
+    logs.iter().try_for_each(|log| archive.require(&log.file))?;
     let mut point = RestorePoint {
         snapshot,
         logs,
@@ -235,6 +239,10 @@ pub(crate) fn select_members(
 fn next_epoch_start<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<Record>, CommandError> {
     let log = archive.manifest.logs.iter().find(|log| log.last.0 > zxid);
     let Some(log) = log.filter(|log| log.last.0.epoch() > zxid.epoch()) else { return Ok(None) };
+    if log.first.0 > zxid && log.first.0.epoch() == zxid.epoch() {
+        return Ok(None);
+    }
+    archive.require(&log.file)?;
     let mut next = None;
     walk(&archive.disk, &[log_file(log)], zxid, &mut |step| {
         if step.entry.zxid <= zxid {
@@ -248,7 +256,9 @@ fn next_epoch_start<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<
 
 fn time_of<D: Disk>(archive: &Archive<D>, zxid: Zxid) -> Result<Option<i64>, CommandError> {
     let mut found = None;
-    if let Some(log) = archive.manifest.logs.iter().find(|log| (log.first.0..=log.last.0).contains(&zxid)) {
+    if let Some(log) = archive.manifest.logs.iter().find(|log| (log.first.0..=log.last.0).contains(&zxid))
+        && archive.require(&log.file).is_ok()
+    {
         visit_times(archive, log, |logged| {
             found = (logged.zxid == zxid).then_some(logged.time);
             if logged.zxid < zxid { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -384,6 +394,10 @@ pub(super) fn neighbours<D: Disk>(
             advance(Position { time: log.latest_time, zxid: log.last.0 });
             continue;
         }
+        if log.first_time > time {
+            next = Some(log.first.0);
+            break;
+        }
         visit_times(archive, log, |logged| {
             if logged.time > time {
                 next = Some(logged.zxid);
@@ -402,6 +416,7 @@ fn visit_times<D: Disk>(
     log: &LogMember,
     mut visit: impl FnMut(Position) -> ControlFlow<()>,
 ) -> Result<(), CommandError> {
+    archive.require(&log.file)?;
     walk(&archive.disk, &[log_file(log)], archive.manifest.first(), &mut |step| {
         let entry = &step.entry;
         let record = txn::decode(entry.bytes).map_err(|why| {

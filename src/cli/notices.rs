@@ -9,9 +9,18 @@ use crate::backup::live::event::{Event, EventSink};
 use crate::backup::live::recreate::remedy;
 use crate::error::Code;
 use crate::os::disk::RealDisk;
+use crate::types::Zxid;
 
 pub(super) fn note(notice: &str) {
     eprintln!("note: {notice}");
+}
+
+/// Describes the size of the tree at a restore point.
+pub(super) fn tree_size(zxid: Zxid, znodes: Option<usize>) -> String {
+    match znodes {
+        Some(count) => format!("the tree at {zxid} has {count} znodes"),
+        None => "the tree was not loaded, so its number of znodes is unknown".to_owned(),
+    }
 }
 
 /// Returns the archive that `restore` would take from `path`, for a command that only reads the latest state.

@@ -67,22 +67,29 @@ pub(super) const CUT_DAMAGED_PREFIX: &str = "damaged.";
 pub struct Dirs {
     data: PathBuf,
     data_log: PathBuf,
+    /// The path of the snapshots and logs within these directories.
+    folder: &'static str,
 }
 
 impl Dirs {
     /// Creates the layout from `dataDir` and `dataLogDir`. Pass `dataDir` twice if `dataLogDir` is not set.
     pub fn new(data_dir: &Path, data_log_dir: &Path) -> Dirs {
-        Dirs { data: data_dir.to_owned(), data_log: data_log_dir.to_owned() }
+        Dirs { data: data_dir.to_owned(), data_log: data_log_dir.to_owned(), folder: VERSION_DIR }
+    }
+
+    /// Creates the layout for reading `version-2` folders that have been renamed.
+    pub(crate) fn of_folders(snapshots: &Path, logs: &Path) -> Dirs {
+        Dirs { folder: "", ..Dirs::new(snapshots, logs) }
     }
 
     /// Returns the directory that holds the snapshots and the epoch files.
     pub fn snap(&self) -> PathBuf {
-        self.data.join(VERSION_DIR)
+        self.data.join(self.folder)
     }
 
     /// Returns the directory that holds the transaction logs.
     pub fn log(&self) -> PathBuf {
-        self.data_log.join(VERSION_DIR)
+        self.data_log.join(self.folder)
     }
 
     /// Returns the snapshot directory and, if it is a different one, the log directory.

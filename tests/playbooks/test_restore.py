@@ -151,6 +151,40 @@ class Restore(Lab):
     def test_the_plan_names_the_point_and_check_overrides_a_confirmation(self):
         self.shows_plan("discard every write after 0x10 (2026-", "restore", **self.planned(before="0x11"))
 
+    def test_a_point_before_a_missing_log_is_planned_and_restored(self):
+        (self.backup / "version-2/log.13").unlink()
+        self.refuses("whose files are intact is 0x12", "restore", backup=self.backup)
+        options = self.planned(at="0x12")
+        self.assertEqual(re.findall(".*znodes", self.said), ["the tree at 0x12 has 15 znodes"])
+        self.assertRegex(self.said, "warning: the archive is damaged.*\n.*standalone server")
+        self.play("restore", **options)
+        self.assertEqual(self.each(EPOCH), ["6"] * 3)
+
+    def test_a_restore_is_undone_from_one_members_kept_folders(self):
+        self.play("restore", **self.planned())
+        self.play("restore", **self.planned(at="0x5"))
+        data, logs = re.findall(r"previous (?:data is|logs are) in (.*/zk1/.*)", self.said)
+        self.refuses("playbook needs a backup", "restore", backup=data)
+        command = ["oxkeeper", "backup", "--data-dir", data, "--data-log-dir", logs, "--all", "--to", self.path / "undo"]
+        subprocess.run(command, capture_output=True, check=True)
+        self.play("restore", **self.planned(backup=self.path / "undo"))
+        self.assertEqual(self.each(EPOCH), ["8"] * 3)
+        self.has_backup(self.zk3)
+        shutil.copytree(logs, data, dirs_exist_ok=True)
+        self.refuses("holds a server's files", "restore", backup=data)
+
+    def test_a_member_without_data_has_an_id_only_while_it_cannot_start(self):
+        for host in self.hosts.values():
+            shutil.rmtree(host.root / "my data")
+        options = self.planned(epoch="40")
+        flushes = 0
+        while not self.zk2.has("my data/myid"):
+            flushes += 2
+            self.cut_power_in("stop zk2", flushes, **options)
+        self.assertFalse(self.zk2.has("active/oxkeeper"))
+        self.play("restore", abandon=True)
+        self.assertEqual(list(self.path.glob("zk?/my data/myid")), [])
+
     def test_refusals_come_before_any_change(self):
         options = self.planned()
         data = self.data()

@@ -8,6 +8,7 @@
 //! * The disk contains only the archive's members, each with exactly the length that the archive specifies.
 
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
+use crate::tool::error::ArchiveDamage;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,12 +30,24 @@ pub(crate) struct MemberLocation {
 pub struct ArchiveDisk<D: Disk> {
     inner: D,
     members: Arc<BTreeMap<PathBuf, MemberLocation>>,
+    /// The members that the manifest lists, but that are missing or have failed verification, by name.
+    damaged: BTreeMap<String, ArchiveDamage>,
 }
 
 impl<D: Disk> ArchiveDisk<D> {
     /// Creates a disk with the given members, whose bytes are stored on `under`.
     pub(crate) fn new(under: D, members: BTreeMap<PathBuf, MemberLocation>) -> ArchiveDisk<D> {
-        ArchiveDisk { inner: under, members: Arc::new(members) }
+        ArchiveDisk { inner: under, members: Arc::new(members), damaged: BTreeMap::new() }
+    }
+
+    /// Removes a damaged member, so that nothing can read it.
+    pub(super) fn exclude(&mut self, damage: ArchiveDamage) {
+        Arc::make_mut(&mut self.members).remove(Path::new(&damage.member));
+        self.damaged.insert(damage.member.clone(), damage);
+    }
+
+    pub(crate) fn damaged(&self) -> &BTreeMap<String, ArchiveDamage> {
+        &self.damaged
     }
 }
 

@@ -9,8 +9,7 @@
 //!
 //! # Invariants
 //!
-//! * An archive is accepted completely or not at all. Nothing is restored from one that is truncated or
-//!   modified.
+//! * Nothing is restored from a member that is truncated or modified, or from an archive whose manifest is.
 //! * The manifest is written last. A file that it does not list is not part of the archive.
 //! * Memory use does not grow with the archive: members are streamed, and the size of the manifest is
 //!   limited.
@@ -20,6 +19,7 @@ pub(crate) mod daily;
 pub(crate) mod disk;
 mod empty;
 pub(crate) mod folder;
+pub(crate) mod kept;
 pub(crate) mod manifest;
 pub mod open;
 pub(crate) mod plan;

@@ -2,15 +2,15 @@
 //!
 //! # Invariants
 //!
-//! * An open archive contains exactly the members that its manifest lists, each with the listed length. Their
+//! * An open archive contains only members that its manifest lists, each with the listed length. Their
 //!   contents have not been verified yet.
 
 use super::disk::{ArchiveDisk, MemberLocation};
-use super::manifest::Manifest;
+use super::manifest::{FileSums, Manifest};
 use super::{folder, tar};
 use crate::disk::{Disk, DiskFile};
 use crate::storage::Dirs;
-use crate::tool::error::CommandError;
+use crate::tool::error::{ArchiveDamage, CommandError};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +25,16 @@ pub struct Archive<D: Disk> {
     pub path: PathBuf,
 }
 
+impl<D: Disk> Archive<D> {
+    /// Fails if `file` is known to be missing or damaged.
+    pub(crate) fn require(&self, file: &FileSums) -> Result<(), CommandError> {
+        self.disk
+            .damaged()
+            .get(&file.name)
+            .map_or(Ok(()), |damage| Err(CommandError::Archive(damage.clone())))
+    }
+}
+
 /// Returns whether `path` is a backup directory, that is, whether it contains a manifest.
 pub(crate) fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, CommandError> {
     let manifest = path.join(super::manifest::MANIFEST);
@@ -33,6 +43,13 @@ pub(crate) fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, CommandE
 
 /// Opens the backup directory or tar file `path`.
 pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, CommandError> {
+    let archive = open_partial(disk, path)?;
+    archive.manifest.files().try_for_each(|file| archive.require(file))?;
+    Ok(archive)
+}
+
+/// Like [`open`], but excludes the members that are missing or have the wrong length, instead of failing.
+pub(crate) fn open_partial<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, CommandError> {
     let (manifest, members) = match folder::read_manifest(disk, path) {
         Ok(Some(manifest)) => {
             let members = locate_in_directory(disk, path, &manifest)?;
@@ -52,10 +69,14 @@ pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, CommandError> 
         Err(e) => return Err(e),
     };
     let dirs = Dirs::new(Path::new(""), Path::new(""));
-    Ok(Archive { disk: ArchiveDisk::new(disk.clone(), members), dirs, manifest, path: path.to_owned() })
+    let damaged: Vec<_> =
+        manifest.files().filter_map(|file| length_damage(file, members.get(Path::new(&file.name)))).collect();
+    let mut disk = ArchiveDisk::new(disk.clone(), members);
+    damaged.into_iter().for_each(|damage| disk.exclude(damage));
+    Ok(Archive { disk, dirs, manifest, path: path.to_owned() })
 }
 
-/// Locates the members in a backup directory, and checks their lengths.
+/// Locates the members that exist in a backup directory.
 fn locate_in_directory<D: Disk>(
     disk: &D,
     root: &Path,
@@ -65,38 +86,24 @@ fn locate_in_directory<D: Disk>(
     for f in manifest.files() {
         let file = root.join(&f.name);
         if !disk.exists(&file).map_err(|e| CommandError::io("cannot access", &file, &e))? {
-            return Err(CommandError::archive(&f.name, 0, "the file is missing"));
+            continue;
         }
         let len = disk
             .open_read(&file)
             .and_then(|f| f.len())
             .map_err(|e| CommandError::io("cannot read", &file, &e))?;
-        check_len(&f.name, f.size, len)?;
         members.insert(PathBuf::from(&f.name), MemberLocation { file, at: 0, len });
     }
     Ok(members)
 }
 
-/// Reads the manifest of a tar file and locates its members. The file must contain exactly the listed
-/// members.
+/// Reads the manifest of a tar file and locates its members. The file must contain no unlisted member.
 fn locate_in_tar<D: Disk>(
     disk: &D,
     path: &Path,
 ) -> Result<(Manifest, BTreeMap<PathBuf, MemberLocation>), CommandError> {
     let index = tar::index(disk, path)?;
     let manifest = Manifest::parse(&index.manifest)?;
-    for f in manifest.files() {
-        match index.members.get(Path::new(&f.name)) {
-            Some(slot) => check_len(&f.name, f.size, slot.len)?,
-            None => {
-                return Err(CommandError::archive(
-                    &f.name,
-                    0,
-                    "the file is listed in the manifest, but is missing from the archive",
-                ));
-            }
-        }
-    }
     let known = |m: &PathBuf| manifest.files().any(|f| Path::new(&f.name) == m);
     if let Some(other) = index.members.keys().find(|m| !known(m)) {
         return Err(CommandError::archive(
@@ -108,10 +115,15 @@ fn locate_in_tar<D: Disk>(
     Ok((manifest, index.members))
 }
 
-fn check_len(name: &str, stated: u64, found: u64) -> Result<(), CommandError> {
-    if found == stated {
-        return Ok(());
-    }
-    let what = format!("the file has {found} bytes instead of {stated}, so it was truncated or modified");
-    Err(CommandError::archive(name, found.min(stated), what))
+fn length_damage(file: &FileSums, found: Option<&MemberLocation>) -> Option<ArchiveDamage> {
+    let stated = file.size;
+    let (offset, what) = match found.map(|location| location.len) {
+        None => (0, "the file is missing".to_owned()),
+        Some(len) if len == stated => return None,
+        Some(len) => (
+            len.min(stated),
+            format!("the file has {len} bytes instead of {stated}, so it was truncated or modified"),
+        ),
+    };
+    Some(ArchiveDamage { member: file.name.clone(), offset, what })
 }

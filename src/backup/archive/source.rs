@@ -6,10 +6,10 @@
 
 use super::checksum::CopyThrottle;
 use super::disk::ArchiveDisk;
+use super::kept;
 use super::manifest::{FileSums, Manifest, Source};
-use super::open::{Archive, is_folder, open};
+use super::open::{Archive, is_folder};
 use super::plan::{self, Access, BackupPlan, PlannedMember};
-use super::verify::verify;
 use crate::disk::{Disk as _, DiskFile as _};
 use crate::limits::SMALL_FILE_BYTES;
 use crate::os::clock;
@@ -25,22 +25,24 @@ use std::path::{Path, PathBuf};
 /// last one, the backup fails.
 const BACKUP_ATTEMPTS: usize = 4;
 
-/// Opens and verifies the backup or data directory `path`. `log_dir` is the `dataLogDir` of the latter.
-pub(crate) fn open_verified(
+/// Opens and verifies the data directory or kept folder `path`, whose logs are in `log_dir`. Returns `None` if `path`
+/// can only be a backup.
+pub(crate) fn open_server_files(
     disk: &RealDisk,
     path: &Path,
     log_dir: Option<&Path>,
     progress: &mut Progress,
     on_notice: &dyn Fn(&str),
-) -> Result<Archive<RealDisk>, CommandError> {
+) -> Result<Option<Archive<RealDisk>>, CommandError> {
+    if let Some(dirs) = kept::folders(disk, path, log_dir)? {
+        return open_data_directory(disk, &dirs, progress, on_notice).map(Some);
+    }
     let dirs = Dirs::new(path, log_dir.unwrap_or(path));
     if log_dir.is_some() {
-        return open_data_directory(disk, &dirs, progress, on_notice);
+        return open_data_directory(disk, &dirs, progress, on_notice).map(Some);
     }
     if !dirs.snap().is_dir() || is_folder(disk, path)? {
-        let archive = open(disk, path)?;
-        verify(&archive, &mut CopyThrottle::new(None), progress)?;
-        return Ok(archive);
+        return Ok(None);
     }
     if names::logs(disk, &dirs.log())?.is_empty() || !is_written_by_server(disk, &dirs) {
         return Err(CommandError::Refused(format!(
@@ -50,7 +52,7 @@ pub(crate) fn open_verified(
             path.display()
         )));
     }
-    open_data_directory(disk, &dirs, progress, on_notice)
+    open_data_directory(disk, &dirs, progress, on_notice).map(Some)
 }
 
 /// Distinguishes a data directory from an unfinished backup, which has no manifest either. A standalone

@@ -34,13 +34,39 @@ pub fn verify<D: Disk>(
     pace: &mut CopyThrottle,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
+    verify_members(archive, pace, progress, |result| result)
+}
+
+/// Verifies every member, and excludes the damaged ones. A file that cannot be read remains an error, because a wrong
+/// permission is no reason to give up its transactions.
+pub(crate) fn exclude_damaged<D: Disk>(
+    archive: &mut Archive<D>,
+    progress: &mut Progress,
+) -> Result<(), CommandError> {
+    let mut damaged = Vec::new();
+    verify_members(archive, &mut CopyThrottle::new(None), progress, |result| {
+        let Err(CommandError::Archive(damage)) = result else { return result };
+        damaged.push(damage);
+        Ok(())
+    })?;
+    damaged.into_iter().for_each(|damage| archive.disk.exclude(damage));
+    Ok(())
+}
+
+/// Passes the result for each member to `on_result`, until that fails.
+fn verify_members<D: Disk>(
+    archive: &Archive<D>,
+    pace: &mut CopyThrottle,
+    progress: &mut Progress,
+    mut on_result: impl FnMut(Result<(), CommandError>) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
     for s in &archive.manifest.snapshots {
-        verify_checksums(archive, &s.file, pace, progress)?;
-        verify_snapshot(archive, s)?;
+        on_result(
+            verify_checksums(archive, &s.file, pace, progress).and_then(|()| verify_snapshot(archive, s)),
+        )?;
     }
     for l in &archive.manifest.logs {
-        verify_checksums(archive, &l.file, pace, progress)?;
-        verify_log(archive, l)?;
+        on_result(verify_checksums(archive, &l.file, pace, progress).and_then(|()| verify_log(archive, l)))?;
     }
     Ok(())
 }
@@ -53,6 +79,7 @@ fn verify_checksums<D: Disk>(
     pace: &mut CopyThrottle,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
+    archive.require(f)?;
     let path = Path::new(&f.name);
     let file = archive.disk.open_read(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
     let step = usize::try_from(f.size).unwrap_or(usize::MAX).min(ARCHIVE_BLOCK);

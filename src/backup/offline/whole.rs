@@ -31,8 +31,16 @@ use crate::tool::progress::Progress;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Replaces the data in `dirs` with the state at `point`, and returns the new name of the old directories. `epochs`
-/// comes from [`restored_epoch`], and `myid` from [`myid_to_write`]. `skip` is a reason not to load the tree.
+pub(crate) struct Replacement {
+    /// The new name of the old directories.
+    pub aside: String,
+    pub verification: Verification,
+    /// The size of the restored tree, if it was loaded.
+    pub znodes: Option<usize>,
+}
+
+/// Replaces the data in `dirs` with the state at `point`. `epochs` comes from [`restored_epoch`], and
+/// `myid` from [`myid_to_write`]. `skip` is a reason not to load the tree.
 pub(crate) fn replace_data(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
@@ -42,7 +50,7 @@ pub(crate) fn replace_data(
     myid: Option<(PathBuf, String)>,
     skip: Option<Unverified>,
     progress: &mut Progress,
-) -> Result<(String, Verification), CommandError> {
+) -> Result<Replacement, CommandError> {
     let _owner = act_as_owner(dirs)?;
     for dir in [dirs.data(), dirs.data_log()] {
         create_directory(dir)?;
@@ -51,18 +59,19 @@ pub(crate) fn replace_data(
     lock_dirs(disk, dirs)?;
     let staging = Staging::create(dirs)?;
     write_staging(disk, archive, point, &staging, epochs, progress)?;
-    let verification = match skip {
-        Some(why) => Err(why),
+    let (verification, znodes) = match skip {
+        Some(why) => (Err(why), None),
         None => {
             let staged = staged_range(disk, point, &staging)?;
-            accept(digest::check(disk, &staged, point.successor.as_ref(), progress)?, &archive.manifest)?
+            let (check, znodes) = digest::check_and_count(disk, &staged, point.successor.as_ref(), progress)?;
+            (accept(check, &archive.manifest)?, znodes)
         }
     };
     if let Some((path, text)) = myid {
         let _durable =
             disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
-    Ok((staging.exchange()?, verification))
+    Ok(Replacement { aside: staging.exchange()?, verification, znodes })
 }
 
 fn staged_range(

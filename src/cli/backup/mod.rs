@@ -16,21 +16,22 @@ use self::report::{print_event, summarize};
 use super::directories::DataArgs;
 use super::error::CommandError;
 use super::exit::ExitStatus;
-use super::notices::suggest_previous_archive;
+use super::notices::{suggest_previous_archive, tree_size};
 use super::progress::Progress;
 use crate::backup::archive::manifest::{Manifest, RecordedDigest};
-use crate::backup::archive::{CopyThrottle, open, tar, verify};
+use crate::backup::archive::{CopyThrottle, kept, tar};
 use crate::backup::choice::Candidates;
 use crate::backup::create::age::BackupStart;
 use crate::backup::create::directory::{self, PendingBackup};
 use crate::backup::create::job::{Backup, Outcome};
 use crate::backup::create::scheduled;
 use crate::backup::point::{self, PointSpec};
-use crate::backup::{coverage, digest};
+use crate::backup::{coverage, damage, digest};
 use crate::cli::output::{self, Destination, counted};
 use crate::disk::Disk;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
+use crate::storage::Dirs;
 use crate::storage::snapshot::find_valid;
 use crate::types::java::rfc3339;
 use clap::{Args, Subcommand};
@@ -55,6 +56,7 @@ const BACKUP_NICENESS: i32 = 10;
 #[command(after_help = "Examples:
   oxkeeper backup --to /backup/zk
   oxkeeper backup --to /backup/daily --keep-days 7
+  oxkeeper backup --data-dir /var/lib/oxkeeper/version-2.before-restore-1 --all --to /backup/undo
   oxkeeper backup --to - > zk.tar")]
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
@@ -89,7 +91,7 @@ enum BackupCommand {
     Verify {
         /// The backup directory or tar file, or a directory of scheduled backups to choose an archive from
         archive: PathBuf,
-        /// Verify the archive that a restore to this zxid or time would use
+        /// Verify that this zxid or time can be restored; damage to other files is then only a warning
         #[arg(long, value_name = "POINT")]
         at: Option<PointSpec>,
     },
@@ -110,15 +112,11 @@ pub(crate) fn run(args: &BackupArgs) -> ExitStatus {
 fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError> {
     let disk = RealDisk::new();
     let mut candidates = Candidates::list(&disk, path);
-    let open_verified = |path: &Path, progress: &mut Progress| {
-        let archive = open(&disk, path)?;
-        verify::verify(&archive, &mut CopyThrottle::new(None), progress).map(|()| archive)
-    };
     let archive = candidates.choose(
         &disk,
         at.unwrap_or(PointSpec::End),
         &mut Progress::on_terminal(),
-        open_verified,
+        |path, progress| damage::open_for(&disk, path, at, progress),
         suggest_previous_archive,
     )?;
     for warning in &candidates.warnings {
@@ -130,7 +128,8 @@ fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError
     out.flush()?;
     let mut progress = Progress::on_terminal();
     let point = point::find(&archive, at.unwrap_or(PointSpec::End))?;
-    let check = digest::check(&archive.disk, &point.range(), point.successor.as_ref(), &mut progress)?;
+    let (check, znodes) =
+        digest::check_and_count(&archive.disk, &point.range(), point.successor.as_ref(), &mut progress)?;
     let verification = coverage::accept(check, &archive.manifest)?;
     let earlier = match at {
         Some(_) => coverage::EarlierPoints::default(),
@@ -140,7 +139,9 @@ fn verify_archive(path: &Path, at: Option<PointSpec>) -> Result<(), CommandError
     if at.is_none() {
         report::report_range(&archive.manifest, &mut out)?;
     }
-    report::conclude_verification(point.zxid, verification, &earlier, &mut out)?;
+    writeln!(out, "{}", tree_size(point.zxid, znodes))?;
+    let is_intact = archive.disk.damaged().is_empty();
+    report::conclude_verification(point.zxid, verification, &earlier, is_intact, &mut out)?;
     Ok(())
 }
 
@@ -165,6 +166,19 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), CommandE
     Ok(())
 }
 
+fn source_directories(disk: &RealDisk, args: &BackupArgs) -> Result<Dirs, CommandError> {
+    let Some(data) = &args.data.data_dir else { return args.data.or_installed().dirs() };
+    match kept::folders(disk, data, args.data.data_log_dir.as_deref())? {
+        // The discarded history would become the newest of the scheduled archives.
+        Some(_) if args.keep_days.is_some() => Err(CommandError::Usage(
+            "a folder that a restore has kept needs a backup directory of its own: omit --keep-days"
+                .to_owned(),
+        )),
+        Some(dirs) => Ok(dirs),
+        None => args.data.dirs(),
+    }
+}
+
 fn backup(args: &BackupArgs) -> Result<(), CommandError> {
     let Some(to) = &args.to else {
         return Err(CommandError::Usage(
@@ -172,8 +186,8 @@ fn backup(args: &BackupArgs) -> Result<(), CommandError> {
                 .to_owned(),
         ));
     };
-    let dirs = args.data.or_installed().dirs()?;
     let disk = RealDisk::new();
+    let dirs = source_directories(&disk, args)?;
     for dir in [dirs.snap(), dirs.log()] {
         if !disk.exists(&dir).map_err(|e| CommandError::io("cannot access", &dir, &e))? {
             return Err(CommandError::Usage(format!(

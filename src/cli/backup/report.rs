@@ -53,6 +53,7 @@ pub(super) fn conclude_verification(
     zxid: Zxid,
     verification: Verification,
     earlier: &EarlierPoints,
+    is_archive_intact: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     for gap in &earlier.gaps {
@@ -70,6 +71,9 @@ pub(super) fn conclude_verification(
         Err(_) => ", but the tree is not verified",
         Ok(_) => "",
     };
+    if !is_archive_intact {
+        return writeln!(out, "the archive is damaged; the files for this point are intact{caveat}");
+    }
     writeln!(out, "the archive is intact: all checksums and records are valid{caveat}")
 }
 

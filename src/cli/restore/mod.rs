@@ -5,7 +5,7 @@
 //!
 //! # Invariants
 //!
-//! * The entire archive is read and verified before anything is written.
+//! * The entire archive is read and verified before anything is written, and no damaged file is used.
 //! * An existing data directory is never overwritten. With `--force` its contents are moved aside.
 
 mod older;
@@ -20,8 +20,8 @@ use super::exit::ExitStatus;
 use super::notices;
 use super::output::warn_if_redundant;
 use super::progress::Progress;
-use crate::backup::archive::{Archive, source};
-use crate::backup::choice::Candidates;
+use crate::backup::archive::Archive;
+use crate::backup::choice::{Candidates, open_verified};
 use crate::backup::deletions;
 use crate::backup::point::{self, PointSpec};
 use crate::os::disk::RealDisk;
@@ -49,11 +49,12 @@ Examples:
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct RestoreArgs {
-    /// A directory or tar file written by oxkeeper backup, or the dataDir of a server, which may be running.
-    /// In a directory of scheduled backups, the newest archive that covers the point is used
+    /// A directory or tar file written by oxkeeper backup, the dataDir of a server, which may be running, or a
+    /// folder version-2.before-restore-* that a restore has kept. In a directory of scheduled backups, the
+    /// newest archive that covers the point is used
     #[arg(long, value_name = "ARCHIVE", required_unless_present = "accept_older")]
     pub from: Option<PathBuf>,
-    /// The dataLogDir that belongs to the dataDir in --from, if it is a separate directory
+    /// The dataLogDir, or the kept folder in it, that belongs to --from, if it is a separate directory
     #[arg(long, value_name = "DIR", conflicts_with = "accept_older")]
     from_log_dir: Option<PathBuf>,
     /// Accept an older snapshot that another tool has copied into version-2; run this on every member
@@ -143,10 +144,11 @@ fn open_source(
         disk,
         at,
         progress,
-        |path, progress| source::open_verified(disk, path, log_dir, progress, &notices::note),
+        |path, progress| open_verified(disk, path, log_dir, Some(at), progress, &notices::note),
         notices::suggest_previous_archive,
     )?;
     report.set("archive", archive.path.to_string_lossy());
+    report.set("damaged_files", Vec::from_iter(archive.disk.damaged().keys()));
     report.line(&candidates.describe(&archive));
     for warning in candidates.warnings {
         report.warn_on_stderr(warning);

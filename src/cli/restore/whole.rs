@@ -10,6 +10,7 @@ use crate::backup::offline::whole::{find_existing_data, myid_to_write, replace_d
 use crate::backup::point::RestorePoint;
 use crate::cli::configuration::OnDisk;
 use crate::cli::error::CommandError;
+use crate::cli::notices::tree_size;
 use crate::cli::progress::Progress;
 use crate::config::{Invocation, LoadRequest, load};
 use crate::os::disk::RealDisk;
@@ -54,18 +55,34 @@ pub(super) fn restore(
         if held.is_some() {
             report.line("the existing data would be moved aside");
         }
+        report_size(report, point, None);
         report.verification(skip);
         return Ok(());
     }
-    let (aside, verification) = replace_data(disk, archive, point, &dirs, epochs, myid, skip, progress)?;
+    let replacement = replace_data(disk, archive, point, &dirs, epochs, myid, skip, progress)?;
     summarize(report, "restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
-        let aside = dirs.data().join(aside);
-        report.set("moved_to", aside.to_string_lossy());
-        report.line(&format!("the previous data was moved to {}", aside.display()));
+        report_kept_folders(report, &dirs, &replacement.aside);
     }
-    report_digest(report, verification);
+    report_size(report, point, replacement.znodes);
+    report_digest(report, replacement.verification);
     Ok(())
+}
+
+fn report_kept_folders(report: &mut Report, dirs: &Dirs, name: &str) {
+    let data = dirs.data().join(name);
+    report.set("moved_to", data.to_string_lossy());
+    report.line(&format!("the previous data was moved to {}", data.display()));
+    let logs = dirs.data_log().join(name);
+    if dirs.are_separate() && logs.exists() {
+        report.set("logs_moved_to", logs.to_string_lossy());
+        report.line(&format!("the previous logs were moved to {}", logs.display()));
+    }
+}
+
+fn report_size(report: &mut Report, point: &RestorePoint<'_>, znodes: Option<usize>) {
+    report.set("znode_count", znodes);
+    report.line(&tree_size(point.zxid, znodes));
 }
 
 fn report_digest(report: &mut Report, verification: Verification) {
@@ -111,7 +128,8 @@ fn summarize(
         // A restore uses the highest known epoch plus one, and `--epoch` counts as a known epoch. Passing
         // `epoch - 1` therefore makes the other members use `epoch` too.
         report.line(&format!(
-            "the new epoch is {epoch}; to give the other members the same epoch, restore them with --epoch {}",
+            "the new epoch is {epoch}; the other members get it too if you restore them with --epoch {} (the last \
+             epoch used)",
             epoch.saturating_sub(1)
         ));
     }

@@ -14,7 +14,7 @@ use super::output::{self, counted};
 use super::progress::Progress;
 use crate::backup::archive::manifest::parse_zxid;
 use crate::backup::archive::{Archive, source};
-use crate::backup::choice::Candidates;
+use crate::backup::choice::{Candidates, open_verified};
 use crate::backup::deletions::{self, Deletion};
 use crate::backup::digest::Unverified;
 use crate::backup::live::deleted::{self, DeletedNodes, Role};
@@ -163,7 +163,7 @@ fn find_deletions(
     }
     let mut newest = None;
     for path in candidates.paths() {
-        let archive = source::open_verified(&disk, path, None, progress, &notices::note)
+        let archive = open_verified(&disk, path, None, None, progress, &notices::note)
             .inspect_err(|_| eprintln!("cannot use {}", path.display()))?;
         let all = deletions::scan(&archive, &args.path, progress)?;
         let is_found = match args.deletion.as_slice() {

@@ -14,5 +14,6 @@ mod growth;
 mod operators;
 mod recovery;
 mod released;
+mod restore_sources;
 mod self_repair;
 mod takeover;

@@ -17,6 +17,11 @@ from .site import Failure, Site
 # An archive passes through the control node's memory in chunks of about this size.
 CHUNK_BYTES = 8 << 20
 OUTPUT = re.compile(r"oxkeeper-output:([\w+/=]*):")
+# What to do if a command advises an option that the playbook does not have.
+MISSING_OPTIONS = {
+    "--from-log-dir": "The playbook needs a backup. Make one with oxkeeper backup --all, and pass its directory.",
+    "--skip-digest-check": 'The playbook cannot skip that check. Follow "Restore an ensemble by hand" in recovery.md.',
+}
 
 
 class Archive:
@@ -38,19 +43,24 @@ class Archive:
         self.digest: str = report["digest"] or ""
         self.highest_epoch: int = (report["epoch"] or 1) - 1
         self.warnings: list[str] = report["warnings"]
-        # A tar file has its manifest inside.
-        self._manifest = self._run(f"[ ! -d {quote(self._path)} ] || cat {quote(self._path)}/manifest.json")
+        # The host may have an earlier release, which refuses any damage.
+        self._damaged: list[str] = report.get("damaged_files", [])
+        self._manifest = self._read_manifest()
         self.size = sum(self._files().values()) if self._manifest else int(self._run(f"wc -c < {quote(self._path)}"))
 
     def __str__(self) -> str:
         return f"{self._host}:{self._path}" if self._host else self._path
 
     def verify(self) -> str:
-        """Loads the tree at the point, and returns the verdict with the sizes of the snapshots."""
+        """Loads the tree at the point, and returns the verdict with the number of znodes."""
         path = f"{self._path}/manifest.json" if self._manifest else self._path
         output = self._run(join(["oxkeeper", "backup", "verify", path, "--at", self._point])).decode(errors="replace")
-        contents = ("archive: ", "created ", "log ", "digest ")
-        return "\n".join(line for line in output.splitlines() if not line.startswith(contents))
+        # The plan prints the warnings itself, and the size of a snapshot is not that of the tree.
+        omitted = ("archive: ", "created ", "snapshot ", "log ", "digest ", "warning: ")
+        lines = [line for line in output.splitlines() if not line.startswith(omitted)]
+        if not any("znodes" in line for line in lines):
+            lines.append("the number of znodes is unknown, because the backup's host has an earlier release")
+        return "\n".join(lines)
 
     def chunks(self) -> Iterator[bytes]:
         """Yields the archive as a tar file, which the members read without the program tar."""
@@ -63,9 +73,20 @@ class Archive:
         if chunk:
             yield chunk
 
+    def _read_manifest(self) -> bytes:
+        """Returns nothing for a tar file, which has its manifest inside."""
+        path = quote(self._path)
+        if self._run(f"[ ! -d {path} ] || [ -e {path}/manifest.json ] || echo missing"):
+            raise Failure(
+                f"{self} holds a server's files, but the playbook needs a backup. Make one on that host with oxkeeper backup "
+                f"--data-dir {path} --all --to NEW_DIRECTORY, and pass the new directory."
+            )
+        return self._run(f"[ ! -d {path} ] || cat {path}/manifest.json")
+
     def _files(self) -> dict[str, int]:
         manifest = json.loads(self._manifest)["backup"]
-        return {entry["file"]["name"]: entry["file"]["size"] for entry in manifest["snapshots"] + manifest["logs"]}
+        files = (entry["file"] for entry in manifest["snapshots"] + manifest["logs"])
+        return {file["name"]: file["size"] for file in files if file["name"] not in self._damaged}
 
     def _pack(self) -> Iterator[bytes]:
         for name, size in {**self._files(), "manifest.json": len(self._manifest)}.items():
@@ -93,5 +114,6 @@ class Archive:
         output, _, status = b64decode(framed[1] if framed else "").rpartition(b" ")
         if status != b"0":
             reason = "A file of the archive cannot be read." if command.startswith("dd ") else output.decode(errors="replace")
+            reason += "".join(advice for option, advice in MISSING_OPTIONS.items() if option in reason)
             raise Failure(attribute(self._host or "On this host", (reason or result.stderr).strip()))
         return output

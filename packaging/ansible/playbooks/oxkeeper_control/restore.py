@@ -24,6 +24,8 @@ from .site import Failure, Site, is_true
 MANUAL_STEPS = 'follow "Restore an ensemble by hand" in recovery.md'
 # ZooKeeper's zxids are signed, and the restored ensemble needs epochs for its own elections.
 HIGHEST_EPOCH = 2_000_000_000
+# A chunk takes a few seconds to reach all members.
+CHUNKS_PER_REPORT = 4
 AFTERWARDS = """\
 Restart the clients that cache data or have watches: ZKFC, ResourceManagers, HBase, Hive, Kafka brokers, and users of Curator.
 warning: The ACLs have gone back too. Repeat any change of an ACL that was made after this point, such as closing znodes."""
@@ -150,6 +152,8 @@ class Restore:
         say(f"archive: {archive}\n{archive.verify()}")
         for warning in archive.warnings:
             say(f"warning: {warning}")
+        if archive.highest_epoch == 0:
+            say("warning: This backup has no epoch, like that of a standalone server. Check that it is the right one.")
         self._ensemble.call_each("plan", self._ensemble.members, {"ARCHIVE_BYTES": archive.size})
         if any(phase_of(member) is Phase.STARTED and member.get("zxid") == archive.zxid for member in self._members):
             say("warning: The ensemble has been restored to this point before. This plan also discards the writes since then.")
@@ -159,9 +163,13 @@ class Restore:
         self._site.say(f"Copying the archive to {', '.join(hosts)}")
         try:
             targets = self._ensemble.call_each("clear_archive", hosts)
-            for chunk in archive.chunks():
+            copied = 0
+            for number, chunk in enumerate(archive.chunks(), 1):
                 for target in targets:
                     self._ensemble.append(target.host, target.get("archive"), chunk)
+                copied += len(chunk)
+                if number % CHUNKS_PER_REPORT == 0:
+                    self._site.say(f"Copied {copied >> 20} of {archive.size >> 20} MiB")
             self._ensemble.call_each("pin", hosts, {"ZXID": archive.zxid, "DIGEST": archive.digest})
         except Failure:
             for host in hosts:

@@ -78,8 +78,17 @@ create_for_service() {
     }
 }
 
+# A new disk belongs to root. A directory with other contents may be shared, and keeps its owner.
+adopt_new_disk() {
+    [[ $(stat -c %u "$1") != 0 || -n $(find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name myid) ]] ||
+        chown -h "$(service_account)" "$1"
+}
+
 create_directories() {
-    create_for_service "$(realpath -m "$data")" && create_for_service "$(realpath -m "$data_log")" || return 1
+    local directory
+    for directory in "$(realpath -m "$data")" "$(realpath -m "$data_log")"; do
+        create_for_service "$directory" && adopt_new_disk "$directory" || return 1
+    done
     [ -z "$(member_id 2> /dev/null)" ] || return 0
     rm -f "$data/myid" && (umask 022 && set -C && echo "$LISTED_ID" > "$data/myid") &&
         chown -h "$(service_account)" "$data/myid" && flush "$data/myid" "$data"

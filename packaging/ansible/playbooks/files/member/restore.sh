@@ -36,8 +36,10 @@ refuse_unsuitable_member() {
         fail "This host uses ZooKeeper. Run the playbook migrate first."
     fi
     { has oxkeeper && [ "$(server_lines | wc -l)" -gt 1 ]; } ||
-        fail "oxkeeper.service is not configured as a member of an ensemble. On a new machine, install the package and" \
-            "run the member's install.sh, but do not start it. A standalone server needs the manual steps in recovery.md."
+        fail "oxkeeper.service is not configured as a member of an ensemble. On a new machine, install the package." \
+            "On all members, first run: systemctl disable --now oxkeeper; systemctl stop $TIMER" \
+            "Otherwise they may serve an empty tree. Then run the member's install.sh, but do not start it." \
+            "A standalone server needs the manual steps in recovery.md."
     [ "$(unit_config)" -ef "$CONFIG" ] || fail "Oxkeeper uses $(unit_config), and not $CONFIG. Correct oxkeeper_config."
     read_settings > /dev/null || fail "$CONFIG cannot be read. See oxkeeper check."
     is_off secondSite.servers || fail "The playbook cannot restore an ensemble with two sites. $MANUAL_STEPS"
@@ -59,7 +61,8 @@ inspect() {
     find_folders
     [ ! -e "$RESTORING" ] || { refuse_tampered_restore; reply unfinished true; }
     id=$(member_id 2> /dev/null)
-    [ -n "${id:-$LISTED_ID}" ] || fail "$data/myid is missing. Write the member's ID into it, or pass -i ensemble/inventory."
+    [ -n "${id:-$LISTED_ID}" ] || fail "$data/myid is missing. Pass -i ensemble/inventory. Without an inventory, run" \
+        "systemctl disable --now oxkeeper, so that the member cannot serve an empty tree, and then write its ID into that file."
     reply id "${id:-$LISTED_ID}"
     reply present_epoch "$(epoch_in "$snapshots")"
     reply archive "$ARCHIVE"
@@ -112,13 +115,17 @@ stop() {
     find_folders
     block_units || exit 1
     if [ ! -e "$RESTORING" ]; then
-        create_directories || exit 1
         record phase=stopped "code=$CODE" "request=$REQUEST" "zxid=$ZXID" "used_epoch=$USED_EPOCH" \
-            "running=$(running_units | paste -sd' ' -)"
+            "running=$(running_units | paste -sd' ' -)" directories=unchecked "previous_id=$(member_id 2> /dev/null | grep . || echo none)"
     fi
-    [[ -e $data/myid && -d $data_log ]] || fail "A data directory has disappeared during the restore. Mount its disk."
     # Nothing would start the units that require this one again.
     quietly systemctl stop --job-mode=ignore-dependencies "${BLOCKED_UNITS[@]}" || exit 1
+    # Until now, only the lack of myid may have kept the unit from starting with an empty tree.
+    if [ "$(recorded directories)" = unchecked ]; then
+        create_directories || exit 1
+        record directories=present
+    fi
+    [[ -e $data/myid && -d $data_log ]] || fail "A data directory has disappeared during the restore. Mount its disk."
     require_unused
     # Files that a repair has set aside may have the highest epoch.
     reply highest_epoch "$({ epoch_in "$snapshots"*; recorded used_epoch; } | sort -n | tail -n 1)"
@@ -146,6 +153,7 @@ exchange() {
     [ "$(epoch_in "$snapshots")" = "$(recorded epoch)" ] || fail "$snapshots does not have the epoch of this restore."
     record phase=exchanged
     if [ -d "$snapshots.$PREVIOUS" ]; then say "restored; the previous data is in $snapshots.$PREVIOUS"; else say restored; fi
+    [[ $logs = "$snapshots" || ! -d $logs.$PREVIOUS ]] || say "the previous logs are in $logs.$PREVIOUS"
 }
 
 put_back() {
@@ -179,6 +187,13 @@ unblock_units() {
 
 start_as_before() {
     [ -e "$RESTORING" ] || [ -e "$(block_of oxkeeper.service)" ] || return 0
+    find_folders
+    # With the myid that this restore has written, members without data would form an empty ensemble.
+    if [ "$(recorded previous_id)" = none ] && ! has_snapshot; then
+        [ ! -e "$data/myid" ] || { rm "$data/myid" && flush "$data"; } || exit 1
+        unblock_units && say "has neither data nor myid, as before, and cannot start"
+        return
+    fi
     unblock_units || exit 1
     if [ -n "$(recorded lost)" ]; then
         say "warning: This member stays stopped, because its files are missing. If their disk returns, it may hold the restored" \
