@@ -67,6 +67,12 @@ pub(crate) enum EndReason {
     Silent,
     #[error("expired: connection lost and not resumed (the client exited, or could not reach a member)")]
     ConnectionLost,
+    #[error("expired: the server closed its last known connection")]
+    DroppedByServer,
+    /// The records do not show whether the close has caused the expiry.
+    #[error("expired: its last known connection was closed")]
+    #[serde(rename = "expired")]
+    ExpiredAfterClose,
     #[error("expired: there is no record of how its last connection ended")]
     Expired,
     #[error("ended by an operator")]
@@ -78,11 +84,15 @@ pub(crate) enum EndReason {
 }
 
 impl ConnectionRecord {
+    fn closed_ms(&self) -> Option<i64> {
+        match self.state {
+            LinkState::Closed { at_ms } | LinkState::DroppedByServer { at_ms, .. } => Some(at_ms),
+            LinkState::Established | LinkState::OpenAtSessionEnd => None,
+        }
+    }
+
     pub(super) fn may_have_been_open(&self, time_ms: i64) -> bool {
-        let closed_ms = match self.state {
-            LinkState::Closed { at_ms } | LinkState::DroppedByServer { at_ms, .. } => at_ms,
-            LinkState::Established | LinkState::OpenAtSessionEnd => i64::MAX,
-        };
+        let closed_ms = self.closed_ms().unwrap_or(i64::MAX);
         self.established_ms <= Some(time_ms.saturating_add(CONNECTION_TOLERANCE_MS))
             && time_ms.saturating_sub(CONNECTION_TOLERANCE_MS) <= closed_ms
     }
@@ -121,26 +131,41 @@ impl SessionRecord {
             SessionEnd::ByOperator => EndReason::Operator,
             SessionEnd::Unauthenticated => EndReason::Refused,
             SessionEnd::ByServer => EndReason::Server,
-            SessionEnd::Expired => self.expiry_reason(end).unwrap_or(EndReason::Expired),
+            SessionEnd::Expired => self.expiry_reason(end),
         })
     }
 
-    fn expiry_reason(&self, end: EndRecord) -> Option<EndReason> {
-        let last = self.connections.last()?;
-        let closed_ms = match last.state {
-            LinkState::Established => return None,
-            LinkState::OpenAtSessionEnd => return Some(EndReason::Silent),
-            LinkState::Closed { at_ms } | LinkState::DroppedByServer { at_ms, .. } => at_ms,
-        };
-        let timeout_ms = i64::from(end.timeout_ms?);
-        // If the leader heard of the session much later, the client had moved to a member whose records are missing.
-        if end.reported_ms.is_some_and(|reported| reported.saturating_sub(closed_ms) > timeout_ms) {
-            return None;
-        }
+    /// Returns the [`Self::end_reason`] as text, with the server's own reason if it has closed the connection.
+    pub(super) fn explain_end(&self) -> Option<String> {
+        Some(match (self.end_reason()?, self.connections.last().map(|last| &last.state)) {
+            (reason @ EndReason::DroppedByServer, Some(LinkState::DroppedByServer { why, .. })) => {
+                format!("{reason}: {why}")
+            }
+            (reason, _) => reason.to_string(),
+        })
+    }
+
+    fn expiry_reason(&self, end: EndRecord) -> EndReason {
+        let Some(last) = self.connections.last() else { return EndReason::Expired };
         // A client pings after a third of the timeout. If nearly all of it had passed, the silence came first, and
         // the connection was closed because of it.
-        let was_silent = closed_ms.saturating_sub(last.heard_ms?) >= timeout_ms * 9 / 10;
-        Some(if was_silent { EndReason::Silent } else { EndReason::ConnectionLost })
+        let was_silent =
+            || Some(last.closed_ms()?.saturating_sub(last.heard_ms?) >= i64::from(end.timeout_ms?) * 9 / 10);
+        match (&last.state, was_silent().filter(|_| self.late_timeout_start().is_none())) {
+            (LinkState::Established, _) => EndReason::Expired,
+            (LinkState::OpenAtSessionEnd, _) | (_, Some(true)) => EndReason::Silent,
+            (LinkState::DroppedByServer { .. }, _) => EndReason::DroppedByServer,
+            (LinkState::Closed { .. }, Some(false)) => EndReason::ConnectionLost,
+            (LinkState::Closed { .. }, None) => EndReason::ExpiredAfterClose,
+        }
+    }
+
+    /// Returns the time from which the leader counted the timeout, if the last known connection had ended long before.
+    fn late_timeout_start(&self) -> Option<i64> {
+        let end = self.end?;
+        let delay_ms = end.reported_ms?.saturating_sub(self.connections.last()?.closed_ms()?);
+        let timeout_ms = i64::from(end.timeout_ms?);
+        end.reported_ms.filter(|_| delay_ms > timeout_ms)
     }
 
     /// Lists the facts from which an operator can judge the end of the session.
@@ -151,12 +176,24 @@ impl SessionRecord {
         facts.push(match &last.state {
             LinkState::Established => return facts,
             LinkState::Closed { at_ms } => format!("connection closed at {}", rfc3339(*at_ms)),
+            LinkState::DroppedByServer { at_ms, .. }
+                if self.end_reason() == Some(EndReason::DroppedByServer) =>
+            {
+                format!("the server closed the connection at {}", rfc3339(*at_ms))
+            }
             LinkState::DroppedByServer { at_ms, why } => {
                 format!("the server closed the connection at {}: {why}", rfc3339(*at_ms))
             }
             LinkState::OpenAtSessionEnd => "connection open until the end".to_owned(),
         });
         facts.extend(last.heard_ms.map(|ms| format!("last heard at {}", rfc3339(ms))));
+        facts.extend(self.late_timeout_start().map(|ms| {
+            format!(
+                "the timeout ran from {}: an outage ended then, or the client had moved to a member whose records \
+                 are missing",
+                rfc3339(ms)
+            )
+        }));
         facts
     }
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::journal::{self, Journal, Series};
 use super::query::{EventKind, Gap, HistoryRequest, LogExcerpt, LogQuery, Subject};
 use super::search::search;
-use super::session::{ConnectionRecord, LinkState, SessionRecord, SessionRecords};
+use super::session::{ConnectionRecord, EndRecord, LinkState, SessionRecord, SessionRecords};
 use super::timeline::Timeline;
 use crate::limits::JOURNAL_FILE_BYTES;
 use crate::storage::log::format;
 use crate::storage::{Dirs, names};
 use crate::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
-use crate::types::Zxid;
+use crate::types::{SessionEnd, Zxid};
 
 fn directory() -> (tempfile::TempDir, Dirs) {
     let home = tempfile::tempdir().unwrap();
@@ -169,5 +169,42 @@ fn a_change_outside_the_known_connections_is_marked() {
         let timeline = Timeline::new(&query().subject, &run(&dirs, &query()), records, Vec::new());
         assert_eq!(timeline.events[0].detail.is_some(), is_uncertain, "{time}");
         assert_eq!(timeline.problems.len(), usize::from(is_uncertain), "{time}");
+    }
+}
+
+#[test]
+fn an_expiry_is_explained_by_the_record_of_the_last_connection() {
+    let (_home, dirs) = directory();
+    write_log(&dirs, 1, vec![ephemeral("/a"), (kind::CLOSE_SESSION, Txn::CloseSession { paths: None })]);
+    let dropped = |at_ms| LinkState::DroppedByServer { at_ms, why: "no leader".to_owned() };
+    for (state, reported_ms, reason, text) in [
+        (dropped(9500), 60_000, "dropped_by_server", "connection: no leader"),
+        (dropped(2000), 0, "dropped_by_server", "connection: no leader"),
+        (dropped(9500), 0, "silent", "silent on an open connection"),
+        (LinkState::Closed { at_ms: 2000 }, 0, "connection_lost", "not resumed"),
+        (LinkState::Closed { at_ms: 2000 }, 60_000, "expired", "connection was closed"),
+        (LinkState::Established, 60_000, "expired", "no record"),
+    ] {
+        let is_late = reported_ms > 0 && state != LinkState::Established;
+        let connection = ConnectionRecord {
+            established_ms: Some(0),
+            address: "127.0.0.1:1".to_owned(),
+            principal: None,
+            heard_ms: Some(0),
+            state,
+            member: None,
+        };
+        let end = EndRecord {
+            at_ms: reported_ms + 10_000,
+            cause: SessionEnd::Expired,
+            timeout_ms: Some(10_000),
+            reported_ms: Some(reported_ms),
+        };
+        let mut records = SessionRecords::default();
+        records.add(None, [SessionRecord { id: 7, connections: vec![connection], end: Some(end) }]);
+        let timeline = Timeline::new(&query().subject, &run(&dirs, &query()), records, Vec::new());
+        assert_eq!(serde_json::json!(timeline.sessions[0].reason), reason);
+        assert!(timeline.events[1].detail.as_ref().unwrap().contains(text), "{timeline:?}");
+        assert_eq!(timeline.sessions[0].detail.contains("the timeout ran from"), is_late, "{timeline:?}");
     }
 }

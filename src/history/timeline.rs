@@ -119,7 +119,7 @@ fn is_client_uncertain(event: &LogEvent, records: &SessionRecords) -> bool {
 
 fn event_row(event: &LogEvent, records: &SessionRecords) -> EventRow {
     let record = event.session.and_then(|id| records.get(id));
-    let reason = || record.and_then(SessionRecord::end_reason).map(|reason| format!("session {reason}"));
+    let reason = || record.and_then(SessionRecord::explain_end).map(|reason| format!("session {reason}"));
     let zxid = Zxid(event.zxid);
     let (name, detail) = match event.kind {
         EventKind::Created => ("created", None),
@@ -151,7 +151,7 @@ fn event_row(event: &LogEvent, records: &SessionRecords) -> EventRow {
 
 fn session_row(id: i64, record: Option<&SessionRecord>) -> SessionRow {
     let reason = record.and_then(SessionRecord::end_reason);
-    let mut facts = vec![reason.map_or_else(|| NO_END.to_owned(), |reason| reason.to_string())];
+    let mut facts = vec![record.and_then(SessionRecord::explain_end).unwrap_or_else(|| NO_END.to_owned())];
     if reason != Some(EndReason::Closed) {
         facts.extend(record.into_iter().flat_map(SessionRecord::evidence));
     }

@@ -130,7 +130,7 @@ impl SessionsPage {
         });
         html! {
             (table(["Session", "Ended", "Reason", "Last heard", "Timeout", "Member", "Client", "Identity", "Ephemeral"], rows))
-            (note("The Ephemeral column shows one of the znodes that the session owned. A member forgets \
+            (note("If a session owned znodes, the column Ephemeral shows one of them. A member forgets \
                  ended sessions when it restarts."))
         }
     }

@@ -1,5 +1,6 @@
 //! `oxkeeper history`: shows who changed a subtree, and why their sessions ended.
 
+mod period;
 mod sources;
 
 use std::io::{self, Write};
@@ -7,14 +8,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
-use crate::backup::point::parse_time;
+use self::period::TimeSpec;
 use crate::cli::connection::survey::SurveyOptions;
 use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::error::{CommandError, sanitize};
 use crate::cli::exit::ExitStatus;
 use crate::cli::output::{self, counted};
-use crate::cli::prune::parse_age_ms;
 use crate::cli::status::parse_member;
 use crate::client::HostPort;
 use crate::history::query::{LogQuery, Subject};
@@ -45,12 +47,13 @@ pub(crate) struct HistoryArgs {
     /// Leave out the descendants of the znode
     #[arg(long)]
     exact: bool,
-    /// Start of the period: an age such as 30m, or a time such as 2026-11-20T03:00:00Z [default: the oldest log]
-    #[arg(long, value_name = "TIME", value_parser = parse_moment)]
-    since: Option<i64>,
+    /// Start of the period: an age such as 30m, a local time such as 03:00 or "2026-11-20 03:00:00,123", or a time
+    /// such as 2026-11-20T03:00:00Z [default: the oldest log]
+    #[arg(long, value_name = "TIME")]
+    since: Option<TimeSpec>,
     /// End of the period, in the same form [default: now]
-    #[arg(long, value_name = "TIME", value_parser = parse_moment)]
-    until: Option<i64>,
+    #[arg(long, value_name = "TIME")]
+    until: Option<TimeSpec>,
     /// Maximum number of events; the newest are shown
     #[arg(long = "limit", alias = "most", value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=i64::from(TIMELINE_EVENTS)))]
     most: u16,
@@ -79,13 +82,6 @@ pub(crate) struct HistoryArgs {
     connection: ConnectionArgs,
 }
 
-fn parse_moment(text: &str) -> Result<i64, &'static str> {
-    let ago = parse_age_ms(text).ok().map(|age| clock::wall_ms() - age);
-    ago.or_else(|| parse_time(text)).ok_or(
-        "expected an age (90s, 30m, 2h, 7d) or a time (2026-11-20T03:12:00Z, 2026-11-20T03:12:00+08:00)",
-    )
-}
-
 impl HistoryArgs {
     fn parse_subject(&self) -> Result<Subject, CommandError> {
         let text = &self.subject;
@@ -101,11 +97,28 @@ impl HistoryArgs {
         Ok(if self.exact { Subject::Znode(text.clone()) } else { Subject::Subtree(text.clone()) })
     }
 
+    /// Returns the start and the end of the period, and prints how they were read.
+    fn announce_period(&self) -> Result<(Option<i64>, Option<i64>), jiff::Error> {
+        let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
+        let now = Timestamp::from_millisecond(clock::wall_ms())?.to_zoned_datetime(zone);
+        let since = self.since.map(|since| since.as_start(&now)).transpose()?;
+        let until = self.until.map(|until| until.as_end(since, &now)).transpose()?;
+        for (option, ms) in [("--since", since), ("--until", until)] {
+            if let Some(ms) = ms {
+                eprintln!("{option} is {}", period::describe(ms, now.time_zone()));
+            }
+        }
+        Ok((since, until))
+    }
+
     fn timeline(&self) -> Result<Timeline, CommandError> {
-        if self.since.zip(self.until).is_some_and(|(since, until)| since > until) {
+        let (since_ms, until_ms) = self
+            .announce_period()
+            .map_err(|e| CommandError::Usage(format!("--since or --until is not a valid time: {e}")))?;
+        if since_ms.zip(until_ms).is_some_and(|(since, until)| since > until) {
             return Err(CommandError::Usage("--since is later than --until".to_owned()));
         }
-        if self.since.is_some_and(|since| since > clock::wall_ms()) {
+        if since_ms.is_some_and(|since| since > clock::wall_ms()) {
             return Err(CommandError::Usage("--since is in the future; check its time zone".to_owned()));
         }
         if self.connection.has_chroot() {
@@ -114,8 +127,8 @@ impl HistoryArgs {
         }
         let query = LogQuery {
             subject: self.parse_subject()?,
-            since_ms: self.since,
-            until_ms: self.until,
+            since_ms,
+            until_ms,
             limit: usize::from(self.most),
             segments: None,
         };
@@ -174,6 +187,9 @@ fn print(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> {
     }
     if let Some([from, to]) = &timeline.searched {
         writeln!(out, "\n{}; searched the log from {from} to {to}", counted(timeline.events.len(), "event"))?;
+        if timeline.events.iter().all(|row| row.path.is_none() && row.session.is_none()) {
+            writeln!(out, "found no change of this path or by this session")?;
+        }
     }
     Ok(())
 }

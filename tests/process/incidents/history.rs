@@ -240,3 +240,15 @@ fn a_live_session_is_shown_without_its_bare_password() {
     wire.close().expect("closed");
     eventually("the journal is written", || is_masked(&offline("/lock", server.data_dir()).1.to_string()));
 }
+
+#[test]
+fn a_local_time_is_printed_as_it_was_read() {
+    let server = ox::start(&Spec::new()).expect("Oxkeeper");
+    holder(server.port(), "/lock", 30_000).close().expect("closed");
+    let mut command =
+        ox::command(&["history", "/misspelled", "--since", "2020-01-02 03:00:00,123", "--data-dir"]);
+    let done = command.arg(server.data_dir()).env("TZ", "CST-8").output().expect("the command runs");
+    let said = String::from_utf8([done.stderr, done.stdout].concat()).expect("UTF-8");
+    assert!(said.contains("--since is 2020-01-02 03:00:00 +08:00 (2020-01-01T19:00:00.123Z)"), "{said}");
+    assert!(said.contains("found no change"), "{said}");
+}
