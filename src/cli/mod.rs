@@ -67,6 +67,7 @@ pub mod walking;
 use std::ffi::OsString;
 use std::path::Path;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
@@ -250,6 +251,14 @@ pub fn main() -> ExitStatus {
     output::final_status(dispatch())
 }
 
+fn suggest_command(unknown: &str) {
+    if unknown == "version" {
+        eprintln!("To print the version, run: oxkeeper --version");
+    } else if shell::is_command(unknown) {
+        eprintln!("That is a command of the shell. Run: oxkeeper shell {unknown} ...");
+    }
+}
+
 fn dispatch() -> ExitStatus {
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("OXKEEPER_MUTANT") {
@@ -268,6 +277,11 @@ fn dispatch() -> ExitStatus {
         }
         Err(e) => {
             output::check_write(e.print());
+            if let Some(ContextValue::String(word)) = e.get(ContextKind::InvalidSubcommand)
+                && arguments().get(1).is_some_and(|first| first == word.as_str())
+            {
+                suggest_command(word);
+            }
             if e.use_stderr() { ExitStatus::Usage } else { ExitStatus::Success }
         }
     }

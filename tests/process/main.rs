@@ -34,6 +34,7 @@ mod reload;
 mod rescue;
 mod service;
 mod shell;
+mod shell_input;
 #[path = "../support/mod.rs"]
 mod support;
 mod tutorial;

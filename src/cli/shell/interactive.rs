@@ -10,7 +10,7 @@ use super::{LoopAction, Shell, locale};
 use crate::cli::output;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
-use rustyline::{ColorMode, CompletionType, Config, Editor, ExternalPrinter as _};
+use rustyline::{ColorMode, CompletionType, Config, Editor};
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -87,30 +87,27 @@ fn run_with_editor(shell: &mut Shell) -> rustyline::Result<()> {
     if let Some(file) = &file {
         let _ = editor.load_history(file);
     }
-    // Route watch events through the editor, so that they appear above the line that is being edited.
-    let mut printer = editor.create_external_printer()?;
-    if let Ok(mut print) = shell.event_printer.print.lock() {
-        *print = Box::new(move |text| {
-            let _ = printer.print(text);
-        });
-    }
-    loop {
-        let line = match editor.readline(&shell.prompt()) {
-            Ok(line) => line,
+    // Watch events are printed directly. With an external printer, rustyline waits for the terminal although it has
+    // input in its buffer, so a pasted command would stay unseen until the next key runs it.
+    'input: loop {
+        let text = match editor.readline(&shell.prompt()) {
+            Ok(text) => text,
             Err(ReadlineError::Interrupted) => continue,
             Err(ReadlineError::Eof) => break,
             Err(e) => return Err(e),
         };
-        if !line.trim_start().starts_with("addauth") {
-            let _ = editor.add_history_entry(line.as_str());
+        // A bracketed paste can hold several lines.
+        for line in text.lines() {
+            if !line.trim_start().starts_with("addauth") {
+                let _ = editor.add_history_entry(line);
+            }
+            if shell.execute_line(line) == LoopAction::Quit {
+                break 'input;
+            }
         }
-        let next = shell.execute_line(&line);
         // The command may have been `connect`, so point completion at the current session.
         if let Ok(mut children) = children.lock() {
             *children = children_of(shell.zk());
-        }
-        if next == LoopAction::Quit {
-            break;
         }
     }
     if let Some(file) = &file {

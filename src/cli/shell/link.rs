@@ -11,21 +11,16 @@ use crate::client::{
     wait_for_reply,
 };
 use std::future::Future;
+use std::io::Write as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
-
-/// A function that writes the text of an event, either to standard output or above the line that is being
-/// edited.
-pub(crate) type PrintFn = Box<dyn FnMut(String) + Send>;
 
 /// Prints watch events. The shell shares these settings with the task that receives the events.
 #[derive(Clone)]
 pub(crate) struct EventPrinter {
     /// Whether events are printed, as set by the `printwatches` command.
     pub enabled: Arc<AtomicBool>,
-    /// Writes the text of an event.
-    pub print: Arc<Mutex<PrintFn>>,
     /// Formats events as text or as JSON.
     pub printer: ShellPrinter,
     /// Whether changes of the session state are printed as well.
@@ -35,14 +30,8 @@ pub(crate) struct EventPrinter {
 impl EventPrinter {
     /// Creates a printer that writes to standard output.
     pub(crate) fn new(voice: ShellPrinter, states: bool) -> EventPrinter {
-        let print: PrintFn = Box::new(|text| {
-            use std::io::Write as _;
-            let mut out = output::stdout();
-            let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-        });
         EventPrinter {
             enabled: Arc::new(AtomicBool::new(true)),
-            print: Arc::new(Mutex::new(print)),
             printer: voice,
             prints_state_changes: states,
         }
@@ -52,9 +41,8 @@ impl EventPrinter {
         let wanted = self.prints_state_changes || event.kind != EventType::None;
         if wanted && self.enabled.load(Ordering::Relaxed) {
             let (text, _) = self.printer.render(&ShellOutput::Event(event));
-            if let Ok(mut print) = self.print.lock() {
-                print(text);
-            }
+            let mut out = output::stdout();
+            let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
         }
     }
 }

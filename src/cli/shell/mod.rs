@@ -41,6 +41,9 @@ use std::time::Duration;
 /// milliseconds.
 const SHELL_SETTLE_MS: u64 = 300;
 
+/// How long a single command waits for the close of its session. Its result does not depend on the reply.
+const SHELL_CLOSE_WAIT: Duration = Duration::from_millis(300);
+
 /// Tells the input loop whether to continue after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum LoopAction {
@@ -116,10 +119,18 @@ pub(crate) fn run(args: &[String]) -> ExitStatus {
     match command {
         Some(words) => {
             shell.process(&words);
+            // As with `zkCli.sh`, an ephemeral znode outlives the command by the session timeout.
+            if words.first().is_some_and(|name| name != "create") {
+                shell.close_quietly();
+            }
         }
         None => interactive::run(&mut shell),
     }
     shell.exit.worse(ExitStatus::failure_if(shell.has_lost_input || shell.has_lost_output.get()))
+}
+
+pub(super) fn is_command(name: &str) -> bool {
+    table::find(name).is_some()
 }
 
 /// Parses a line as the shell would, without executing it. Returns the words of the command without its
@@ -170,6 +181,12 @@ impl Shell {
     /// responds quickly.
     fn wait_for_connection(&self) {
         let _ = self.wait(self.zk().wait_connected(Duration::from_millis(SHELL_SETTLE_MS)));
+    }
+
+    /// Closes the session of a single command, which monitoring would otherwise count as expired.
+    fn close_quietly(&self) {
+        self.event_printer.enabled.store(false, Ordering::Relaxed);
+        let _ = self.wait(async { tokio::time::timeout(SHELL_CLOSE_WAIT, self.zk().close()).await });
     }
 
     /// Returns a client handle for the current session.

@@ -1,0 +1,63 @@
+//! Tests how the shell takes pasted input on a terminal, and how a single command ends its session.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+
+use nix::fcntl::OFlag;
+use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
+
+use crate::support::dirs::Dir;
+use crate::support::wait::eventually;
+use crate::support::{Server, Spec, ox};
+
+fn succeeds(server: &Server, command: &[&str]) -> bool {
+    ox::command(&["shell", "-server", &server.address()]).args(command).output().unwrap().status.success()
+}
+
+#[test]
+fn each_pasted_line_runs_without_a_further_key() {
+    let server = ox::start(&Spec::new()).unwrap();
+    let home = Dir::new("paste");
+    let mut keyboard = posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC).unwrap();
+    grantpt(&keyboard).and_then(|()| unlockpt(&keyboard)).unwrap();
+    let name = ptsname_r(&keyboard).unwrap();
+    let open =
+        || File::options().read(true).write(true).custom_flags(OFlag::O_NOCTTY.bits()).open(&name).unwrap();
+    let mut command = ox::command(&["shell", "-server", &server.address()]);
+    command.env("TERM", "xterm").env("HOME", home.path()).stdin(open()).stdout(open()).stderr(open());
+    let mut shell = command.spawn().unwrap();
+    for (input, created) in [
+        ("create /a\r", "/a"),
+        ("create /b\rcreate /b/c\rdeleteall /a", "/b/c"),
+        // Ctrl-U discards the unfinished line. The rest is a bracketed paste.
+        ("\x15\x1b[200~create /a/d\raddauth digest u:hushed\rcreate /a/d/e\x1b[201~\r", "/a/d/e"),
+    ] {
+        keyboard.write_all(input.as_bytes()).unwrap();
+        eventually(created, || succeeds(&server, &["stat", created]));
+    }
+    keyboard.write_all(b"quit\r").unwrap();
+    assert!(shell.wait().unwrap().success());
+    let history = std::fs::read_to_string(home.path().join(".oxkeeper_history")).unwrap();
+    assert!(history.contains("/a/d/e") && !history.contains("hushed"), "{history}");
+}
+
+#[test]
+fn a_single_command_closes_its_session_unless_it_may_own_a_znode() {
+    let server =
+        ox::start(&Spec::new().cfg("minSessionTimeout=600000").cfg("maxSessionTimeout=600000")).unwrap();
+    assert!(succeeds(&server, &["create", "-e", "/lock"]));
+    assert!(succeeds(&server, &["stat", "/lock"]));
+    eventually("one session remains", || server.ask("mntr").contains("zk_global_sessions\t1\n"));
+}
+
+#[test]
+fn a_command_of_the_shell_is_recognized_outside_it() {
+    for (word, hint) in [("ls", "oxkeeper shell ls"), ("version", "oxkeeper --version")] {
+        let done = ox::command(&[word]).output().unwrap();
+        assert!(
+            done.status.code() == Some(2) && String::from_utf8_lossy(&done.stderr).contains(hint),
+            "{done:?}"
+        );
+    }
+}
