@@ -4,7 +4,7 @@
 //! This module only produces text. The `setup` module writes the files.
 
 use super::layout::ImageFlavor;
-use super::members::server_lines;
+use super::members::{missing_client_port, server_lines};
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::{ContainerEnv, one_line};
 use crate::cli::configuration::unquote;
@@ -194,7 +194,9 @@ pub(crate) fn zoo_cfg(variables: &ContainerEnv, image: ImageFlavor) -> Result<St
     // the operator never wrote.
     let key_of = |line: &str| line.split('=').next().map(str::to_owned);
     lines.retain(|line| !overrides.iter().any(|other| key_of(other) == key_of(line)));
-    Ok(lines.into_iter().chain(overrides).map(|line| line + "\n").collect())
+    lines.extend(overrides);
+    lines.extend(missing_client_port(&lines, variables)?);
+    Ok(lines.into_iter().map(|line| line + "\n").collect())
 }
 
 /// Whether a JAAS section lists the users that may authenticate (`Server`) or holds one user's credentials

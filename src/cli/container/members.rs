@@ -7,6 +7,9 @@ use super::layout::ImageFlavor;
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::ContainerEnv;
 use crate::config::finding::clip;
+use crate::config::sources::FLAG_VARIABLES;
+
+const DEFAULT_CLIENT_PORT: &str = "2181";
 
 /// Returns the `zoo.cfg` lines for the members and the client port.
 ///
@@ -21,7 +24,11 @@ pub(crate) fn server_lines(
     if list.contains('=') || list.starts_with("server.") {
         return Ok(list.split_whitespace().map(str::to_owned).collect());
     }
-    let port = variables.text("ZOO_PORT_NUMBER")?.unwrap_or_else(|| "2181".to_owned());
+    let port = variables.text("ZOO_PORT_NUMBER")?.unwrap_or_else(|| DEFAULT_CLIENT_PORT.to_owned());
+    // The images after 3.4 ignore this variable, and nothing here shows which image the container replaces.
+    if port_of_3_4(variables).is_some_and(|other| other != port) {
+        variables.warn(ContainerWarning::PortNotApplied);
+    }
     let is_separator = |c: char| c == ';' || c == ',' || c.is_whitespace();
     let entries: Vec<&str> = list.split(is_separator).filter(|entry| !entry.is_empty()).collect();
     if entries.len() < 2 {
@@ -44,6 +51,32 @@ pub(crate) fn server_lines(
         }
     }
     Ok(servers.iter().map(|(id, address)| format!("server.{id}={address};{port}")).collect())
+}
+
+/// Returns a `clientPort` line if nothing configures a port for clients, as with the variables for the official image
+/// of ZooKeeper 3.4. A server with only a TLS port must not get a plain one.
+pub(crate) fn missing_client_port(
+    lines: &[String],
+    variables: &ContainerEnv,
+) -> Result<Option<String>, ContainerError> {
+    const PORT_KEYS: [&str; 3] = ["clientPort", "secureClientPort", "dynamicConfigFile"];
+    let sets_port = |line: &String| {
+        let (key, value) = line.split_once(['=', ':']).unwrap_or_default();
+        PORT_KEYS.contains(&key) || (key.starts_with("server.") && value.trim_end_matches(';').contains(';'))
+    };
+    let has_port_flag = |name| {
+        variables.list(name).is_ok_and(|flags| PORT_KEYS.iter().any(|key| flags.contains(&format!("{key}="))))
+    };
+    if lines.iter().any(sets_port) || FLAG_VARIABLES.into_iter().any(has_port_flag) {
+        return Ok(None);
+    }
+    let port = port_of_3_4(variables).or(variables.text("ZOO_PORT_NUMBER")?);
+    Ok(Some(format!("clientPort={}", port.as_deref().unwrap_or(DEFAULT_CLIENT_PORT))))
+}
+
+/// Returns `ZOO_PORT`, unless it is the URL that Kubernetes and Docker's links set for a service named `zoo`.
+fn port_of_3_4(variables: &ContainerEnv) -> Option<String> {
+    variables.text("ZOO_PORT").ok()?.filter(|port| port.parse::<u16>().is_ok())
 }
 
 /// The id and host of each `server.N` line in a configuration.

@@ -121,6 +121,8 @@ pub(crate) enum ContainerWarning {
     OpenRoot,
     /// Neither a variable nor the host name identifies this member, so it gets the id 1.
     DefaultServerId,
+    /// `ZOO_PORT` names another port than the one that is configured.
+    PortNotApplied,
     /// The existing `myid` file differs from the id that the variables give.
     OtherServerId { path: PathBuf, expected: u64 },
 }
@@ -164,6 +166,10 @@ impl fmt::Display for ContainerWarning {
             Self::OpenRoot => f.write_str(
                 "ZOO_ENABLE_AUTH lets clients authenticate, but unlike Bitnami's image this one does not restrict the \
                  ACLs of /, /zookeeper and /zookeeper/quota; set them with zkCli.sh setAcl PATH sasl:USER:cdrwa",
+            ),
+            Self::PortNotApplied => f.write_str(
+                "ZOO_PORT applies only to server.N lines in ZOO_SERVERS that have no client port; to change the \
+                 port of this server, set ZOO_PORT_NUMBER",
             ),
             Self::DefaultServerId => f.write_str(
                 "HOSTNAME matches no server line or more than one, so this member uses the default id 1; \

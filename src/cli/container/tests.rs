@@ -371,3 +371,26 @@ fn a_bare_file_name_is_in_the_configuration_directory() {
     assert_eq!(file(&["own.cfg"]), Path::new("/conf/own.cfg"));
     assert_eq!(file(&["/etc/own.cfg"]), Path::new("/etc/own.cfg"));
 }
+
+#[test]
+fn a_client_port_is_added_only_if_none_is_configured() {
+    let servers = ("ZOO_SERVERS", "server.1=0.0.0.0:2888:3888 server.2=zoo2:2888:3888");
+    started(&[], &[servers]).assert_loads();
+    for (variable, port) in [
+        (("ZOO_MY_ID", "1"), Some("2181")),
+        (("ZOO_PORT", "2182"), Some("2182")),
+        (("ZOO_PORT", "tcp://192.0.2.1:2182"), Some("2181")),
+        (("ZOO_CFG_EXTRA", "clientPort=2183"), Some("2183")),
+        (("ZOO_CFG_EXTRA", "secureClientPort=2281"), None),
+        (("ZOO_TLS_CLIENT_ENABLE", "yes"), None),
+        (("JVMFLAGS", "-Dzookeeper.secureClientPort=2281"), None),
+        (("ZOO_SERVERS", "server.1=0.0.0.0:2888:3888;2184"), None),
+    ] {
+        let keys = started(&[], &[servers, variable]).keys();
+        assert_eq!(keys.get("clientPort").map(String::as_str), port, "{variable:?}");
+    }
+    assert_eq!(
+        Container::new(&[]).start(&[("ZOO_PORT", "2182")]).unwrap(),
+        [ContainerWarning::PortNotApplied]
+    );
+}
