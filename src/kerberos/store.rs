@@ -152,13 +152,13 @@ impl KeytabFile {
         }
         let keys = &self.cached.lock().keys;
         let rejection = keys.rejection().map(|error| {
-            let kind =
-                if keys.is_pending() { ProblemKind::KeytabRejected } else { ProblemKind::KeytabOutdated };
-            let why = KerberosError::config(
-                format!("the KDC rejects the key of {} in {}: {error}", self.principal, self.path.display()),
-                "export the keytab again, unless the KDC has yet to receive the key",
-            );
-            Problem::caused_by(kind, why)
+            let what =
+                format!("the KDC rejects the key of {} in {}: {error}", self.principal, self.path.display());
+            if !keys.is_pending() {
+                return Problem::caused_by(ProblemKind::KeytabOutdated, what);
+            }
+            let remedy = "export the keytab again, unless the KDC has yet to receive the key";
+            Problem::caused_by(ProblemKind::KeytabRejected, KerberosError::config(what, remedy))
         });
         refusal.into_iter().chain(rejection).collect()
     }

@@ -163,10 +163,14 @@ impl<'a> Certificate<'a> {
         self.extension_items(BASIC_CONSTRAINTS).any(|field| field.tag == BOOLEAN && field.value != [0])
     }
 
-    /// Returns whether this certificate may issue others. A version 1 root has no extension to say so.
+    /// Returns whether this is a CA's certificate. A version 1 root has no extension to say so.
+    pub(crate) fn is_authority(&self) -> bool {
+        self.is_ca() || (self.version == 1 && self.is_self_issued())
+    }
+
+    /// Returns whether this certificate may issue others.
     pub(super) fn may_issue(&self) -> bool {
-        (self.is_ca() || (self.version == 1 && self.is_self_issued()))
-            && self.allows(KeyUsage::CertificateSign)
+        self.is_authority() && self.allows(KeyUsage::CertificateSign)
     }
 
     /// Returns whether the certificate restricts the names for which its subject may issue certificates.

@@ -62,7 +62,11 @@ impl Request<'_> {
 
 /// The usable keys of a key store, in the order of the file. Empty if no key store is configured.
 #[derive(Debug, Default)]
-pub(crate) struct OwnKeys(Vec<Arc<CertifiedKey>>);
+pub(crate) struct OwnKeys {
+    keys: Vec<Arc<CertifiedKey>>,
+    /// The store's other certificates, which may include the root of a key's chain.
+    pub(super) certificates: Vec<Vec<u8>>,
+}
 
 impl OwnKeys {
     /// Loads the key store. Warnings are appended to `notices`.
@@ -91,7 +95,7 @@ impl OwnKeys {
         let skipped = errors.iter().map(|error| format!("{}; only the other keys are used", error.problem));
         let warnings = skipped.chain(keys.iter().flat_map(|key| warnings(key)));
         notices.extend(warnings.map(|warning| format!("{}: {warning}", file.display())));
-        Ok(OwnKeys(keys))
+        Ok(OwnKeys { keys, certificates: entries.trusted })
     }
 
     /// Returns the key that is presented for `purpose` to a peer that asks for a certificate from one of the
@@ -99,20 +103,20 @@ impl OwnKeys {
     pub(super) fn preferred(&self, purpose: Purpose, trusted: &[Vec<u8>]) -> Option<&Arc<CertifiedKey>> {
         let issuers = trusted.iter().filter_map(|der| Some(Certificate::read(der).ok()?.subject)).collect();
         let request = Request { purpose, host: None, issuers };
-        self.0.iter().min_by_key(|key| request.suitability(key))
+        self.keys.iter().min_by_key(|key| request.suitability(key))
     }
 
     /// Returns the most suitable key that can sign with one of `schemes`, whose order breaks ties. Even an
     /// unsuitable key is presented, so that the peer can report what is wrong with it.
     fn choose(&self, request: &Request<'_>, schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        if let [only] = self.0.as_slice() {
+        if let [only] = self.keys.as_slice() {
             return Some(Arc::clone(only));
         }
         let rank = |key: &&Arc<CertifiedKey>| {
             let position = schemes.iter().position(|scheme| key.key.choose_scheme(&[*scheme]).is_some());
             (position.is_none(), request.suitability(key), position)
         };
-        self.0.iter().min_by_key(rank).cloned()
+        self.keys.iter().min_by_key(rank).cloned()
     }
 }
 
@@ -133,7 +137,7 @@ impl ResolvesClientCert for OwnKeys {
     }
 
     fn has_certs(&self) -> bool {
-        !self.0.is_empty()
+        !self.keys.is_empty()
     }
 }
 

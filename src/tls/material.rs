@@ -213,7 +213,8 @@ fn load_trust_store(
 /// Returns the names of the individually trusted peers that have only expired certificates.
 fn expired_peers(trusted: &[Vec<u8>]) -> Vec<String> {
     let now = clock::wall_ms().div_euclid(1000);
-    let peers = trusted.iter().filter_map(|der| Certificate::read(der).ok()).filter(|peer| !peer.is_ca());
+    let peers =
+        trusted.iter().filter_map(|der| Certificate::read(der).ok()).filter(|peer| !peer.is_authority());
     let (expired, current): (Vec<_>, Vec<_>) = peers.partition(|peer| peer.not_after < now);
     let unrenewed = expired.iter().filter(|old| current.iter().all(|new| new.subject != old.subject));
     unrenewed.map(Certificate::display_name).collect()

@@ -37,6 +37,7 @@
 //! * If a reload fails, the previous keys and certificates remain in use.
 //! * No decision depends on a DNS lookup.
 
+pub(crate) mod ca_expiry;
 pub mod certificate;
 pub(crate) mod client;
 pub mod crl;

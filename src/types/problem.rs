@@ -182,6 +182,9 @@ kinds! {
     CertificateExpiring "certificate_expiring" Warning Advisory Restartable
         "a certificate expires soon",
         "replace the certificate in its file; the server loads it without a restart";
+    CaExpiring "ca_expiring" Warning Advisory Restartable
+        "the CA of this server's certificate expires soon or has expired; some clients refuse an expired CA",
+        "rotate the CA (see certificates.md), or give the members and clients its renewed certificate";
     CertificateSuspect "certificate_suspect" Warning Advisory Restartable
         "clients may reject a renewed certificate",
         "check its host names and intermediate certificates; if they are right, a restart ends this warning";

@@ -32,10 +32,16 @@ pub struct Authority {
 impl Authority {
     /// Creates a self-signed authority with the common name `name`.
     pub fn new(name: &str) -> Self {
+        Self::with(name, |_| ())
+    }
+
+    /// Like [`Self::new`], after `change` has adjusted the parameters.
+    pub fn with(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Self {
         let mut params = CertificateParams::new(Vec::<String>::new()).expect("no names");
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        change(&mut params);
         let key = KeyPair::generate().expect("a key");
         let pem = params.self_signed(&key).expect("a certificate").pem();
         Self { issuer: Issuer::new(params, key), pem }

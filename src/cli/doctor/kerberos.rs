@@ -28,9 +28,7 @@ pub(crate) struct KerberosArgs {
 pub(crate) fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut DoctorReport) {
     here.check_krb5_conf(report);
     check_replay_cache(report);
-    let (permitted, set) = super::enctypes::permitted(&here.krb5);
-    let whence = if set { "permitted_enctypes" } else { "libkrb5's default list" };
-    report.add_fact("encryption types", format!("{} ({whence})", super::enctypes::format_types(&permitted)));
+    super::enctypes::check_lists(&here.krb5, report);
     if let Some(realm) = args.realm.as_deref().or(here.krb5.default_realm()) {
         kdcs::examine(here, realm, report);
     }

@@ -6,7 +6,7 @@
 
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::enctypes::{ALL, WEAK, format_types, permitted};
+use super::enctypes::{ALL, WEAK, for_logins, format_types};
 use super::kdc::now;
 use super::kdcs;
 use super::keytab_principal::KeytabPrincipal;
@@ -18,6 +18,7 @@ use crate::kerberos::TicketKey;
 use crate::kerberos::kdc::{AsRequest, KdcResponse, code};
 use crate::kerberos::keytab::KeytabEntry;
 use crate::kerberos::krb5_ffi::KrbError;
+use crate::kerberos::krb5_ffi::enctypes::EnctypeList;
 
 /// A warning is reported if a key expires within this many days.
 const WARN_DAYS: i64 = 30;
@@ -52,7 +53,7 @@ pub(super) fn key_expiry(
     let KeytabPrincipal { name, keys, .. } = principal;
     let newest = keys.iter().map(|key| key.kvno).max()?;
     let key_of = |enctype: &i32| keys.iter().find(|key| key.kvno == newest && key.enctype == *enctype);
-    let (mut enctypes, _) = permitted(&here.krb5);
+    let mut enctypes = for_logins();
     enctypes.retain(|enctype| key_of(enctype).is_some());
     let mut answer = ask(name, &enctypes, None, here)?;
     if let KdcResponse::Error(demand) = &answer {
@@ -115,7 +116,9 @@ fn key_at_kdc(name: &str, here: &DoctorContext) -> Option<TicketKey> {
 fn no_common_enctype(principal: &KeytabPrincipal, here: &DoctorContext) -> Finding {
     let name = &principal.name;
     let select = |is_selected: &dyn Fn(&i32) -> bool| ALL.into_iter().filter(is_selected).collect::<Vec<_>>();
-    let (allowed, _) = permitted(&here.krb5);
+    let allowed = for_logins();
+    let has_login_list = here.krb5.first(&["libdefaults", EnctypeList::Login.setting()]).is_some();
+    let setting = if has_login_list { EnctypeList::Login } else { EnctypeList::Permitted }.setting();
     let kdc = select(&|enctype| passes(name, &[*enctype], code::ENCTYPE_UNSUPPORTED, here));
     let held = select(&|enctype| principal.keys.iter().any(|key| key.enctype == *enctype));
     let what = format!(
@@ -128,7 +131,7 @@ fn no_common_enctype(principal: &KeytabPrincipal, here: &DoctorContext) -> Findi
     let remedy = match select(&|enctype| kdc.contains(enctype) && !WEAK.contains(enctype)).as_slice() {
         [] => format!("create AES keys by changing the password, and {}", principal.export_remedy()),
         strong => format!(
-            "set in [libdefaults] of krb5.conf: permitted_enctypes = {}",
+            "set in [libdefaults] of krb5.conf: {setting} = {}",
             format_types(strong).replace(", ", " ")
         ),
     };

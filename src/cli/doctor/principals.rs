@@ -8,12 +8,13 @@ use super::context::DoctorContext;
 use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::{DoctorTickets, LoginOutcome};
-use super::{enctypes, login_details, member_tickets};
+use super::{login_details, member_tickets};
 use crate::auth::reason::Reason;
 use crate::kerberos::TicketKey;
 use crate::kerberos::kdc::code;
 use crate::kerberos::keytab::enctype_name;
 use crate::kerberos::krb5_ffi::KrbError;
+use crate::kerberos::krb5_ffi::enctypes::EnctypeList;
 
 /// Tests `principals`, and adds the results to `report`.
 pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report: &mut DoctorReport) {
@@ -60,8 +61,8 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
 
 /// The KDC chooses a ticket's type without knowing the server's `krb5.conf`, which may forbid it.
 pub(super) fn forbidden_type(service: &str, key: TicketKey, here: &DoctorContext) -> Option<Finding> {
-    let (permitted, is_explicit) = enctypes::permitted(&here.krb5);
-    (here.config.is_some() && is_explicit && !permitted.contains(&key.enctype)).then(|| {
+    let permitted = EnctypeList::Permitted.types()?;
+    (here.config.is_some() && !permitted.contains(&key.enctype)).then(|| {
         let name = enctype_name(key.enctype);
         let what = format!("{service}: the KDC encrypts its tickets with {name}, which krb5.conf does not permit");
         let remedy = "give the principal only keys of the types in permitted_enctypes, or add that type there and restart the server";

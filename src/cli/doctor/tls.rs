@@ -25,6 +25,7 @@ use crate::client::HostPort;
 use crate::config::Settings;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::kerberos::kdc::addresses;
+use crate::tls::ca_expiry;
 use crate::tls::certificate::Certificate;
 use crate::tls::expiry::{ListFreshness, ListStatus};
 use crate::tls::hosts::{describe_hosts, is_valid_for_host, server_name};
@@ -32,6 +33,7 @@ use crate::tls::material::Material;
 use crate::tls::members::certificate_warnings;
 use crate::tls::renewal::own_certificate;
 use crate::tls::store;
+use crate::types::problem::ProblemKind;
 
 /// Timeout for a DNS lookup, a connection attempt or one step of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -149,10 +151,16 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
             for list in ListStatus::of_all(&material.crls, now()) {
                 check_list(&list, prefix, report);
             }
-            for der in material.trusted.iter() {
-                if let Ok(authority) = Certificate::read(der) {
-                    let name = authority.name().unwrap_or_else(|_| "unnamed CA".to_owned());
-                    check_expiry(&format!("trusted {name}"), authority.not_after, report);
+            if let Some(ca) = ca_expiry::limiting_ca(&material) {
+                check_own_ca(&ca, prefix, report);
+            }
+            for trusted in material.trusted.iter().filter_map(|der| Certificate::read(der).ok()) {
+                let what = format!("trusted {}", trusted.display_name());
+                // The server ignores the dates of a CA, but not those of a peer that it trusts individually.
+                if trusted.is_authority() {
+                    report.add_fact(what, describe_expiry(trusted.not_after - now()));
+                } else {
+                    check_expiry(&what, trusted.not_after, report);
                 }
             }
             material.notice_texts().iter().for_each(|notice| report.add_fact("notice", notice));
@@ -181,16 +189,36 @@ fn report_store_type(name: &str, of: &TlsStoreSettings, report: &mut DoctorRepor
 /// Reports when the certificate `what` expires. `ends` is in seconds since the Unix epoch.
 fn check_expiry(what: &str, ends: i64, report: &mut DoctorReport) {
     let left = ends - now();
-    match left / DAY_S {
-        _ if left <= 0 => {
-            let what = format!("{what} expired {} ago", counted(-left / DAY_S, "day"));
-            report.add_finding(Finding::error(Reason::TlsExpired, what));
-        }
-        days if days < WARN_DAYS => {
-            let what = format!("{what} expires in {}", counted(days, "day"));
-            report.add_finding(Finding::warning(Doc::TlsEnds, what));
-        }
-        days => report.add_fact(what, format!("valid for {days} more days")),
+    if left < WARN_DAYS * DAY_S {
+        report.add_finding(expiry_finding(what, left));
+    } else {
+        report.add_fact(what, describe_expiry(left));
+    }
+}
+
+fn check_own_ca(ca: &Certificate<'_>, prefix: &str, report: &mut DoctorReport) {
+    let what = format!("the CA {} of the server's certificate ({prefix}keyStore)", ca.display_name());
+    let left = ca.not_after - now();
+    if ca_expiry::is_due(ca, now()) || left < WARN_DAYS * DAY_S {
+        report.add_finding(expiry_finding(&what, left).with_remedy(ProblemKind::CaExpiring.remedy()));
+    } else {
+        report.add_fact(what, describe_expiry(left));
+    }
+}
+
+fn expiry_finding(what: &str, seconds_left: i64) -> Finding {
+    if seconds_left <= 0 {
+        Finding::error(Reason::TlsExpired, format!("{what} {}", describe_expiry(seconds_left)))
+    } else {
+        Finding::warning(Doc::TlsEnds, format!("{what} expires in {}", counted(seconds_left / DAY_S, "day")))
+    }
+}
+
+fn describe_expiry(seconds_left: i64) -> String {
+    if seconds_left <= 0 {
+        format!("expired {} ago", counted(-seconds_left / DAY_S, "day"))
+    } else {
+        format!("valid for {}", counted(seconds_left / DAY_S, "more day"))
     }
 }
 

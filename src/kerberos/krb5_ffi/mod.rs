@@ -16,6 +16,7 @@
 
 #![allow(unsafe_code)]
 
+pub(crate) mod enctypes;
 pub(super) mod memory_keytab;
 pub(super) mod profile;
 pub(super) mod raw;

@@ -85,6 +85,8 @@ pub(crate) const HOST_BASED_SERVICE: i32 = 3;
 unsafe extern "C" {
     pub(crate) fn krb5_init_context(context: *mut *mut c_void) -> i32;
     pub(crate) fn krb5_free_context(context: *mut c_void);
+    pub(crate) fn krb5_get_permitted_enctypes(context: *mut c_void, out: *mut *mut i32) -> i32;
+    pub(crate) fn krb5_free_enctypes(context: *mut c_void, list: *mut i32);
     pub(crate) fn krb5_get_error_message(context: *mut c_void, code: i32) -> *const c_char;
     pub(crate) fn krb5_free_error_message(context: *mut c_void, text: *const c_char);
     pub(crate) fn krb5_parse_name(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;

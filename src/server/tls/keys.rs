@@ -9,6 +9,7 @@ use tracing::warn;
 use super::clients::{CLIENT, SecureClients};
 use crate::os::clock;
 use crate::server::log_targets::TLS_KEYS;
+use crate::tls::ca_expiry;
 use crate::tls::certificate::Certificate;
 use crate::tls::expiry::{ListFreshness, ListStatus};
 use crate::tls::material::Material;
@@ -102,6 +103,7 @@ impl TlsKeys {
         for port in self.ports() {
             let material = port.tls.material();
             all.extend(expiry_problem(port.name, &material, now));
+            all.extend(ca_problem(port.name, &material, now));
             let lists = ListStatus::of_all(&material.crls, now);
             all.extend(lists.iter().filter_map(|list| list_problem(port.name, list)));
         }
@@ -151,16 +153,28 @@ fn list_problem(port: &str, list: &ListStatus) -> Option<Problem> {
     Some(Problem::new(kind, format!("on the {port} port, {list}")))
 }
 
+fn describe_expiry(seconds_left: i64) -> String {
+    match seconds_left.div_euclid(86_400) {
+        ..0 => "has expired".to_owned(),
+        0 => "expires in less than a day".to_owned(),
+        days => format!("expires in {days} days"),
+    }
+}
+
+/// An expired CA remains a warning, because the members and Java's clients keep working.
+fn ca_problem(port: &str, material: &Material, now: i64) -> Option<Problem> {
+    let ca = ca_expiry::limiting_ca(material).filter(|ca| ca_expiry::is_due(ca, now))?;
+    let when = describe_expiry(ca.not_after - now);
+    Some(Problem::new(ProblemKind::CaExpiring, format!("the CA of the {port} port's certificate {when}")))
+}
+
 fn expiry_problem(port: &str, material: &Material, now: i64) -> Option<Problem> {
     let certificate = material.first_to_expire()?;
     // Short-lived certificates are typically renewed when a third of their lifetime is left.
     let notice = EXPIRY_WARNING_SECONDS.min((certificate.not_after - certificate.not_before) / 4);
     let left = Some(certificate.not_after - now).filter(|left| *left < notice)?;
-    let (kind, when) = match left.div_euclid(86_400) {
-        ..0 => (ProblemKind::CertificateExpired, "has expired".to_owned()),
-        0 => (ProblemKind::CertificateExpiring, "expires in less than a day".to_owned()),
-        days => (ProblemKind::CertificateExpiring, format!("expires in {days} days")),
-    };
+    let kind = if left < 0 { ProblemKind::CertificateExpired } else { ProblemKind::CertificateExpiring };
+    let when = describe_expiry(left);
     let which = if material.limiting_issuer().is_some() { "an intermediate" } else { "the" };
     Some(Problem::new(kind, format!("{which} certificate of the {port} port {when}")))
 }

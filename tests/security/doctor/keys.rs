@@ -88,6 +88,31 @@ fn no_common_encryption_type() {
     assert!(diagnosis.text().contains("common: none"), "{}", diagnosis.text());
 }
 
+#[test]
+fn the_lists_of_encryption_types_are_those_of_the_library() {
+    let realm = need!("doctor: lists of encryption types", Realm::start("ZK.TEST"));
+    realm.kadmin("addprinc -randkey -e aes128-cts-hmac-sha1-96:normal zookeeper/old").unwrap();
+    let keytab = healthy_keytab(&realm, "zookeeper/old");
+    let diagnose = |line: &str, args: &[&str]| {
+        let conf = modified_krb5_conf(&realm, "types.conf", |t| {
+            t.replace("[libdefaults]\n", &format!("[libdefaults]\n  {line}\n"))
+        });
+        doctor(&realm.env(), &[args, &["--krb5-conf", conf.to_str().unwrap()]].concat())
+    };
+    let default = diagnose("permitted_enctypes = DEFAULT -aes -camellia", &["kerberos"]);
+    assert!(default.text().contains("arcfour-hmac"), "{}", default.text());
+    diagnose("default_tgs_enctypes = unheard-of", &["kerberos"]).assert_finding(
+        "5",
+        "KRB_ENCTYPE",
+        "default_tgs_enctypes",
+    );
+    diagnose("default_tkt_enctypes = aes256-cts", &["keytab", keytab.to_str().unwrap()]).assert_finding(
+        "5",
+        "KRB_ENCTYPE",
+        "default_tkt_enctypes = aes128-cts-hmac-sha1-96",
+    );
+}
+
 /// Case 6: "Pre-authentication information was invalid".
 #[test]
 fn a_password_that_was_changed_after_the_export() {

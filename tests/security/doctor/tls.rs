@@ -10,6 +10,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use crate::doctor::report::doctor;
 use crate::support::dirs::Dir;
+use crate::support::pki::{Authority, Pki};
 use crate::support::{Spec, ox, ports};
 
 /// Writes a PEM file with a key and a self-signed certificate for `hosts` that expires in `days` days.
@@ -75,4 +76,16 @@ fn the_quorum_and_metrics_key_stores_are_checked() {
         let diagnosis = doctor(&[], &["tls", "--config", &config.display().to_string()]);
         assert!(diagnosis.text().contains(&format!("({prefix}keyStore) expires in")), "{}", diagnosis.text());
     }
+}
+
+#[test]
+fn an_expired_ca_is_an_error_only_if_the_servers_certificate_depends_on_it() {
+    let pki = Pki::new();
+    let retired = Authority::with("retired", |params| params.not_after = rcgen::date_time_ymd(2020, 1, 1));
+    pki.write("trust.pem", &(retired.pem.clone() + &pki.ca.pem));
+    let server = ox::start(&pki.spec("server.pem", "trust.pem").0).expect("a server");
+    let diagnose = || doctor(&[], &["tls", "--config", &server.config().display().to_string()]);
+    diagnose().assert_no_finding("TLS_EXPIRED");
+    pki.write("server.pem", &retired.issue("server", 2, |_| ()));
+    diagnose().assert_finding("tls", "TLS_EXPIRED", "rotate the CA");
 }
