@@ -518,16 +518,15 @@ old_kerberos() {
         not_had old-krb5 "$(tail -n 1 "$CACHE/old-krb5.log")"
 }
 
-# --- Ruff and mypy: the linter and type checker of the Python files ------------------------------
+# --- Ruff and mypy for the Python files, and Grafana's models for the dashboard ------------------
 
-python_linter() {
-    local tools=(ruff==0.17.8 mypy==2.5.0)
-    grep -qsxF "${tools[*]}" "$CACHE/ruff/.complete" && return 0
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had ruff "offline"; return 0; }
-    rm -rf "$CACHE/ruff"
-    if "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/ruff" "${tools[@]}" < /dev/null > "$CACHE/ruff.log" 2>&1
-    then echo "${tools[*]}" > "$CACHE/ruff/.complete"
-    else not_had ruff "pip could not fetch it, see $CACHE/ruff.log"
+python_packages() { # python_packages NAME REQUIREMENT...
+    grep -qsxF "${*:2}" "$CACHE/$1/.complete" && return 0
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had "$1" "offline"; return 0; }
+    rm -rf "${CACHE:?}/$1"
+    if "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/$1" "${@:2}" < /dev/null > "$CACHE/$1.log" 2>&1
+    then echo "${*:2}" > "$CACHE/$1/.complete"
+    else not_had "$1" "pip could not fetch it, see $CACHE/$1.log"
     fi
 }
 
@@ -575,7 +574,8 @@ fi
 if for_all_tests; then
     other_java_peers
     kazoo
-    python_linter
+    python_packages ruff ruff==0.17.8 mypy==2.5.0
+    python_packages grafana-sdk 'grafana-foundation-sdk==1769699379!11.6.0'
     rust_tools
     conda_tool actionlint --no-deps actionlint=1.7
     site_builder || not_had mdbook "$(tail -n 1 "$CACHE/mdbook.log")"

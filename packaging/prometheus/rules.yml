@@ -35,20 +35,24 @@ groups:
               and on (job, instance) uptime offset 5m)
             or increase(oxkeeper_slow_operations[5m])
           ) and on (job, instance) oxkeeper_serving
+      # In a fast crash loop, `uptime` is as likely to rise as to fall between two scrapes. It is used only if the start
+      # time shows nothing, as on a host without /proc.
+      - record: oxkeeper:restarts:30m
+        expr: (changes(process_start_time_seconds[30m]) > 0 or resets(uptime[30m])) and on (job, instance) oxkeeper:up
 
       - alert: OxkeeperNoLeader
         expr: count by (job) (oxkeeper_serving) unless count by (job) (oxkeeper:has_leader)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has no leader"
+          summary: "{{ $labels.job }} has no leader: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepernoleader
       - alert: OxkeeperMemberDown
         expr: oxkeeper:up == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer scrapes"
+          summary: "{{ $labels.instance }} does not answer scrapes: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepermemberdown
       - alert: OxkeeperMemberOutOfSync
         expr: >
@@ -57,20 +61,36 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is running, but is not in sync with the leader"
+          summary: "{{ $labels.instance }} is running, but is not in sync with the leader: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepermemberoutofsync
       - alert: OxkeeperMemberRestarts
-        expr: resets(uptime[30m]) >= 3 and on (job, instance) oxkeeper:up
+        expr: oxkeeper:restarts:30m >= 3 < 6
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value | printf `%.0f` }} times in 30 minutes: unless that was planned, read its log"
+          runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepermemberrestarts
+      - alert: OxkeeperMemberRestarts
+        expr: oxkeeper:restarts:30m >= 6
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          summary: "{{ $labels.instance }} keeps restarting, at least {{ $value | printf `%.0f` }} times in 30 minutes: its log gives the cause"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepermemberrestarts
+      # Checks that run zkCli.sh leave sessions to expire all day, so a burst must also stand out from the previous hour.
+      - alert: OxkeeperSessionsExpire
+        expr: >
+          sum by (job) (increase(stale_sessions_expired[5m])) >= 10
+          unless sum by (job) (rate(stale_sessions_expired[5m])) < 3 * sum by (job) (rate(stale_sessions_expired[1h] offset 5m))
+          and on (job) oxkeeper:up
+        labels: {severity: warning}
+        annotations:
+          summary: "About {{ $value | printf `%.0f` }} sessions of {{ $labels.job }} have expired in 5 minutes: run oxkeeper status --ensemble, and oxkeeper history for the reasons"
+          runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepersessionsexpire
       - alert: OxkeeperFollowerMissing
         expr: quorum_size - 1 - on (job, instance) synced_followers > 0 and on (job, instance) oxkeeper_serving
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} followers of {{ $labels.job }} are not in sync with their leader"
+          summary: "The leader of {{ $labels.job }} is missing {{ $value | printf `%.0f` }} of its followers: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperfollowermissing
       - alert: OxkeeperQuorumAtItsEdge
         expr: >
@@ -79,20 +99,20 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "One more failure would break the quorum of {{ $labels.job }}"
+          summary: "One more failure would break the quorum of {{ $labels.job }}: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperquorumatitsedge
       - alert: OxkeeperFrequentElections
         expr: max by (job) (increase(election_time_count[15m]) and on (job, instance) oxkeeper_serving) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} keeps electing leaders"
+          summary: "{{ $labels.job }} keeps electing leaders: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperfrequentelections
       - alert: OxkeeperTwoLeaders
         expr: count by (job) (oxkeeper_mode{mode="leader"}) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} members of {{ $labels.job }} claim to be the leader: one may be partitioned, or the job may cover two ensembles"
+          summary: "{{ $value | printf `%.0f` }} members of {{ $labels.job }} claim to be the leader: one may be partitioned, or the job may cover two ensembles"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepertwoleaders
       - alert: OxkeeperProblem
         expr: >
@@ -104,7 +124,7 @@ groups:
           } > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} reports {{ $labels.kind }}: run oxkeeper status"
+          summary: "{{ $labels.instance }} reports {{ $labels.kind }}: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperproblem
       - alert: OxkeeperBackupTooOld
         expr: min by (job) (oxkeeper_backup_age_seconds) > 2 * 3600
@@ -162,27 +182,27 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Log syncs at {{ $labels.instance }} take {{ $value }} s (99th percentile)"
+          summary: "Log syncs at {{ $labels.instance }} take {{ $value | printf `%.1f` }} s (99th percentile)"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperfsyncslow
       - alert: OxkeeperQuorumSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(oxkeeper_stage_seconds_bucket{stage="quorum"}[5m]))) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Commits at {{ $labels.instance }} wait {{ $value }} s for followers (99th percentile)"
+          summary: "Commits at {{ $labels.instance }} wait {{ $value | printf `%.1f` }} s for followers (99th percentile)"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperquorumslow
       - alert: OxkeeperQueueLong
         expr: outstanding_requests > 1000 and on (job, instance) oxkeeper_serving
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests are queued at {{ $labels.instance }}"
+          summary: "{{ $value | printf `%.0f` }} requests are queued at {{ $labels.instance }}"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperqueuelong
       - alert: OxkeeperSlowOperations
         expr: sum by (job, instance) (oxkeeper:slow_operations:increase5m) > 10
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests at {{ $labels.instance }} took longer than slow.operations.thresholdMs; its log lists them"
+          summary: "{{ $value | printf `%.0f` }} requests at {{ $labels.instance }} took longer than slow.operations.thresholdMs; its log lists them"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperslowoperations
       - alert: OxkeeperDiskFillsUp
         expr: oxkeeper_disk_free_bytes / oxkeeper_disk_total_bytes < 0.1
@@ -273,7 +293,7 @@ groups:
         expr: sum by (job, instance, reason) (increase(oxkeeper_login_refusals[10m])) > 50
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refused {{ $value }} authentication attempts: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} refused {{ $value | printf `%.0f` }} authentication attempts: {{ $labels.reason }}"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperloginsrefused
       - alert: OxkeeperPasswordsWithoutTls
         expr: increase(oxkeeper_digest_md5_without_tls[1h]) > 0
@@ -298,7 +318,7 @@ groups:
         expr: oxkeeper_secrets_readable_by_others > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} files with secrets at {{ $labels.instance }} are readable by other users"
+          summary: "Other users can read {{ $value | printf `%.0f` }} of the files with secrets at {{ $labels.instance }}"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepersecretsreadable
       - alert: OxkeeperStandbySiteLags
         expr: oxkeeper_site_lag_seconds >= 10 or oxkeeper_site_lag_transactions >= 100000
@@ -312,7 +332,7 @@ groups:
         for: 5m
         labels: {severity: major}
         annotations:
-          summary: "{{ $value }} members of the standby site of {{ $labels.job }} are not following the leader"
+          summary: "The standby site of {{ $labels.job }} is missing {{ $value | printf `%.0f` }} of its members: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperstandbysiteaway
       - alert: OxkeeperSiteUnconfirmed
         expr: oxkeeper_site_unconfirmed > 0
@@ -334,7 +354,7 @@ groups:
         expr: abs(oxkeeper_client_clock_skew_ms) > 60000
         labels: {severity: major, alarm: "12012"}
         annotations:
-          summary: "A client's clock is {{ $value }} ms off {{ $labels.instance }}'s: check NTP, because authentication fails at 300 s"
+          summary: "A client's clock is {{ $value | printf `%.0f` }} ms off {{ $labels.instance }}'s: check NTP, because authentication fails at 300 s"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-12012
       - alert: ALM-12054 Certificate is invalid
         expr: oxkeeper_certificate_expiry_seconds <= 0
@@ -370,13 +390,13 @@ groups:
         for: 1m
         labels: {severity: critical, alarm: "13000"}
         annotations:
-          summary: "No member of {{ $labels.job }} can serve clients"
+          summary: "No member of {{ $labels.job }} can serve clients: run oxkeeper status --ensemble"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-13000
       - alert: ALM-13001 Available ZooKeeper connections are insufficient
         expr: increase(connection_rejected[5m]) > 0 and on (job, instance) oxkeeper_serving
         labels: {severity: major, alarm: "13001"}
         annotations:
-          summary: "{{ $labels.instance }} refused {{ $value }} connections: a limit (maxClientCnxns, maxCnxns) is reached"
+          summary: "{{ $labels.instance }} refuses connections ({{ $value | printf `%.0f` }} in 5 minutes): a limit (maxClientCnxns, maxCnxns) is reached"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-13001
       - alert: ALM-13005 Quota of a ZooKeeper component
         expr: oxkeeper:quota_refusals:increase10m > 0
@@ -414,12 +434,12 @@ groups:
         for: 5m
         labels: {severity: major, alarm: "13011"}
         annotations:
-          summary: "Log syncs at {{ $labels.instance }} take {{ $value }} ms on average: check the disk that holds dataLogDir"
+          summary: "Log syncs at {{ $labels.instance }} take {{ $value | printf `%.0f` }} ms on average: check the disk that holds dataLogDir"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-13011
       - alert: ALM-25500 Kerberos logins fail
         expr: sum by (job, instance) (rate(oxkeeper_login_refusals{reason=~"KRB_.*"}[5m])) > 0.2
         for: 5m
         labels: {severity: major, alarm: "25500"}
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value }} Kerberos authentications per second: run oxkeeper doctor to find the cause"
+          summary: "{{ $labels.instance }} refuses {{ $value | printf `%.1f` }} Kerberos authentications per second: run oxkeeper doctor to find the cause"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#alm-25500

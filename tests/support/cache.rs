@@ -67,6 +67,12 @@ pub fn kazoo_python() -> Result<PathBuf, String> {
     built("venv", "bin/python", "kazoo")
 }
 
+/// Returns the directory that holds the Python package of Grafana's Foundation SDK.
+pub fn grafana_sdk() -> Result<PathBuf, String> {
+    let dir = root().join("grafana-sdk");
+    if dir.join(".complete").is_file() { Ok(dir) } else { Err(why_not("grafana-sdk")) }
+}
+
 /// Returns the directory of kazoo's source distribution, which includes its upstream tests.
 pub fn kazoo_source() -> Result<PathBuf, String> {
     let entries = fs::read_dir(root()).map_err(|_| why_not("kazoo"))?;

@@ -1,6 +1,6 @@
 //! Members that die, restart, or cannot follow the leader.
 
-use super::lab::{Lab, Recording};
+use super::lab::{Lab, Recording, SHORT_SESSIONS};
 use crate::ensemble::second_site::{prepare, promote_when_possible};
 use crate::support::ensemble::Security;
 use crate::support::skip;
@@ -36,13 +36,30 @@ pub fn all_members_die() -> Recording {
     lab.clears_within(0)
 }
 
-pub fn a_server_keeps_restarting() -> Recording {
+pub fn a_server_restarts_three_times() -> Recording {
     let mut lab = Lab::plain(1, &[]);
     for _ in 0..3 {
         lab.restart(1);
         lab.record(3);
     }
     lab.clears_within(30)
+}
+
+/// Every scrape finds a new process with the same uptime.
+pub fn a_server_keeps_restarting() -> Recording {
+    let mut lab = Lab::plain(1, &[]);
+    for _ in 0..6 {
+        lab.restart(1);
+        lab.record(1);
+    }
+    lab.clears_within(30)
+}
+
+pub fn many_sessions_expire() -> Recording {
+    let mut lab = Lab::plain(1, &[SHORT_SESSIONS]);
+    lab.expire_sessions(1, 12);
+    lab.record(1);
+    lab.clears_within(5)
 }
 
 pub fn leaders_keep_changing() -> Recording {

@@ -1,6 +1,6 @@
 //! Situations in which no alert may fire.
 
-use super::lab::{Lab, Recording};
+use super::lab::{Lab, Recording, SHORT_SESSIONS};
 use super::replay::Scrape;
 use super::security::secure_ensemble;
 use crate::support::ensemble::site::USER;
@@ -50,6 +50,16 @@ pub fn the_sizing_example() -> Recording {
             ("oxkeeper_disk_free_bytes{dir=\"data\"}", 12e9 - 10.3e9),
         ],
     );
+    lab.clears_within(0)
+}
+
+/// A check with zkCli.sh leaves its session to expire. The site adds more such checks over time.
+pub fn sessions_expire_all_day() -> Recording {
+    let mut lab = Lab::plain(1, &[SHORT_SESSIONS]);
+    for per_minute in 1..=3 {
+        lab.expire_sessions(1, per_minute);
+        lab.record_repeating(65);
+    }
     lab.clears_within(0)
 }
 

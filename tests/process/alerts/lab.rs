@@ -16,10 +16,13 @@ pub type Recording = Result<Vec<Phase>, String>;
 const CALM: [&str; 4] =
     ["forceSync=no", "slow.operations.thresholdMs=0", "peerSilenceMs=5000", "preAllocSize=64"];
 
+/// The setting that [`Lab::expire_sessions`] needs.
+pub const SHORT_SESSIONS: &str = "minSessionTimeout=2000";
+
 pub struct Lab {
     pub group: Group,
     ports: Vec<u16>,
-    phases: Vec<Phase>,
+    pub phases: Vec<Phase>,
 }
 
 /// Prepares members without starting them. A single member runs as a standalone server.
@@ -59,6 +62,10 @@ impl Lab {
             }
         }
         for id in self.group.ids() {
+            if self.group.member(id).kind != Kind::Oxkeeper {
+                self.wait_until(id, "znode_count", |count| count > 0.0);
+                continue;
+            }
             self.wait(id, "oxkeeper_serving", 1.0);
             self.wait(id, "oxkeeper_site_standby_away", 0.0);
             self.wait(id, "oxkeeper_site_lag_seconds", 0.0);
@@ -80,6 +87,14 @@ impl Lab {
 
     pub fn connect(&mut self, id: u64) -> Wire {
         Wire::connect(self.group.member(id).port(), 120_000).unwrap()
+    }
+
+    /// Abandons new sessions, and waits until `leader` has expired them.
+    pub fn expire_sessions(&mut self, leader: u64, count: u32) {
+        const EXPIRED: &str = "stale_sessions_expired";
+        let before = self.scrape(leader).samples[EXPIRED];
+        (0..count).for_each(|_| drop(Wire::connect(self.group.member(leader).port(), 2000).unwrap()));
+        self.wait(leader, EXPIRED, before + f64::from(count));
     }
 
     /// Runs `oxkeeper` with these arguments, and asserts that it succeeds.

@@ -6,6 +6,7 @@
 
 mod availability;
 mod capacity;
+mod dashboard;
 mod healthy;
 mod lab;
 mod replay;
@@ -25,7 +26,7 @@ fn project_file(name: &str) -> PathBuf {
 const RULES: &str = "packaging/prometheus/rules.yml";
 
 /// Declares a test for each case, with the alerts that must fire and, after `+`, those that may accompany
-/// them. An alert is named by the first word of its name.
+/// them. An alert is named by the first word of its name, which may be followed by `:` and a severity.
 macro_rules! cases {
     ($($module:ident::$case:ident => $fires:literal $(+ $also:literal)?,)*) => {
         const TESTED: &[&str] = &[$($fires),*];
@@ -48,7 +49,10 @@ cases! {
     availability::one_member_dies => "OxkeeperMemberDown OxkeeperFollowerMissing OxkeeperQuorumAtItsEdge",
     availability::two_members_die => "ALM-13000 OxkeeperNoLeader OxkeeperMemberDown",
     availability::all_members_die => "ALM-13000 OxkeeperMemberDown",
-    availability::a_server_keeps_restarting => "OxkeeperMemberRestarts",
+    healthy::sessions_expire_all_day => "",
+    availability::a_server_restarts_three_times => "OxkeeperMemberRestarts:warning",
+    availability::a_server_keeps_restarting => "OxkeeperMemberRestarts:warning OxkeeperMemberRestarts:critical",
+    availability::many_sessions_expire => "OxkeeperSessionsExpire:warning",
     availability::leaders_keep_changing => "OxkeeperFrequentElections",
     availability::a_member_has_another_history => "OxkeeperLeaderRefused OxkeeperMemberOutOfSync"
         + "OxkeeperFollowerMissing OxkeeperQuorumAtItsEdge",
@@ -74,6 +78,7 @@ cases! {
     capacity::a_client_exceeds_its_limits => "OxkeeperLimitDelays OxkeeperLimitRefuses" + "ALM-13001",
     security::a_certificate_expires => "ALM-12055 ALM-12054 OxkeeperAuthenticationUnavailable ALM-13000",
     security::the_members_certificate_expires => "OxkeeperProblem ALM-12054",
+    security::the_ca_expires => "OxkeeperProblem:warning",
     security::a_key_store_is_broken => "OxkeeperTlsFilesUnusable",
     security::a_keytab_is_broken => "OxkeeperKeytabUnusable",
     security::a_key_gets_old => "ALM-12200 ALM-12206",
@@ -88,12 +93,21 @@ cases! {
 fn every_alert_has_a_case_and_links_to_its_entry_in_the_manual() {
     let rules = std::fs::read_to_string(project_file(RULES)).unwrap();
     let mut alerts = BTreeSet::new();
+    let mut definitions = BTreeSet::new();
     for rule in rules.split(" alert: ").skip(1) {
         let name = rule.split_whitespace().next().unwrap();
         assert!(rule.contains(&format!("/alerts.md#{}\n", name.to_lowercase())), "{name} has no link");
-        assert!(alerts.insert(name), "{name} is defined twice");
+        assert!(!rule.contains("{{ $value }}"), "{name} prints a number without rounding it");
+        assert!(
+            !rule.replace("status --ensemble", "").contains("oxkeeper status"),
+            "{name} omits --ensemble"
+        );
+        let labels = rule.lines().find(|line| line.contains(" labels: "));
+        assert!(definitions.insert((name, labels)), "{name} is defined twice");
+        alerts.insert(name);
     }
-    assert_eq!(alerts, TESTED.iter().flat_map(|names| names.split_whitespace()).collect(), "cases");
+    let tested = TESTED.iter().flat_map(|names| names.split_whitespace());
+    assert_eq!(alerts, tested.filter_map(|name| name.split(':').next()).collect(), "cases");
     let manual = std::fs::read_to_string(project_file("docs/reference/alerts.md")).unwrap();
     assert_eq!(alerts, manual.lines().filter_map(|line| line.strip_prefix("### ")).collect(), "entries");
 }

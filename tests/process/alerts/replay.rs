@@ -85,11 +85,10 @@ fn timeline(phases: &[Phase], target: usize, is_used: impl Fn(&str) -> bool) -> 
     minutes
 }
 
-/// Returns the series that the rules use, in the job `ours`. The job `other` gets a copy without Oxkeeper's
+/// Returns the series that `queries` use, in the job `ours`. The job `other` gets a copy without Oxkeeper's
 /// own metrics, which is what a ZooKeeper ensemble with the same fault would export.
-fn input_series(phases: &[Phase]) -> Vec<Value> {
-    let rules = std::fs::read_to_string(project_file(RULES)).unwrap();
-    let words: BTreeSet<&str> = rules.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
+pub fn input_series(phases: &[Phase], queries: &str) -> Vec<Value> {
+    let words: BTreeSet<&str> = queries.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     let mut input = Vec::new();
     for target in 0..phases[0].targets.len() {
         let minutes = timeline(phases, target, |series| words.contains(series.split('{').next().unwrap()));
@@ -115,25 +114,32 @@ pub fn check(promtool: &Path, phases: &[Phase], fires: &str, also: &str) {
     let before_repair = end - phases.last().unwrap().minutes;
     let is_empty = |minute: usize, expr: &str| json!({"eval_time": format!("{minute}m"), "expr": expr});
     let fired = |filter: &str| format!("count_over_time(ALERTS{{alertstate='firing',{filter}}}[1w])");
-    let allowed = fires.split_whitespace().chain(also.split_whitespace()).collect::<Vec<_>>().join("|");
+    let has_fired = |alert: &str| {
+        let (name, severity) = alert.split_once(':').unwrap_or((alert, ".*"));
+        fired(&format!("alertname=~'{name}( .*)?',severity=~'{severity}'"))
+    };
+    let allowed = fires.split_whitespace().chain(also.split_whitespace());
+    let unexpected = allowed.fold(fired(""), |rest, alert| format!("{rest} unless {}", has_fired(alert)));
     let mut checks = vec![
         is_empty(phases[0].minutes - 1, "ALERTS"),
         is_empty(end, "ALERTS"),
         is_empty(end, &fired("job!='ours'")),
-        is_empty(end, &fired(&format!("alertname!~'({allowed})( .*)?'"))),
+        is_empty(end, &unexpected),
     ];
     for name in fires.split_whitespace() {
-        checks.push(is_empty(
-            before_repair,
-            &format!("absent({})", fired(&format!("alertname=~'{name}( .*)?'"))),
-        ));
+        checks.push(is_empty(before_repair, &format!("absent({})", has_fired(name))));
     }
+    let rules = std::fs::read_to_string(project_file(RULES)).unwrap();
     let test = json!({
         "rule_files": [project_file(RULES)],
         "evaluation_interval": "1m",
         "group_eval_order": ["oxkeeper", "mrs"],
-        "tests": [{"interval": "1m", "input_series": input_series(phases), "promql_expr_test": checks}],
+        "tests": [{"interval": "1m", "input_series": input_series(phases, &rules), "promql_expr_test": checks}],
     });
+    run_test(promtool, &test);
+}
+
+pub fn run_test(promtool: &Path, test: &Value) {
     let home = Dir::new("alerts");
     let file = home.write("test.json", &format!("{test:#}"));
     let done = Command::new(promtool).args(["test", "rules"]).arg(file).output().unwrap();

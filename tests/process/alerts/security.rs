@@ -12,7 +12,7 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::Security;
 use crate::support::ensemble::site::{REALM, USER};
 use crate::support::kdc::shift_clock;
-use crate::support::pki::Pki;
+use crate::support::pki::{Authority, Pki};
 use crate::support::secrets::{install, make_private};
 use crate::support::{Spec, ox};
 
@@ -59,6 +59,21 @@ fn restart_with(lab: &mut Lab, spec: &Spec) {
     server.launch_command(ox::serve_command(spec, &server.config())).unwrap();
     lab.wait(1, "oxkeeper_serving", 1.0);
     lab.record(1);
+}
+
+/// The CA stays in the trust store after the server has moved to another one.
+#[allow(clippy::disallowed_methods)] // certificates expire by the wall clock
+pub fn the_ca_expires() -> Recording {
+    let (mut lab, pki) = tls_server();
+    let ending = Authority::with("ending", |params| params.not_after = (SystemTime::now() + YEAR / 6).into());
+    install(&pki.path("ca.pem"), ending.pem.clone() + &pki.ca.pem);
+    install(&pki.path("server.pem"), ending.issue("server", 2, |_| ()));
+    restart_with(&mut lab, &Spec::new());
+    lab.wait_problem("ca_expiring", true);
+    lab.record(2);
+    renew(&pki, "server.pem", YEAR);
+    lab.wait_problem("ca_expiring", false);
+    lab.clears_within(0)
 }
 
 pub fn a_certificate_expires() -> Recording {
