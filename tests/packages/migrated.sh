@@ -64,9 +64,9 @@ add_kerberos() {
         kdc=127.0.0.1:8888 database_name=/run/principal key_stash_file=/run/stash '}' > /etc/krb5.conf
     kdb5_util create -s -P password > /dev/null
     krb5kdc
-    add_key $KEYTAB $OWN
+    add_key $KEYTAB "$OWN"
     add_key $KEYTAB hdfs/zk1.test
-    { login Client hdfs/zk1.test; login Server $OWN; } > /etc/zk/jaas.conf
+    { login Client hdfs/zk1.test; login Server "$OWN"; } > /etc/zk/jaas.conf
     configure authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider java.security.auth.login.config=/etc/zk/jaas.conf
 }
 
