@@ -43,7 +43,7 @@ settings_readers() {
 status_readers() {
     serve_three
     reads 'begin_change && is_in_sync && own_address < "$folder/status"' 127.0.0.11:2181
-    reads other_addresses 127.0.0.12:2181,127.0.0.13:2181
+    reads 'other_addresses | xargs' '127.0.0.12:2181 127.0.0.13:2181'
     reads 'sample_trees | cut -d" " -f3 | sort | xargs' 'follower follower leader'
     as_playbook 'has_same_tree && ! has_rejected_file && ! restart_risks && QUIET_SECONDS=0 await_sessions'
     configure access.deny.typo=nobody
@@ -85,13 +85,19 @@ optional_login() {
     reload_server
     refuses 'rejects a valid Kerberos ticket' as_playbook verify
     accepts 'not checked.*oxkeeper_allow_lockout' as_playbook 'ALLOW_LOCKOUT=true verify'
-    accepts 'not checked.*as it did before' as_playbook 'end_change && begin_change && verify'
+    accepts 'not checked.*as it did before' as_playbook 'end_change && verify'
+    accepts 'not checked.*as it did before' as_playbook 'rm "$REFUSED_TICKETS" && begin_change && verify'
     kadmin.local modprinc +requires_preauth "$OWN"
     kadmin.local cpw -randkey "$OWN"
     accepts 'not checked.*rejected the key' as_playbook 'end_change && begin_change && verify'
+    accepts 'not checked.*rejected the key' as_playbook verify
     accepts 'Failed password attempts: 1$' kadmin.local getprinc "$OWN"
     sed -i s/127.0.0.1:8888/127.0.0.1:8889/ /etc/krb5.conf
-    accepts 'not checked.*no ticket' as_playbook verify
+    accepts 'not checked.*no ticket' as_playbook 'rm "$REJECTED_KEYTAB" && verify'
+    sed -i s/login.config=/login.conf=/ "$CONFIG"
+    refuses 'no longer offers Kerberos, although' as_playbook verify_login
+    sed -i /^authProvider/d "$CONFIG"
+    accepts 'closing_warning=.*no longer offers' as_playbook verify_login
 }
 
 plan_new_files() { oxkeeper setup --out ensemble && as_playbook 'run_installer --dry-run && test_keytab && test_ids && echo "$keytab_change"'; }
@@ -111,6 +117,15 @@ new_files() {
     add_key "$COPY" "$OWN"
     accepts '^rotation$' plan_new_files
     lacks closing_warning said
+    kadmin.local ktremove -k "$COPY" "$OWN" old
+    kadmin.local modprinc +needchange "$OWN"
+    accepts '^rotation$' plan_new_files
+    grep 'Kerberos was not checked' said
     kadmin.local cpw -randkey "$OWN"
     refuses 'keytab in hosts/.* does not work' plan_new_files
+    echo sessionRequireClientSASLAuth=true >> ensemble/site.cfg
+    kadmin.local cpw -randkey hdfs/zk1.test
+    refuses '^error .* hdfs/zk1.test' plan_new_files
+    configure sessionRequireClientSASLAuth=true
+    as_playbook '! authenticate zk1.test:2181 && [ -s "$REJECTED_LOGIN" ]'
 }

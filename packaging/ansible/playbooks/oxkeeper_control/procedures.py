@@ -29,7 +29,7 @@ def run_procedure(name: str, site: Site) -> None:
         raise Failure(f"On this host: {error}") from None
     except Failure as failure:
         # The advice of setup and install.sh names their own option.
-        raise Failure(re.sub(r"(?<!reload )--force\b", "-e oxkeeper_force=true", str(failure))) from None
+        raise Failure(re.sub(r"(?<!reload )(?<!other )--force\b", "-e oxkeeper_force=true", str(failure))) from None
     if not site.has_changed:
         site.say("Nothing changed.")
 

@@ -35,7 +35,7 @@ pub(in crate::cli::check) enum IdOutcome {
     Kept,
     /// This client no longer matches.
     Lost(String),
-    /// This client of another realm no longer matches, but others still do.
+    /// This client no longer matches, but more likely ones, such as those of the local realm, still do.
     Narrowed(String),
     /// None of the likely names matches before the change.
     Unknown,
@@ -139,7 +139,9 @@ impl<'a> MappingChange<'a> {
             .filter(|client| self.old.matches(usage, id, &client.name, client.old_id.as_deref()))
             .partition(|client| self.new.matches(usage, id, &client.name, client.new_id.as_deref()));
         // That the user nn@REALM keeps an id is no help to the service nn/HOST@REALM, so one local loss is enough.
-        let local = lost.iter().find(|client| self.old.is_local(&client.name));
+        // A super user is rarely a service.
+        let is_likely = |name: &str| !matches!(usage, IdUsage::SuperUser) || !name.contains('/');
+        let local = lost.iter().find(|client| self.old.is_local(&client.name) && is_likely(&client.name));
         match local.or(lost.first()) {
             Some(client) if local.is_some() || kept.is_empty() => IdOutcome::Lost(client.name.clone()),
             Some(client) => IdOutcome::Narrowed(client.name.clone()),
@@ -209,6 +211,7 @@ mod tests {
     fn a_service_can_lose_an_id_that_a_user_of_the_same_name_keeps() {
         assert_eq!(outcome(&site("DEFAULT"), &site(TO_HDFS), Acl, "nn"), Lost("nn/HOST@OWN".into()));
         assert_eq!(outcome(&site("DEFAULT"), &site(TO_HDFS), Acl, "hbase"), Kept);
+        assert!(matches!(outcome(&site("DEFAULT"), &site(TO_HDFS), SuperUser, "nn"), Narrowed(_)));
         assert_eq!(outcome(&site(TO_HDFS), &site("DEFAULT"), Acl, "hdfs"), Lost("dn/HOST@OWN".into()));
     }
 

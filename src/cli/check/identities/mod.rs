@@ -16,8 +16,8 @@ use crate::config::{LoadRequest, Settings, load};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use mapping::{IdMapping, IdOutcome, IdUsage, MappingChange};
 
-const REFUSAL: &str = "clients would lose their access with the new files; correct the mapping, or first give the new \
-     ids the same rights (oxkeeper doctor map shows the id of a principal)";
+const REFUSAL: &str = "clients would lose these ids with the new files; correct the mapping, unless their new ids have the \
+     same rights already (oxkeeper doctor map shows the id of a principal)";
 
 /// The number of findings of each kind that are printed. One mistake usually affects every id.
 const MAX_LISTED: usize = 5;

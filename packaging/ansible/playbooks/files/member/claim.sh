@@ -13,6 +13,8 @@ RESTORING=$STATE/unfinished-restore
 owner() { cat "$CLAIMS/owner" 2> /dev/null; }
 
 lock() {
+    # A reboot during the run removes the directory.
+    mkdir -p "$CLAIMS"
     exec 9> "$CLAIMS/lock"
     # An action can wait for a restart, for its verification, and for both again after a failure.
     flock -w $((TIMEOUT * 5)) 9 || fail "An earlier run is still changing this member. Run the playbook again later."

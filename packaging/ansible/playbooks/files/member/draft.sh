@@ -30,13 +30,15 @@ draft_settings() {
     local -x SYSTEMD_UNIT_PATH=$DRAFT_ROOT$SITE_UNITS:$UNIT_DIRECTORIES
     jaas=$(value_in "$(read_settings --unit oxkeeper)" java.security.auth.login.config)
     jaas=${jaas#=}
+    # The binary shortens a long value.
+    [[ $jaas != *... ]] || jaas=$FILES/jaas.conf
     read_settings --unit oxkeeper ${jaas:+"-Djava.security.auth.login.config=$(drafted "${jaas#file:}")"}
 }
 
-# Like find_login, for the new files. Without a draft, only the keytab is taken from them.
+# Like find_login, for the new files, whose settings it puts into `new_settings`. Without a draft, only the keytab is taken from them.
 find_new_login() {
     if write_draft; then
-        find_login "$(draft_settings)" drafted
+        new_settings=$(draft_settings) && find_login "$new_settings" drafted
     else
         find_login "$(read_settings)" && keytab=$FILES/zookeeper.keytab
     fi
@@ -53,19 +55,41 @@ refuse_lockout() {
 # Tests the new keytab, principal and krb5.conf at the KDC. The member is not asked, because after a rotation it rejects every
 # new ticket until it has this keytab. Sets `keytab_change` to none, rotation, replacement or principal.
 test_keytab() {
-    local keytab='' principal='' krb5_conf='' realm_flags=''
+    local keytab='' principal='' krb5_conf='' realm_flags='' new_settings=''
     keytab_change=none
     grep -q '^would change' "$folder/installed" || return 0
     find_login "$(read_settings)"
     local old_keytab=$keytab old_principal=$principal old_krb5_conf=$krb5_conf old_realm_flags=$realm_flags
     find_new_login || return 0
+    [[ $krb5_conf != *... ]] || krb5_conf=$old_krb5_conf
+    # Only an intact keytab completes a name.
+    [[ $principal != "$old_principal"[/@]* ]] || old_principal=$principal
+    ! commands_use_kerberos "$new_settings" || test_section Client
+    if grep -qix 'quorum\.auth\.learnerRequireSasl=true' <<< "$new_settings"; then
+        test_section "$(value_in "$new_settings" quorum.auth.learner.saslLoginContext | grep . || echo QuorumLearner)"
+    fi
     has_same_contents "$old_keytab" "$keytab" || keytab_change=replacement
     [ "$keytab_change" != none ] || [ "$principal" != "$old_principal" ] || changes_realm_settings || return 0
+    refuse_wrong_key
+    if [ -n "$old_keytab" ]; then compare_logins; fi
+    [ "$key_state" = valid ] || report_unchecked "$key_problem"
+}
+
+refuse_wrong_key() {
     try_key
     [ "$key_state" != wrong ] || fail "$(key_errors | sed "s|$DRAFT_ROOT||g")" \
         "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one, or correct the principal."
-    if [ -n "$old_keytab" ]; then compare_logins; fi
-    [ "$key_state" = valid ] || report_unchecked "$key_problem"
+}
+
+# test_section NAME: tests the new keytab of a JAAS section with which the member or the commands log in.
+test_section() {
+    local servers_login="$keytab $principal" installed keytab principal
+    installed=$(value_in "$new_settings" "jaas.$1.keytab")
+    keytab=$(drafted "$installed")
+    principal=$(value_in "$new_settings" "jaas.$1.principal")
+    if [ -z "$principal" ] || has_same_contents "$installed" "$keytab"; then return 0; fi
+    principal=$(full_principal "$keytab" "$principal")
+    [ "$keytab $principal" = "$servers_login" ] || refuse_wrong_key
 }
 
 changes_realm_settings() { [ "$realm_flags" != "$old_realm_flags" ] || ! has_same_contents "$old_krb5_conf" "$krb5_conf"; }
@@ -75,7 +99,7 @@ compare_logins() {
         [ "$keytab_change" = none ] || keytab_change=principal
         ! is_serving || keeps_old_principal ||
             refuse_lockout "The server would be $principal, and would reject the clients that request tickets for $old_principal."
-    elif [ "$keytab_change" = replacement ] && { [ "$key_state" = valid ] || is_appended_to "$old_keytab" "$keytab"; }; then
+    elif [ "$keytab_change" = replacement ] && { [ "$key_state" = valid ] || has_newer_key; }; then
         keytab_change=rotation
         rotated_keytab=$keytab
     fi
@@ -83,6 +107,9 @@ compare_logins() {
         refuse_lockout "The key works with the present krb5.conf and realm settings, but with the new ones $key_problem."
     fi
 }
+
+newest_version() { LC_ALL=C klist -k "$1" 2> /dev/null | awk -v name="$principal" '$2 == name && $1 > n { n = $1 } END { print n + 0 }'; }
+has_newer_key() { is_appended_to "$old_keytab" "$keytab" || [ "$(newest_version "$keytab")" -gt "$(newest_version "$old_keytab")" ]; }
 
 # A server accepts the tickets for every principal of its service that is in its keytab.
 keeps_old_principal() {

@@ -6,6 +6,10 @@
 
 # The principals whose keys the KDC has rejected during this run, on any member, one per line.
 REJECTED_PRINCIPALS=${REJECTED_PRINCIPALS:-}
+# These outlast a run. Each holds the checksum of a keytab: one that the KDC has rejected, and one whose tickets this member is
+# known to reject.
+REJECTED_KEYTAB=$STATE/rejected-keytab
+REFUSED_TICKETS=$STATE/refused-tickets
 WRONG_KEY='DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY|KRB_WRONG_KEY'
 ALLOW_LOCKOUT=${ALLOW_LOCKOUT:-false}
 LOCKOUT_HINT='If that is intended, add -e oxkeeper_allow_lockout=true.'
@@ -52,6 +56,8 @@ find_login() {
     return 0
 }
 
+is_rejected() { grep -qxF "$principal" <<< "$REJECTED_PRINCIPALS"; }
+
 note_rejection() {
     REJECTED_PRINCIPALS+=$'\n'$principal
     reply rejected_principal "$principal"
@@ -62,7 +68,7 @@ try_key() {
     local report=$folder/doctor
     key_state=untested
     key_problem="the KDC has rejected the key of $principal"
-    ! grep -qxF "$principal" <<< "$REJECTED_PRINCIPALS" || return 0
+    ! is_rejected || return 0
     [ -e "$keytab" ] || { key_problem="$keytab was not found"; return 0; }
     # shellcheck disable=SC2086 # the flags have no spaces
     KRB5_CONFIG=$krb5_conf timeout 120 oxkeeper doctor keytab "$keytab" --principal "$principal" $realm_flags > "$report" 2>&1
@@ -81,22 +87,29 @@ key_errors() { grep -E "^error +($WRONG_KEY) " "$folder/doctor"; }
 
 log_in() {
     # shellcheck disable=SC2086 # the flags have no spaces
-    KRB5_CONFIG=$krb5_conf timeout 60 oxkeeper shell --config "$CONFIG" --server "$(own_address < "$folder/status")" \
-        $realm_flags --keytab "$keytab" --principal "$principal" --server-principal "$principal" sync / > "$folder/session" 2>&1
+    KRB5_CONFIG=$krb5_conf timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" $realm_flags \
+        --server "$(own_address < "$folder/status")" --keytab "$keytab" --principal "$principal" --server-principal "$principal" sync / \
+        > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session"
 }
 
 # Sets `login` to accepted, refused, or the state of a key that yields no ticket. A refusal counts only if it is repeated, and
 # if the KDC still answers afterwards.
 try_login() {
-    local attempts=0
+    local attempts=0 is_remembered=false
+    # Several runs could lock the account too. The KDC may only have lagged, so the key gets another attempt after a day.
+    if names_keytab "$REJECTED_KEYTAB" && [ -n "$(find "$REJECTED_KEYTAB" -mtime -1)" ]; then
+        is_remembered=true
+        note_rejection
+    fi
     while try_key && [ $key_state = valid ]; do
         [ $((attempts += 1)) -le 2 ] || { login=refused; return 0; }
         [ $attempts = 1 ] || sleep 3
-        ! log_in || { login=accepted; return 0; }
+        ! log_in || { login=accepted; rm -f "$REFUSED_TICKETS"; return 0; }
         # Another KDC than the doctor's may have answered.
         ! grep -qaE "$KDC_REFUSALS" "$folder/session" || note_rejection
     done
+    $is_remembered || ! is_rejected || keytab_checksum > "$REJECTED_KEYTAB"
     login=$key_state
 }
 
@@ -109,6 +122,7 @@ commands_use_kerberos() {
 }
 
 keytab_checksum() { sha256sum 2> /dev/null < "$keytab"; }
+names_keytab() { [ -e "$1" ] && [ "$(keytab_checksum)" = "$(cat "$1")" ]; } # names_keytab FILE
 
 # Records the keytab before a change, and whether the member refuses its tickets already.
 record_login() {
@@ -117,17 +131,17 @@ record_login() {
     keytab_checksum > "$PENDING/keytab"
     if changes_keytab || commands_use_kerberos "$settings" || [ ! -s "$folder/status" ]; then return 0; fi
     try_login
-    [ "$login" != refused ] || touch "$PENDING/refused-tickets"
+    [ "$login" != refused ] || keytab_checksum > "$REFUSED_TICKETS"
 }
 
-has_same_keytab() { [ ! -e "$PENDING/keytab" ] || [ "$(keytab_checksum)" = "$(cat "$PENDING/keytab")" ]; }
+has_same_keytab() { [ ! -e "$PENDING/keytab" ] || names_keytab "$PENDING/keytab"; }
 
 verify_login() {
     local settings keytab principal krb5_conf realm_flags login
     settings=$(read_settings) || { say "oxkeeper check cannot read $CONFIG, so Kerberos cannot be tested."; return 1; }
     if ! find_login "$settings"; then
-        [ ! -e "$PENDING/keytab" ] || warn_at_end "The server no longer offers Kerberos to its clients."
-        return 0
+        [ ! -e "$PENDING/keytab" ] || excuses_end_of_kerberos "$settings"
+        return
     fi
     ! commands_use_kerberos "$settings" || return 0
     try_login
@@ -141,10 +155,22 @@ verify_login() {
     fi
 }
 
+# excuses_end_of_kerberos SETTINGS: undoing stage 1 of securing.md also removes the provider and the JAAS file. A typo in a
+# flag or in a section's name leaves one of them.
+excuses_end_of_kerberos() {
+    if ! $ALLOW_LOCKOUT && grep -qaE '^(authProvider\..*SASLAuthenticationProvider|java\.security\.auth\.login\.config=.)' <<< "$1"; then
+        say "$HOST no longer offers Kerberos, although it has settings for SASL. Check the JAAS file, and the setting that names it." \
+            "$LOCKOUT_HINT"
+        return 1
+    fi
+    warn_at_end "The server no longer offers Kerberos to its clients."
+}
+
 excuses_refusal() {
-    if [ -e "$PENDING/refused-tickets" ] && has_same_keytab; then
+    if names_keytab "$REFUSED_TICKETS"; then
         report_unchecked "the server rejects its own principal, as it did before"
     elif $ALLOW_LOCKOUT; then
+        keytab_checksum > "$REFUSED_TICKETS"
         report_unchecked "the server rejects its own principal, which oxkeeper_allow_lockout accepts"
     else
         tail -n 1 "$folder/session" >&2

@@ -106,11 +106,11 @@ advise_manual_restart() {
 
 ask_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" "$@" > "$folder/verdict" 2>&1; }
 
-# Prints the connect string of the other members that are in sync.
+# Prints the addresses of the other members that are in sync.
 other_addresses() {
     status_json 2> /dev/null | tr -d '",' | awk -v own="$(member_id)" '
         { field[$1] = $2 }
-        /^    }/ && field["id:"] != own && field["in_sync:"] == "true" { print field["address:"] }' | paste -sd, -
+        /^    }/ && field["id:"] != own && field["in_sync:"] == "true" { print field["address:"] }'
 }
 
 # The check needs a session, which this member cannot provide if a change has made it reject logins. Releases up to 0.5.0 pick
@@ -119,7 +119,7 @@ is_safe_to_stop() {
     local others
     ask_safe_to_stop && return
     grep -qE 'needs a session|could not be confirmed' "$folder/verdict" || return 1
-    others=$(other_addresses)
+    others=$(other_addresses | shuf | paste -sd, -)
     [ -n "$others" ] && ask_safe_to_stop --server "$others"
 }
 
@@ -138,9 +138,9 @@ require_safe_stop() {
 }
 
 # authenticate ADDRESS: `sync` needs no permission, and its reply comes through the leader. As in
-# zkCli.sh, its failure does not change the exit status.
+# zkCli.sh, its failure does not change the exit status. Only -waitforconnection prints why a login has failed.
 authenticate() {
-    with_login timeout 60 oxkeeper shell --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
+    with_login timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session" || { grep -vE '^(WATCHER::|$)' "$folder/session" >&2; return 1; }
 }
 
