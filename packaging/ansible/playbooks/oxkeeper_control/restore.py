@@ -28,7 +28,7 @@ HIGHEST_EPOCH = 2_000_000_000
 CHUNKS_PER_REPORT = 4
 AFTERWARDS = """\
 Restart the clients that cache data or have watches: ZKFC, ResourceManagers, HBase, Hive, Kafka brokers, and users of Curator.
-warning: The ACLs have gone back too. Repeat any change of an ACL that was made after this point, such as closing znodes."""
+warning: The ACLs have been rolled back too. Repeat any change of an ACL that was made after this point."""
 
 
 class Phase(Enum):
