@@ -118,6 +118,16 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         }
     }
 
+    /// Like [`Writer::string`], for bytes that are known to be UTF-8. ASCII is copied without being decoded.
+    #[inline(always)]
+    pub(crate) fn utf8(&mut self, bytes: &[u8]) {
+        if is_ascii(bytes) {
+            self.buffer(Some(bytes));
+        } else {
+            self.string(Some(std::str::from_utf8(bytes).unwrap_or_default()));
+        }
+    }
+
     /// Writes a string in which each character outside the Basic Multilingual Plane becomes two three-byte
     /// surrogates, as in Java's Jute.
     #[cold]

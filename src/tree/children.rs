@@ -76,8 +76,7 @@ pub(super) fn encode_names<'n>(children: &[u32], name: impl Fn(u32) -> &'n [u8])
     let mut out = Vec::with_capacity(children.iter().map(|child| name(*child).len() + 4).sum());
     let mut w = Writer::new(&mut out);
     for child in children {
-        // Names are always valid UTF-8, so the default is never used.
-        w.string(Some(std::str::from_utf8(name(*child)).unwrap_or_default()));
+        w.utf8(name(*child));
     }
     Bytes::from(out)
 }

@@ -296,8 +296,8 @@ fn get_children(
 fn write_children(node: &NodeView<'_>, out: &mut Vec<u8>) {
     let mut w = Writer::new(out);
     w.length(node.child_count());
-    for name in node.children() {
-        w.string(Some(name));
+    for name in node.child_names() {
+        w.utf8(name);
     }
 }
 
