@@ -13,6 +13,7 @@ pub(crate) mod notify;
 pub(crate) mod private_copy;
 pub(crate) mod process;
 pub(crate) mod rlimit;
+pub(crate) mod runtime;
 pub(crate) mod secrecy;
 pub mod signal;
 pub(crate) mod zone;

@@ -190,3 +190,18 @@ fn an_invalid_number_of_threads_is_named() {
         assert!(status.code() == Some(1) && log.contains("TOKIO_WORKER_THREADS is"), "{log}");
     }
 }
+
+#[test]
+fn a_four_letter_word_is_answered_at_the_limit_of_processes() {
+    use std::os::unix::{fs::MetadataExt as _, process::CommandExt as _};
+
+    let mut server = start(&Spec::new());
+    let pid = server.process().pid().to_string();
+    let account = Path::new("/proc").join(&pid).metadata().unwrap();
+    let mut limit = std::process::Command::new("prlimit");
+    limit.args(["--nproc=1", "--pid", &pid]).uid(account.uid()).gid(account.gid());
+    assert!(limit.status().unwrap().success());
+    // By default, tokio ends a blocking thread that has been idle for 10 s.
+    std::thread::sleep(Duration::from_secs(12));
+    assert!(fourlw::serves(server.port()), "{}", server.log());
+}

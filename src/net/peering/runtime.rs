@@ -22,6 +22,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::error::PortError;
 use crate::limits::PEER_BLOCKING_THREADS;
+use crate::os::runtime::build_with_blocking_thread;
 
 /// The amount subtracted from the nice value of the link and election threads, so that they run before other
 /// threads. It has no effect if the process is not allowed to raise its priority.
@@ -49,13 +50,14 @@ impl PeerRuntime {
     /// Fails if the threads cannot be started.
     pub(crate) fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, PortError> {
         let usual = getpriority_process(None).unwrap_or(0);
-        let runtime = Builder::new_multi_thread()
+        let mut builder = Builder::new_multi_thread();
+        builder
             .thread_name(name)
             .worker_threads(threads)
             .max_blocking_threads(PEER_BLOCKING_THREADS)
             .on_thread_start(move || raise_priority(usual))
-            .enable_all()
-            .build()
+            .enable_all();
+        let runtime = build_with_blocking_thread(&mut builder)
             .map_err(|cause| PortError::Threads { port: name, cause })?;
         let handle = runtime.handle().clone();
         Ok(PeerRuntime { handle, runtime: Mutex::new(Some(runtime)), tasks: Mutex::default() })

@@ -33,6 +33,7 @@ use crate::metrics::{Metrics, Provider};
 use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
+use crate::os::runtime::build_with_blocking_thread;
 use crate::os::{clock, entropy};
 use crate::replica::member::{LastCopyWarning, MemberConfig, MemberStart};
 use crate::replica::{DigestDifference, Node, ReplicaConfig};
@@ -83,6 +84,10 @@ use crate::types::audit_event::{Operation, Outcome};
 /// Interval at which a slow startup logs its progress, in milliseconds.
 const PROGRESS_LOGGED_MS: u64 = 5000;
 
+/// The most connection threads that are started by default. Each reserves memory and counts against the account's
+/// limit of processes, which a Hadoop host with a hundred processors shares with other services.
+const CONNECTION_THREADS: usize = 16;
+
 /// Rejects settings with which the server cannot run, before anything is started.
 pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
     let refusal = |text: String| Err(ServerFailure::new(ExitCode::Invocation, text));
@@ -98,14 +103,18 @@ pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
 
 /// Builds the tokio runtime on which all connections run.
 pub(crate) fn runtime() -> io::Result<tokio::runtime::Runtime> {
-    // tokio reads this variable itself, but panics on an invalid value.
-    if let Some(value) = std::env::var_os("TOKIO_WORKER_THREADS")
-        && value.to_string_lossy().parse::<std::num::NonZeroUsize>().is_err()
-    {
-        return Err(io::Error::other(format!("TOKIO_WORKER_THREADS is {value:?}; use a positive number")));
-    }
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = connection_threads(std::env::var_os("TOKIO_WORKER_THREADS"), processors)?;
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.thread_name("net").max_blocking_threads(BLOCKING_THREADS).enable_all().build()
+    builder.thread_name("net").worker_threads(threads).max_blocking_threads(BLOCKING_THREADS).enable_all();
+    build_with_blocking_thread(&mut builder)
+}
+
+fn connection_threads(setting: Option<std::ffi::OsString>, processors: usize) -> io::Result<usize> {
+    let Some(value) = setting else { return Ok(processors.min(CONNECTION_THREADS)) };
+    let threads = value.to_string_lossy().parse().ok().filter(|threads| *threads > 0);
+    threads
+        .ok_or_else(|| io::Error::other(format!("TOKIO_WORKER_THREADS is {value:?}; use a positive number")))
 }
 
 /// A server that is listening on its ports but not serving yet.
@@ -686,4 +695,16 @@ fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
         took_ms = millis,
         "recovered"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn at_most_16_connection_threads_start_unless_more_are_requested() {
+        for (setting, processors, threads) in [(None, 2, 2), (None, 128, 16), (Some("40"), 2, 40)] {
+            assert_eq!(connection_threads(setting.map(Into::into), processors).unwrap(), threads);
+        }
+    }
 }
