@@ -21,8 +21,12 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
             let (location, key) = key_for_notice(&loaded.keys, prefix, &text);
             let text = text.strip_prefix(&format!("{key}: ")).unwrap_or(&text).to_owned();
             match notice {
-                TlsNotice::MissingList { .. } => loaded.findings.error(&location, &key, text, ""),
-                TlsNotice::Warning(_) => loaded.findings.warn(&location, &key, text, ""),
+                TlsNotice::MissingList { .. } | TlsNotice::MembersNeedRoot(_) => {
+                    loaded.findings.error(&location, &key, text, "")
+                }
+                TlsNotice::Warning(_) | TlsNotice::DroppedRoot(_) => {
+                    loaded.findings.warn(&location, &key, text, "")
+                }
             }
             reported.push(notice);
         }

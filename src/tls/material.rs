@@ -17,7 +17,7 @@ use super::engine::Engine;
 use super::error::TlsError;
 use super::expiry::{self, ListFreshness, ListStatus};
 use super::keys::OwnKeys;
-use super::notice::TlsNotice;
+use super::notice::{DroppedRoot, TlsNotice};
 use super::purpose::Purpose;
 use super::revocation::Revocations;
 use super::store;
@@ -57,7 +57,8 @@ impl Material {
         let engine = Engine::of(side, prefix)?;
         let keys = Arc::new(OwnKeys::load(&side.key_store, &mut notices)?);
         let own = keys.preferred(Purpose::SERVER, &[]).cloned();
-        let (roots, trusted) = load_trust_store(&side.trust_store, &mut notices)?;
+        let mut dropped = Vec::new();
+        let (roots, trusted) = load_trust_store(&side.trust_store, &mut notices, &mut dropped)?;
         let crls = crl::load(&side.crl_path)?;
         let mut material = Material {
             engine,
@@ -66,7 +67,7 @@ impl Material {
             roots: Arc::new(roots),
             trusted: Arc::new(trusted),
             crls,
-            notices: Vec::new(),
+            notices: dropped.into_iter().map(TlsNotice::DroppedRoot).collect(),
         };
         let now = clock::wall_ms().div_euclid(1000);
         notices.extend(material.expiry_notices(prefix, now));
@@ -172,18 +173,26 @@ fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsErro
 }
 
 /// Loads the trust store, and returns its certificates both parsed and as DER. Both are empty if no
-/// trust store is configured. Warnings are appended to `notices`.
+/// trust store is configured. Warnings are appended to `notices` and `dropped`.
 fn load_trust_store(
     store: &TlsStoreSettings,
     notices: &mut Vec<String>,
+    dropped: &mut Vec<DroppedRoot>,
 ) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
     let mut roots = RootCertStore::empty();
     let Some(file) = &store.location else { return Ok((roots, Vec::new())) };
-    let store::Entries { mut trusted, keys, .. } = store::load(store, file)?;
+    let (store::Entries { mut trusted, keys, .. }, key_roots) = store::load_trusted(store, file)?;
     // Sites with one shared key use its key store as the trust store too. That trusts the key's own
     // certificate, but not its issuers.
-    if trusted.is_empty() {
-        trusted.extend(keys.iter().filter_map(|key| key.chain.first().cloned()));
+    if trusted.is_empty() || !key_roots.is_empty() {
+        let own = keys.iter().filter_map(|key| key.chain.first());
+        let key_certificates: Vec<_> = own.filter(|der| !trusted.contains(der)).cloned().collect();
+        dropped.extend(parse_all(key_roots.as_slice()).map(|root| DroppedRoot {
+            file: file.display().to_string(),
+            ca: root.display_name(),
+            key_certificates: key_certificates.clone(),
+        }));
+        trusted.extend(key_certificates);
     }
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))

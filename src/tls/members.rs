@@ -14,6 +14,7 @@ use super::certificate::Certificate;
 use super::error::TlsError;
 use super::hosts::{self, describe_hosts, server_name};
 use super::material::Material;
+use super::notice::TlsNotice;
 use super::purpose::Purpose;
 use super::refusal;
 use super::trust::Trust;
@@ -50,6 +51,20 @@ pub(crate) fn certificate_warnings(
     let allowed = hosts::parse_server_names(&side.allowed_names, "ssl.quorum.allowedNames")?;
     let members = HostCheck { ensemble, me, allowed, trust: &trust };
     Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
+}
+
+/// Turns the notice of a dropped root into an error if the members need that root. This member's certificate is then
+/// trusted only beside its key, which the stores of the other members lack.
+pub(super) fn check_dropped_roots(notices: &mut [TlsNotice], side: &TlsSide) -> Result<(), TlsError> {
+    for notice in notices {
+        let TlsNotice::DroppedRoot(root) = notice else { continue };
+        let mut material = Material::load(side, "ssl.quorum.")?;
+        Arc::make_mut(&mut material.trusted).retain(|der| !root.key_certificates.contains(der));
+        if chain_defect(&material, purposes(side), clock::wall_ms() / 1000).is_some() {
+            *notice = TlsNotice::MembersNeedRoot(root.clone());
+        }
+    }
+    Ok(())
 }
 
 /// Returns the purposes for which members verify a certificate. A member both accepts and opens connections.

@@ -10,4 +10,24 @@ pub(crate) enum TlsNotice {
          are refused; add that key's list, or reissue them and remove that key's certificate"
     )]
     MissingList { prefix: String, ca: String },
+    #[error("{0}")]
+    DroppedRoot(DroppedRoot),
+    #[error(
+        "ssl.quorum.trustStore.location: members that have different keys will refuse each other, so no quorum \
+         can form: {0}"
+    )]
+    MembersNeedRoot(DroppedRoot),
+}
+
+/// A root that is in a trust store only as part of a key's chain.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{file}: the root CA {ca} belongs to a key's chain but is not a trusted entry, so it is not trusted; to \
+     accept all of its certificates, run: keytool -importcert -alias key-root -file ROOT.pem -keystore {file}"
+)]
+pub(crate) struct DroppedRoot {
+    pub file: String,
+    pub ca: String,
+    /// The certificates that are trusted only because their keys are in the store.
+    pub key_certificates: Vec<Vec<u8>>,
 }

@@ -33,6 +33,13 @@ pub(super) fn chain_from(own: Vec<u8>, others: &[Vec<u8>]) -> Vec<Vec<u8>> {
     chain
 }
 
+/// Returns whether `der` is a root certificate that has issued a certificate in `chain`.
+pub(super) fn is_root_of(der: &[u8], chain: &[Vec<u8>]) -> bool {
+    let mut chain = chain.iter().filter_map(|der| X509::from_der(der).ok());
+    X509::from_der(der)
+        .is_ok_and(|root| chain.any(|issued| may_have_issued(&root, &issued)) && is_root(&root))
+}
+
 fn may_have_issued(issuer: &X509, certificate: &X509) -> bool {
     let key_ids = issuer.subject_key_id().zip(certificate.authority_key_id());
     issuer.subject_name().try_cmp(certificate.issuer_name()).is_ok_and(|order| order.is_eq())

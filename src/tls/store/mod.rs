@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`pem`] | PEM, including encrypted keys |
 //! | [`pkcs12`] | PKCS#12, including legacy encryption algorithms |
+//! | [`keytool`] | the marks of trusted entries in PKCS#12 |
 //! | [`jks`] | Java key stores |
 //! | [`bundle`] | DER certificates and PKCS#7 bundles |
 //!
@@ -19,6 +20,7 @@ mod bundle;
 mod chain;
 mod ciphers;
 pub mod jks;
+mod keytool;
 pub(crate) mod pem;
 pub mod pkcs12;
 
@@ -197,6 +199,39 @@ impl Format {
 ///
 /// Returns an error if the store or its password file cannot be read, or if the store cannot be parsed.
 pub(crate) fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, TlsError> {
+    load_with(store, file, parse)
+}
+
+/// Like [`load`], for a trust store. Also returns the roots that are not trusted although they are in the file.
+///
+/// PKCS#12 keeps the root of a key's chain in the same list as the trusted certificates. If keytool has marked
+/// entries as trusted, an unmarked root is there only as part of that chain. A store that OpenSSL wrote has no marks,
+/// and its roots are all that it can trust.
+pub(super) fn load_trusted(
+    store: &TlsStoreSettings,
+    file: &Path,
+) -> Result<(Entries, Vec<Vec<u8>>), TlsError> {
+    load_with(store, file, |bytes, password| {
+        let mut entries = parse(bytes, password)?;
+        if entries.keys.is_empty() || Format::of(bytes) != Format::Pkcs12 {
+            return Ok((entries, Vec::new()));
+        }
+        let marked = keytool::trusted_entries(bytes, password).unwrap_or_default();
+        let is_dropped = |der: &mut Vec<u8>| {
+            !marked.is_empty()
+                && !marked.contains(der)
+                && entries.keys.iter().any(|key| chain::is_root_of(der, &key.chain))
+        };
+        let dropped = entries.trusted.extract_if(.., is_dropped).collect();
+        Ok((entries, dropped))
+    })
+}
+
+fn load_with<T>(
+    store: &TlsStoreSettings,
+    file: &Path,
+    parse: fn(&[u8], &Secret) -> Result<T, BadStore>,
+) -> Result<T, TlsError> {
     let bytes = read_bounded(file, TLS_STORE_BYTES)?;
     let password = password_of(store)?;
     parse(&bytes, &password).map_err(|bad| {

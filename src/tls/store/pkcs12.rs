@@ -88,7 +88,7 @@ fn encrypted_keys(der: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
 }
 
 /// Returns the data in a `ContentInfo` that is not encrypted.
-fn plain_content(info: Element<'_>) -> Result<&[u8], Malformed> {
+pub(super) fn plain_content(info: Element<'_>) -> Result<&[u8], Malformed> {
     let mut fields = info.children();
     fields.expect(OID)?;
     Ok(fields.expect(0xa0)?.children().expect(OCTET_STRING)?.value)
@@ -264,7 +264,7 @@ fn nested_sequence(element: &Element<'_>) -> Option<Zeroizing<Vec<u8>>> {
     is_nested.then(|| ber::take_as_der(&mut contents).unwrap_or_else(|_| element.value.to_vec().into()))
 }
 
-fn iteration_count(number: &Element<'_>) -> u64 {
+pub(super) fn iteration_count(number: &Element<'_>) -> u64 {
     number.value.iter().fold(0u64, |n, b| n.saturating_mul(256).saturating_add(u64::from(*b)))
 }
 

@@ -7,6 +7,7 @@
 mod clients;
 mod http;
 mod identities;
+mod key_root;
 mod quorum;
 mod refused;
 mod rotate;
