@@ -336,6 +336,10 @@ impl Disk for MemDisk {
         Ok(())
     }
 
+    fn is_same_file_system(&self, a: &Path, b: &Path) -> bool {
+        self.world().without_size.iter().all(|dir| a.starts_with(dir) == b.starts_with(dir))
+    }
+
     fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>> {
         let w = self.world();
         if w.without_size.iter().any(|dir| path.starts_with(dir)) {

@@ -137,6 +137,12 @@ pub trait Disk: Clone + Send + 'static {
         None
     }
 
+    /// Returns whether both paths are known to be on one file system.
+    #[doc(hidden)]
+    fn is_same_file_system(&self, _a: &Path, _b: &Path) -> bool {
+        false
+    }
+
     /// Runs `job` on a new thread that helps to load a snapshot. If there is no such thread, as on a simulated
     /// disk, the job is dropped and the caller does all the work.
     fn spawn_loader(job: Box<dyn FnOnce() + Send>) {

@@ -33,6 +33,7 @@ use super::worker::{AppendOutcome, LogWorker};
 use crate::disk::{Disk, Durable};
 use crate::lineage::LineageTracker;
 use crate::replica::{DiskDone, DiskOp, StorageState, TreeSource};
+use crate::storage::mark::MarkSync;
 use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
@@ -47,6 +48,8 @@ pub(crate) enum BackgroundWork<D: Disk> {
     Free(Box<StagedSnapshot<D>>),
     /// Make the committed zxid and the ensemble id durable.
     Checkpoint(CheckpointTask<D>),
+    /// Make a copy of the marks durable while the log is idle.
+    SyncMark(MarkSync<D>),
 }
 
 impl<D: Disk> BackgroundWork<D> {
@@ -60,6 +63,10 @@ impl<D: Disk> BackgroundWork<D> {
             }
             BackgroundWork::Checkpoint(task) => {
                 task.run();
+                (None, None)
+            }
+            BackgroundWork::SyncMark(sync) => {
+                sync.run();
                 (None, None)
             }
             BackgroundWork::Free(staged) => {
@@ -115,6 +122,8 @@ pub struct MemberWorker<D: Disk> {
     reported_state: StorageState,
     /// Whether the last report to the member said that operations were waiting for disk space.
     reported_waiting: bool,
+    /// Whether an epoch could not be written for lack of space, and no such write has succeeded since.
+    is_epoch_blocked: bool,
 }
 
 impl<D: Disk> MemberWorker<D> {
@@ -170,6 +179,7 @@ impl<D: Disk> MemberWorker<D> {
             is_failure_reported: false,
             reported_state: StorageState::Good,
             reported_waiting: false,
+            is_epoch_blocked: false,
         }
     }
 
@@ -177,6 +187,12 @@ impl<D: Disk> MemberWorker<D> {
     /// resulting completion to the member.
     pub(crate) fn set_background(&mut self, background: impl Fn(BackgroundWork<D>) + Send + 'static) {
         self.background = Some(Box::new(background));
+    }
+
+    /// Lets the member that owns `shared` report the room on this disk to its leader, as a server's does.
+    #[cfg(feature = "internal-api")]
+    pub fn report_room_to(&self, shared: &crate::replica::Shared) {
+        shared.track_room_to_lead(self.storage().room_to_lead());
     }
 
     /// Returns the lock that snapshot writers use to detect that the history was replaced.
@@ -261,8 +277,9 @@ impl<D: Disk> MemberWorker<D> {
         if completion.durable.is_some() || worse {
             done.push(self.report_logged(completion));
         }
+        self.check_epoch_space();
         self.process_queue(&mut done);
-        let waits = !self.waiting.is_empty() || self.worker.is_waiting_for_space();
+        let waits = self.is_epoch_blocked || !self.waiting.is_empty() || self.worker.is_waiting_for_space();
         let state = self.worker.state();
         // A disk that is small or fills slowly may stay in the `Full` state, in which the database must not
         // grow but the log can still be written. If the member left the ensemble because its log was blocked,
@@ -275,6 +292,18 @@ impl<D: Disk> MemberWorker<D> {
             done.push(self.report_state(state));
         }
         done
+    }
+
+    /// Finds out whether an epoch can be written again. Until then the member must stay out of elections, because
+    /// it could win each of them without being able to lead.
+    fn check_epoch_space(&mut self) {
+        if self.is_epoch_blocked && self.worker.failure().is_none() {
+            match self.worker.storage().try_epoch_write() {
+                Ok(()) => self.is_epoch_blocked = false,
+                Err(e) if e.is_shortage() => {}
+                Err(e) => self.worker.fail(e),
+            }
+        }
     }
 
     /// Executes queued operations until the queue is empty, the disk is full or the storage has failed.
@@ -302,12 +331,19 @@ impl<D: Disk> MemberWorker<D> {
                 }
                 Some(DiskOp::Find { link, zxid }) => done.extend(self.find(link, zxid)),
                 Some(op) => match self.execute(&op) {
-                    Ok(answer) => done.push(answer),
+                    Ok(answer) => {
+                        self.is_epoch_blocked &= !is_epoch_write(&op);
+                        done.push(answer);
+                    }
                     // There was no space for the epoch file. The operation goes back to the front of the
-                    // queue and is retried in the next call, unless the role that requested it has ended.
+                    // queue, unless the role that requested it has ended. It is retried at once if the reserve
+                    // has made room, and otherwise in the next call.
                     Err(e) if e.is_full() && is_epoch_write(&op) => {
                         self.waiting.push_front(op);
-                        if !self.drop_ops_before_settle() {
+                        if !self.drop_ops_before_settle()
+                            && !self.worker.storage_mut().release_reserve_for_epoch()
+                        {
+                            self.is_epoch_blocked = !mutant::on("unrecorded-epoch-stands-again");
                             done.push(self.report_state(StorageState::Full));
                             break;
                         }
@@ -558,9 +594,20 @@ impl<D: Disk> MemberWorker<D> {
         }
     }
 
-    /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
+    /// Durably records exactly how far the log is synced. Called at shutdown.
     pub fn settle(&mut self) {
         self.worker.settle();
+    }
+
+    /// Takes a step towards the result of [`MemberWorker::settle`], but leaves the sync to the background thread, so
+    /// that the next append does not wait for it. This is called about once a second while the log is idle.
+    pub(crate) fn settle_in_background(&mut self) {
+        // A full disk only postpones the marks, and the storage keeps any other error as its permanent failure.
+        if self.worker.failure().is_none()
+            && let Ok(Some(sync)) = self.worker.storage_mut().begin_mark_sync()
+        {
+            self.in_background(BackgroundWork::SyncMark(sync));
+        }
     }
 
     /// Removes all but the newest `keep` snapshots, and the log files that are no longer needed.

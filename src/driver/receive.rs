@@ -28,6 +28,10 @@ use crate::types::{Acl, LinkId, Zxid};
 use bytes::{Buf, BytesMut};
 use std::path::Path;
 
+/// Number of bytes after which an incoming snapshot is synced. No append waits meanwhile, but the leader does, so
+/// these syncs only serve to keep the final one short.
+const RECEIVED_SYNC_BYTES: u64 = 16 << 20;
+
 /// The reason why a snapshot could not be received.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SnapshotReceiveError {
@@ -123,7 +127,8 @@ impl<D: Disk> SnapshotReceiver<D> {
             &format!("{}.", link.0),
             SnapshotKind::Regular,
             rules.compression,
-        )?;
+        )?
+        .with_sync_interval(RECEIVED_SYNC_BYTES);
         let mut rebuild = Rebuild::new(tree);
         rebuild.begin_snapshot();
         Ok(SnapshotReceiver {

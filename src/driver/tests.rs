@@ -1,5 +1,8 @@
 //! Tests of a member's disk worker, which submit operations and check the completions and the files.
 
+mod full_disks;
+mod syncs;
+
 use super::*;
 use crate::disk::mem::{InjectedIoError, MemDisk};
 use crate::disk::{Disk, Durable};

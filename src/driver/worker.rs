@@ -59,6 +59,7 @@ impl<D: Disk> LogWorker<D> {
     /// Appends any transactions that are still waiting for disk space, followed by `batch`. `batch` is left
     /// empty.
     pub fn append(&mut self, batch: &mut Vec<Proposal>) -> AppendOutcome {
+        self.storage.finish_mark_sync();
         self.waiting.extend(batch.drain(..));
         let mut durable = None;
         let mut written = (0, 0);
@@ -100,8 +101,9 @@ impl<D: Disk> LogWorker<D> {
         self.append(&mut Vec::new())
     }
 
-    /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
+    /// Durably records exactly how far the log is synced. Called at shutdown.
     pub(crate) fn settle(&mut self) {
+        self.storage.finish_mark_sync();
         // The marks may lag behind the log, so a full disk only postpones them.
         if self.failure.is_none()
             && let Err(e) = self.storage.sync_marks()

@@ -81,6 +81,10 @@ impl Disk for RealDisk {
         Some(path.metadata().ok()?.ino()).filter(|_| STABLE_INODES.contains(&kind))
     }
 
+    fn is_same_file_system(&self, a: &Path, b: &Path) -> bool {
+        matches!((a.metadata(), b.metadata()), (Ok(a), Ok(b)) if a.dev() == b.dev())
+    }
+
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
         let create = || OpenOptions::new().read(true).write(true).create_new(true).open(path);
         with_path(path, retry_during_shortage(create)).map(RealFile::new)

@@ -11,6 +11,8 @@
 //! extension never sees them.
 //!
 //! Ten bits of the flags may hold the learner's capacity for znodes.
+//! Two more report whether its disk has room, but only if the ping asks for that. Releases up to 0.5.0 take those
+//! two for part of the round, and would discard the pong.
 //!
 //! `zab/leader/rounds.rs` and `zab/answers.rs` explain how the rounds are used.
 
@@ -30,9 +32,14 @@ const FLAGS_OFFSET: usize = 16;
 const QUORUM_LOST: u8 = 1;
 /// The flag that announces the list of learners.
 const LISTS_LEARNERS: u8 = 2;
+/// The flag by which a leader asks whether the learner's disk has room.
+const ASKS_FOR_ROOM: u8 = 4;
 
 /// The bits of a pong's zxid that hold the round. The other bits are flags, and unknown flags are ignored.
-const ROUND_MASK: i64 = (1 << 52) - 1;
+const ROUND_MASK: i64 = (1 << 50) - 1;
+/// The two answers to [`ASKS_FOR_ROOM`]. No answer has both, so none can be mistaken for [`SILENCE_REPORT`].
+const HAS_ROOM: i64 = 1 << 50;
+const LACKS_ROOM: i64 = 1 << 51;
 /// The flag by which a sender identifies itself as an Oxkeeper server that understands the extension.
 const NATIVE: i64 = 1 << 62;
 /// The flag by which a learner reports that its tree lags behind the commits that it has received.
@@ -102,6 +109,8 @@ impl Ping {
 pub(crate) struct LeaderReport {
     /// Whether the leader has heard from no quorum for `peerSilenceMs`.
     pub is_quorum_lost: bool,
+    /// Whether the pong should report the room on the learner's disk.
+    pub asks_for_room: bool,
     /// The learners that have not identified themselves as Oxkeeper servers. Releases up to 0.2.0 send no list.
     pub zookeeper_learners: Option<Vec<ServerId>>,
 }
@@ -110,7 +119,11 @@ impl LeaderReport {
     pub(crate) fn append_to(&self, ping: Ping) -> Packet {
         ping.to_packet().extended(|data| {
             let has_list = self.zookeeper_learners.is_some();
-            data.push(QUORUM_LOST * u8::from(self.is_quorum_lost) + LISTS_LEARNERS * u8::from(has_list));
+            data.push(
+                QUORUM_LOST * u8::from(self.is_quorum_lost)
+                    + LISTS_LEARNERS * u8::from(has_list)
+                    + ASKS_FOR_ROOM * u8::from(self.asks_for_room),
+            );
             if let Some(learners) = &self.zookeeper_learners {
                 let mut writer = Writer::new(data);
                 writer.i32(i32::try_from(learners.len()).unwrap_or(i32::MAX));
@@ -128,6 +141,7 @@ impl LeaderReport {
         let count = count.filter(|count| flags & LISTS_LEARNERS != 0 && *count <= LEADER_LINKS);
         LeaderReport {
             is_quorum_lost: flags & QUORUM_LOST != 0,
+            asks_for_room: flags & ASKS_FOR_ROOM != 0,
             zookeeper_learners: count
                 .and_then(|count| (0..count).map(|_| reader.i64().ok().map(ServerId)).collect()),
         }
@@ -140,7 +154,7 @@ pub(crate) const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE
 
 /// The zxid of a pong in which a former leader of release 0.3.0 lists silent sessions instead of active ones. A
 /// leader must ignore it: the pong answers no ping, and its entries have no timeouts.
-pub(crate) const SILENCE_REPORT: Zxid = Zxid(NATIVE | ROUND_MASK);
+pub(crate) const SILENCE_REPORT: Zxid = Zxid(NATIVE | HAS_ROOM | LACKS_ROOM | ROUND_MASK);
 
 /// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -181,6 +195,20 @@ impl Pong {
         zxid.0 & LAGGING != 0
     }
 
+    /// Adds to the zxid of a pong whether the learner's disk has enough room for a leader.
+    pub(crate) fn with_room(zxid: Zxid, has_room: bool) -> Zxid {
+        Zxid(zxid.0 | if has_room { HAS_ROOM } else { LACKS_ROOM })
+    }
+
+    /// Returns `None` if the learner has not reported its room.
+    pub(crate) fn has_room(zxid: Zxid) -> Option<bool> {
+        match zxid.0 & (HAS_ROOM | LACKS_ROOM) {
+            HAS_ROOM => Some(true),
+            LACKS_ROOM => Some(false),
+            _ => None,
+        }
+    }
+
     pub(crate) fn from_zxid(zxid: Zxid) -> Pong {
         Pong { round: PingRound::of(zxid), is_native: zxid.0 & NATIVE != 0 }
     }
@@ -206,7 +234,11 @@ mod tests {
         let ping = Ping { round: PingRound(8), interval: Duration::from_millis(100), vouched: None };
         assert_eq!(LeaderReport::from_packet(&ping.to_packet()), LeaderReport::default());
         for zookeeper_learners in [None, Some(Vec::new()), Some(vec![ServerId(1), ServerId(-7)])] {
-            let report = LeaderReport { is_quorum_lost: zookeeper_learners.is_none(), zookeeper_learners };
+            let report = LeaderReport {
+                is_quorum_lost: zookeeper_learners.is_none(),
+                asks_for_room: zookeeper_learners.is_some(),
+                zookeeper_learners,
+            };
             let packet = report.append_to(ping);
             assert_eq!(
                 (Ping::from_packet(&packet), LeaderReport::from_packet(&packet)),
@@ -228,6 +260,18 @@ mod tests {
             let zxid = Pong::with_capacity(pong.to_zxid(), DataCapacity(bytes));
             assert!((bytes - bytes / 32..=bytes).contains(&Pong::capacity(zxid).unwrap().0), "{bytes}");
             assert_eq!(Pong::from_zxid(zxid), pong);
+        }
+    }
+
+    #[test]
+    fn the_room_leaves_the_rest_of_the_pong_and_the_silence_report_alone() {
+        assert_eq!(SILENCE_REPORT, Zxid(0x400f_ffff_ffff_ffff));
+        let pong = Pong::from_zxid(SILENCE_REPORT);
+        assert_eq!(Pong::has_room(pong.to_zxid()), None);
+        for has_room in [false, true] {
+            let zxid = Pong::with_room(pong.to_zxid(), has_room);
+            assert_eq!((Pong::from_zxid(zxid), Pong::has_room(zxid)), (pong, Some(has_room)));
+            assert!(zxid != SILENCE_REPORT && Pong::capacity(zxid).is_none());
         }
     }
 

@@ -61,6 +61,8 @@ pub struct Shared {
     pub(super) is_disk_full: AtomicBool,
     /// Whether a full disk still has room for the writes of a client's election. The storage updates the flag.
     election_room: OnceLock<Arc<AtomicBool>>,
+    /// Whether the disk has enough room to take over from a leader whose disk is full. The storage updates the flag.
+    room_to_lead: OnceLock<Arc<AtomicBool>>,
     /// The size of such writes since the disk became full.
     pub(super) election_bytes: AtomicU64,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
@@ -108,6 +110,7 @@ impl Shared {
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
             election_room: OnceLock::new(),
+            room_to_lead: OnceLock::new(),
             election_bytes: AtomicU64::new(0),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
@@ -144,6 +147,14 @@ impl Shared {
 
     pub(crate) fn track_election_room(&self, flag: Arc<AtomicBool>) {
         assert!(self.election_room.set(flag).is_ok(), "a node has only one storage");
+    }
+
+    pub(crate) fn track_room_to_lead(&self, flag: Arc<AtomicBool>) {
+        assert!(self.room_to_lead.set(flag).is_ok(), "a node has only one storage");
+    }
+
+    pub(super) fn has_room_to_lead(&self) -> bool {
+        !self.is_disk_full() && self.room_to_lead.get().is_none_or(|flag| flag.load(Ordering::Relaxed))
     }
 
     pub(super) fn has_election_room(&self) -> bool {

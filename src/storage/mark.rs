@@ -26,6 +26,7 @@ use crate::limits::MARK_FILE_BYTES;
 use crate::types::Zxid;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 /// Maximum number of log segments for which durable marks are kept. The marks of the oldest segments are
 /// dropped first.
@@ -227,6 +228,41 @@ pub struct MarkFiles<D: Disk> {
     unsynced: bool,
     /// Whether `set` has changed since it was last written.
     dirty: bool,
+    /// Whether the directory entries of the files are durable.
+    are_names_synced: bool,
+    idle_step: IdleStep,
+    /// Receives the result of the [`MarkSync`] that is in progress.
+    idle_result: Option<Arc<OnceLock<Result<()>>>>,
+}
+
+/// The next step in making both copies durable while the log is idle. The older copy is overwritten only when the
+/// newer one is durable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum IdleStep {
+    NewerCopy,
+    OlderCopy,
+    Done,
+}
+
+/// The sync of one copy, for another thread. It writes nothing, so the marks may change while it runs.
+pub(crate) struct MarkSync<D: Disk> {
+    file: D::File,
+    path: PathBuf,
+    /// Set if the directory entries have to be synced too.
+    names: Option<(D, Dirs)>,
+    result: Arc<OnceLock<Result<()>>>,
+}
+
+impl<D: Disk> MarkSync<D> {
+    pub(crate) fn run(mut self) {
+        self.result.get_or_init(|| {
+            let _contents = self
+                .file
+                .sync()
+                .map_err(|e| StorageError::io("cannot sync the durable mark", &self.path, &e))?;
+            self.names.map_or(Ok(()), |(disk, dirs)| sync_names(&disk, &dirs))
+        });
+    }
 }
 
 impl<D: Disk> MarkFiles<D> {
@@ -240,7 +276,17 @@ impl<D: Disk> MarkFiles<D> {
 
     /// Creates a writer that continues from `set`. The files are opened on the first write.
     pub fn new(disk: D, dirs: Dirs, set: MarkSet) -> MarkFiles<D> {
-        MarkFiles { disk, dirs, set, files: None, unsynced: false, dirty: true }
+        MarkFiles {
+            disk,
+            dirs,
+            set,
+            files: None,
+            unsynced: false,
+            dirty: true,
+            are_names_synced: false,
+            idle_step: IdleStep::NewerCopy,
+            idle_result: None,
+        }
     }
 
     /// Returns the in-memory marks, including changes that have not been written yet.
@@ -252,12 +298,22 @@ impl<D: Disk> MarkFiles<D> {
     pub(crate) fn change(&mut self, edit: impl FnOnce(&mut MarkSet)) {
         edit(&mut self.set);
         self.dirty = true;
+        self.idle_step = IdleStep::NewerCopy;
     }
 
     /// Writes the marks over the older of the two copies. If `sync` is set, that copy is durable on return.
     pub(crate) fn write(&mut self, sync: bool) -> Result<()> {
+        if !self.are_names_synced {
+            self.files()?;
+            sync_names(&self.disk, &self.dirs)?;
+            self.are_names_synced = true;
+        }
+        self.write_copy(sync)
+    }
+
+    fn write_copy(&mut self, sync: bool) -> Result<()> {
         self.set.number += 1;
-        let turn = usize::from(self.set.number % 2 == 1);
+        let turn = self.newer_copy();
         let path = self.path(turn);
         let bytes = self.set.encode();
         let io = |e: &std::io::Error| StorageError::io("cannot write the durable mark", &path, e);
@@ -283,8 +339,49 @@ impl<D: Disk> MarkFiles<D> {
         if self.dirty || self.unsynced {
             self.write(true)?;
             self.write(true)?;
+            self.idle_step = IdleStep::Done;
         }
         Ok(())
+    }
+
+    /// Like [`MarkFiles::sync`], but handles one copy per call, and returns its sync instead of waiting for it.
+    /// Returns `None` if both copies are durable, or until [`MarkFiles::finish_sync`] has taken the last result.
+    pub(crate) fn begin_sync(&mut self) -> Result<Option<MarkSync<D>>> {
+        if self.idle_step == IdleStep::Done || self.idle_result.is_some() {
+            return Ok(None);
+        }
+        let is_last = std::mem::replace(&mut self.idle_step, IdleStep::NewerCopy) == IdleStep::OlderCopy;
+        self.dirty |= is_last;
+        if self.dirty {
+            self.write_copy(false)?;
+        }
+        let path = self.path(self.newer_copy());
+        // A lack of descriptors or a deleted file only postpones the sync, because the marks may lag.
+        let Ok(file) = self.disk.open_read(&path) else { return Ok(None) };
+        self.idle_step = if is_last { IdleStep::Done } else { IdleStep::OlderCopy };
+        let names = (!self.are_names_synced).then(|| (self.disk.clone(), self.dirs.clone()));
+        Ok(Some(MarkSync { file, path, names, result: Arc::clone(self.idle_result.insert(Arc::default())) }))
+    }
+
+    /// Takes the result of the last [`MarkSync`], if it has completed.
+    pub(crate) fn finish_sync(&mut self) -> Result<()> {
+        let Some(result) = self.idle_result.as_ref().and_then(|result| result.get()).cloned() else {
+            return Ok(());
+        };
+        self.idle_result = None;
+        if result.is_ok() {
+            self.are_names_synced = true;
+            self.unsynced &= self.idle_step != IdleStep::Done;
+        } else {
+            // The kernel may have dropped the page, so the marks have to be written again.
+            self.dirty = true;
+            self.idle_step = IdleStep::NewerCopy;
+        }
+        result
+    }
+
+    fn newer_copy(&self) -> usize {
+        usize::from(self.set.number % 2 == 1)
     }
 
     fn path(&self, turn: usize) -> PathBuf {
@@ -299,21 +396,15 @@ impl<D: Disk> MarkFiles<D> {
         Ok(self.files.insert(files))
     }
 
-    /// Opens both files, creating them and their directory if necessary. Their directory entries are durable
-    /// on return.
+    /// Opens both files, creating them and their directory if necessary.
     fn open(&self) -> Result<[D::File; 2]> {
         let own = self.dirs.oxkeeper();
         let folder = |e: std::io::Error| StorageError::io("cannot create", &own, &e);
         if !self.disk.exists(&own).map_err(folder)? {
             self.disk.create_dir_all(&own).map_err(folder)?;
         }
-        // Sync the parent even if the directory already existed. It may have been created for the lock or the
-        // reserve file, and that code does not sync.
-        let _named = self.disk.sync_dir(self.dirs.data_log()).map_err(folder)?;
         let [a, b] = paths(&self.dirs);
-        let files = [self.open_one(&a)?, self.open_one(&b)?];
-        let _named = self.disk.sync_dir(&own).map_err(folder)?;
-        Ok(files)
+        Ok([self.open_one(&a)?, self.open_one(&b)?])
     }
 
     fn open_one(&self, path: &Path) -> Result<D::File> {
@@ -324,6 +415,15 @@ impl<D: Disk> MarkFiles<D> {
             self.disk.create_new(path).map_err(io)
         }
     }
+}
+
+/// Makes the directory entries of both files durable. That includes the entry of their directory, which may have been
+/// created for the lock or the reserve file, without a sync.
+fn sync_names<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
+    for dir in [dirs.data_log(), &dirs.oxkeeper()] {
+        let _named = disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))?;
+    }
+    Ok(())
 }
 
 fn paths(dirs: &Dirs) -> [PathBuf; 2] {

@@ -5,12 +5,12 @@
 //! flap. Part of the remaining space is available to the small writes with which clients elect an active node.
 //!
 //! The reserve file holds back some space so that deletes and session closes can still be logged when the
-//! disk is completely full. It is removed only when the log cannot grow otherwise, and is recreated when
-//! space is available again.
+//! disk is completely full. It is removed only when the log or an epoch cannot be written otherwise, and is
+//! recreated when space is available again.
 
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -79,6 +79,7 @@ pub struct SpaceMonitor<D: Disk> {
     /// Whether the reserve file exists.
     reserve: bool,
     has_election_room: Arc<AtomicBool>,
+    has_room_to_lead: Arc<AtomicBool>,
 }
 
 impl<D: Disk> SpaceMonitor<D> {
@@ -93,6 +94,7 @@ impl<D: Disk> SpaceMonitor<D> {
             exhausted: false,
             reserve,
             has_election_room: Arc::default(),
+            has_room_to_lead: Arc::default(),
         }
     }
 
@@ -104,6 +106,12 @@ impl<D: Disk> SpaceMonitor<D> {
     /// Returns a flag that is set while the log has [`DISK_ELECTIONS_FROM`] bytes left.
     pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.has_election_room)
+    }
+
+    /// Returns a flag that is set while both file systems have `good_from` bytes left. With less, a new leader
+    /// would soon have to hand over again.
+    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.has_room_to_lead)
     }
 
     /// Returns whether the log itself has run out of space.
@@ -139,6 +147,7 @@ impl<D: Disk> SpaceMonitor<D> {
         self.exhausted &= free < self.thresholds.full_below + kept;
         let has_election_room = log.is_none_or(|log| log.free >= DISK_ELECTIONS_FROM + kept);
         self.has_election_room.store(has_election_room, Relaxed);
+        self.has_room_to_lead.store(free >= self.thresholds.good_from, Relaxed);
         if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
             self.reserve = self.create_reserve().is_ok();
         }
@@ -156,6 +165,15 @@ impl<D: Disk> SpaceMonitor<D> {
     pub(crate) fn release_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
         self.has_election_room.store(false, Relaxed);
+        self.remove_reserve()
+    }
+
+    /// Removes the reserve file if that makes room for a new file in `dir`. Returns whether it was removed.
+    pub(crate) fn release_reserve_for(&mut self, dir: &Path) -> bool {
+        self.disk.is_same_file_system(dir, &self.path()) && self.remove_reserve()
+    }
+
+    fn remove_reserve(&mut self) -> bool {
         let had = self.reserve && self.disk.remove(&self.path()).is_ok();
         self.reserve = false;
         had
@@ -263,6 +281,19 @@ mod tests {
             }
             space.release_reserve();
             assert!(!space.election_room().load(Relaxed));
+        }
+    }
+
+    #[test]
+    fn a_successor_needs_64_mib() {
+        let disk = MemDisk::new();
+        let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
+        let mut space = SpaceMonitor::new(disk.clone(), dirs, SpaceThresholds::default());
+        assert!(!space.room_to_lead().load(Relaxed), "nothing has been measured");
+        for (free, has_room) in [(64 << 20, true), ((64 << 20) - 1, false)] {
+            disk.set_capacity(Some(free));
+            space.check();
+            assert_eq!(space.room_to_lead().load(Relaxed), has_room);
         }
     }
 

@@ -15,14 +15,14 @@ use super::log::iter::{LogIter, LogReader};
 #[cfg(test)]
 use super::log::position::LogPosition;
 use super::log::write::{Appended, LogEntry, LogWriter};
-use super::mark::{MarkSet, SegmentMark};
+use super::mark::{MarkSet, MarkSync, SegmentMark};
 use super::names::{self, Dirs};
 use super::recover::{DatabaseLoader, Examined, StorageRules, examine_and_index};
 use super::side_files::{self, SideFiles};
 use super::snapshot::SnapshotWriter;
 use super::space::{DiskHealth, SpaceMonitor};
 use super::{cut, install, preserve, purge, replaced, set_aside, truncate};
-use crate::disk::{Disk, Durable, Synced};
+use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::lineage::{Conflict, Lineage};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
@@ -185,6 +185,33 @@ impl<D: Disk> Storage<D> {
         self.space.election_room()
     }
 
+    /// See [`SpaceMonitor::room_to_lead`].
+    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
+        self.space.room_to_lead()
+    }
+
+    /// Removes the reserve file if that makes room for an epoch file. Returns whether it was removed.
+    pub(crate) fn release_reserve_for_epoch(&mut self) -> bool {
+        self.space.release_reserve_for(&self.dirs.snap())
+    }
+
+    /// Writes and removes a file like an epoch file, in the same directory. The free space does not show whether
+    /// that is possible, because a quota or the inodes may be exhausted.
+    pub(crate) fn try_epoch_write(&self) -> Result<()> {
+        // The directory may have been moved. Such a member does not vote, so it cannot hold up an election.
+        if self.damaged.is_some() {
+            return Ok(());
+        }
+        let path = self.dirs.snap().join(format!("{}epoch", names::TEMP_PREFIX));
+        let written =
+            self.disk.open_write(&path).or_else(|_| self.disk.create_new(&path)).and_then(|mut file| {
+                file.write_all_at(i32::MAX.to_string().as_bytes(), 0)?;
+                file.sync().map(drop)
+            });
+        let removed = self.disk.remove(&path);
+        written.and(removed).map_err(|e| StorageError::io("cannot write", &path, &e))
+    }
+
     /// Atomically writes `text` to the file `name` in the `oxkeeper` directory and returns its path.
     ///
     /// A failure is not fatal, because no acknowledgement depends on the file.
@@ -325,13 +352,29 @@ impl<D: Disk> Storage<D> {
         self.log.roll();
     }
 
-    /// Brings the durable marks up to date and syncs them. Called on a clean shutdown and when the log has
-    /// been idle.
+    /// Brings the durable marks up to date and syncs them. Called on a clean shutdown.
     pub fn sync_marks(&mut self) -> Result<()> {
         if !self.rules.log.force_sync || self.damaged.is_some() {
             return Ok(());
         }
         self.guarded(|s| s.log.marks().sync())
+    }
+
+    /// See [`MarkFiles::begin_sync`](super::mark::MarkFiles::begin_sync).
+    pub(crate) fn begin_mark_sync(&mut self) -> Result<Option<MarkSync<D>>> {
+        if !self.rules.log.force_sync || self.damaged.is_some() {
+            return Ok(None);
+        }
+        self.guarded(|s| s.log.marks().begin_sync())
+    }
+
+    /// Takes the result of a completed [`MarkSync`]. A failure is fatal, unless it is a shortage.
+    pub(crate) fn finish_mark_sync(&mut self) {
+        if let Err(e) = self.log.marks().finish_sync()
+            && !e.is_shortage()
+        {
+            self.fatal_error.get_or_insert(e);
+        }
     }
 
     /// Starts a snapshot of the state whose last transaction is `zxid`. `head` holds the encoded sessions and

@@ -72,6 +72,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("failed-leaders-all-abstain", "members that have failed to lead each count on the votes of the others"),
     ("deserted-winner-waits", "a winner whose supporters have another leader waits for initLimit"),
     ("frozen-leader-leaves", "a leader with a frozen disk steps down although it holds nothing up"),
+    ("full-leader-stays", "a leader with a full disk stays although a follower has room"),
+    ("unrecorded-epoch-stands-again", "a member that cannot record an epoch returns to the election at once"),
     ("frozen-log-searched", "a follower that a quorum needs waits for the frozen disk of its leader"),
     ("stalled-member-holds", "a member with a stalled disk holds its clients for an election"),
     ("observer-keeps-old-owner", "an observer holds its clients while it changes its master"),

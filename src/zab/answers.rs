@@ -24,6 +24,8 @@ pub(super) struct PingAnswers {
     vouched: Option<PingRound>,
     /// The capacity for znodes that the learner has reported last.
     pub capacity: Option<DataCapacity>,
+    /// Whether the learner's disk has enough room for a leader, if it has reported that.
+    pub has_room: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug)]

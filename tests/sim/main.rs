@@ -23,6 +23,7 @@ mod damaged;
 mod dialling;
 mod disturbances;
 mod faults;
+mod full_disks;
 mod heap;
 mod history;
 mod holding;

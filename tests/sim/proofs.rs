@@ -80,4 +80,5 @@ pub const ALL: &[Proof] = &[
     proof(19, "stranded-learner-unawaited", 0, outages::stranded_observer),
     proof(20, "flapping-keeps-sessions", 0, outages::flapping_during_maintenance),
     proof(21, "read-only-awaits-election", 0, outages::cut_off_with_read_only_mode),
+    proof(22, "full-leader-stays", 0, crate::full_disks::little_space),
 ];

@@ -57,6 +57,7 @@ mod role_end;
 mod second_site;
 mod status;
 mod stranded;
+mod succession;
 mod timing;
 mod transfer;
 

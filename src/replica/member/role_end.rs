@@ -20,7 +20,7 @@ pub enum RoleEnd {
     #[error("the server is shutting down")]
     Stopping,
     /// The member rejoins the ensemble when disk space is available again.
-    #[error("there is no disk space left for the transaction log")]
+    #[error("there is no disk space left for the transaction log or the epoch files")]
     DiskFull,
     #[error(
         "stepping down because the local disk is not responding and the other voters can form a quorum \

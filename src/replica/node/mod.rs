@@ -204,6 +204,10 @@ impl Node {
         self.shared.is_disk_full.store(state != StorageState::Good, std::sync::atomic::Ordering::Relaxed);
     }
 
+    pub(crate) fn has_room_to_lead(&self) -> bool {
+        self.shared.has_room_to_lead()
+    }
+
     /// Drops a request that has waited too long for the node. Its connection is closed, because a client that
     /// pipelines requests must not receive later replies when this one is missing.
     pub(crate) fn abandon(&mut self, request: Request) {

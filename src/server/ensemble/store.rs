@@ -97,7 +97,7 @@ impl<D: Disk> IncomingSnapshot<D> {
 }
 
 /// Spawns the threads for slow work that must not delay the disk thread: searching the log for a learner's
-/// position, freeing abandoned snapshots, and syncing checkpoints.
+/// position, freeing abandoned snapshots, and syncing checkpoints and marks.
 ///
 /// Returns a function that submits work. Results for the member are passed to `on_done`. The threads exit when
 /// the returned function is dropped.
@@ -122,12 +122,12 @@ pub(crate) fn background_thread<D: Disk>(
         }
     };
     std::thread::Builder::new().name("log background".to_owned()).spawn(run)?;
-    // Checkpoints have a thread of their own, because a learner's search must not wait for a sync.
+    // Checkpoints and marks have a thread of their own, because a learner's search must not wait for a sync.
     let (checkpoints, receiver) = mpsc::channel::<BackgroundWork<D>>();
     let run = move || receiver.into_iter().for_each(|work| drop(work.run()));
     std::thread::Builder::new().name("checkpoint".to_owned()).spawn(run)?;
     Ok(move |work| match work {
-        BackgroundWork::Checkpoint(_) => drop(checkpoints.send(work)),
+        BackgroundWork::Checkpoint(_) | BackgroundWork::SyncMark(_) => drop(checkpoints.send(work)),
         BackgroundWork::Search(_) | BackgroundWork::Free(_) => drop(sender.send(work)),
     })
 }

@@ -118,6 +118,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
     pub(crate) fn new(core: Core<M, D>) -> CoreLoop<M, D> {
         core.machine.node().shared().track_election_room(core.disk.election_room());
+        core.machine.node().shared().track_room_to_lead(core.disk.room_to_lead());
         let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.node().last_proposed());
         let mut first = CoreLoop {
             core,

@@ -39,13 +39,6 @@ use crate::types::{Instant, LinkId};
 /// space, in milliseconds.
 const LOG_IDLE_MS: u64 = 1000;
 
-/// For how many times the duration of a write the log must be idle before its marks are synced. An election takes
-/// fewer writes than this.
-const SETTLE_DELAY_FACTOR: u32 = 10;
-
-/// Upper bound of that idle time, in milliseconds. By then Linux writes the marks back by itself.
-const SETTLE_DELAY_MAX_MS: u64 = 30_000;
-
 /// A message to the disk thread.
 pub(crate) enum DiskWork<D: Disk> {
     /// Execute an operation that was queued at the given time.
@@ -83,6 +76,11 @@ impl<D: Disk> DiskService<D> {
     /// See [`Storage::election_room`](crate::storage::Storage::election_room).
     pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
         self.worker.lock().storage().election_room()
+    }
+
+    /// See [`Storage::room_to_lead`](crate::storage::Storage::room_to_lead).
+    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
+        self.worker.lock().storage().room_to_lead()
     }
 
     /// Executes appends on the calling thread, leaving `ops` empty.
@@ -151,7 +149,6 @@ impl<D: Disk> DiskThread<D> {
         let mut since = Vec::new();
         let mut checked = clock::mono();
         let mut flushed = Instant::default();
-        let mut settle_at = Instant::default();
         let disk = &*self.disk;
         loop {
             let taken = disk.inbox.take(&mut work, Some(idle));
@@ -168,10 +165,8 @@ impl<D: Disk> DiskThread<D> {
             }
             let mut answers = Vec::new();
             if !ops.is_empty() {
-                let started = clock::mono();
                 answers = self.execute(&mut ops, &mut since);
                 flushed = clock::mono();
-                settle_at = settle_at.max(flushed + settle_delay(flushed.since(started)));
             }
             // About once a second, update the durable marks, check the free space, and retry any operations
             // that are waiting for space.
@@ -186,12 +181,10 @@ impl<D: Disk> DiskThread<D> {
             self.deliver_results(answers);
             if ends {
                 disk.worker.lock().refresh();
+                return self.settle(MemberWorker::settle);
             }
-            if ends || (taken == TakeOutcome::Empty && clock::mono() >= settle_at) {
-                self.settle();
-            }
-            if ends {
-                return;
+            if taken == TakeOutcome::Empty {
+                self.settle(MemberWorker::settle_in_background);
             }
         }
     }
@@ -253,11 +246,10 @@ impl<D: Disk> DiskThread<D> {
         ends
     }
 
-    /// Brings the durable marks up to date and syncs them, if anything has been written since the last call.
-    /// Called when the log is idle and at shutdown.
-    fn settle(&self) {
-        if self.disk.activity.take_unsettled() {
-            self.disk.activity.maintain(|| self.disk.worker.lock().settle());
+    /// Brings the durable marks up to date with `settle`. A server that has written nothing leaves them alone.
+    fn settle(&self, settle: fn(&mut MemberWorker<D>)) {
+        if self.disk.activity.has_written() {
+            self.disk.activity.maintain(|| settle(&mut self.disk.worker.lock()));
         }
     }
 
@@ -265,14 +257,6 @@ impl<D: Disk> DiskThread<D> {
         let keep = self.disk.activity.settings.snap_retain_count as usize;
         LogActivity::log_purge(self.disk.activity.maintain(|| self.disk.worker.lock().purge(keep)));
     }
-}
-
-/// Returns how long the marks are left unsynced after a write that `took` this long.
-///
-/// On slow disks, the log is idle for seconds in the middle of an election, while the other members write their
-/// epochs. Syncing the marks then would delay this member's next step by two more syncs.
-fn settle_delay(took: Duration) -> Duration {
-    (took * SETTLE_DELAY_FACTOR).min(Duration::from_millis(SETTLE_DELAY_MAX_MS))
 }
 
 /// Returns how many of the leading operations fit into one write of the log. The first operation always

@@ -24,15 +24,13 @@ pub(crate) struct LogActivity {
     pub settings: settings::StorageSettings,
     metrics: Arc<Metrics>,
     busy: AtomicBool,
-    /// Whether anything has been written since the durable marks (see `storage::mark`) were last brought up
-    /// to date and synced.
-    unsettled: AtomicBool,
+    has_written: AtomicBool,
 }
 
 impl LogActivity {
     /// Creates the tracker for an idle log.
     pub(crate) fn new(metrics: Arc<Metrics>, settings: settings::StorageSettings) -> LogActivity {
-        LogActivity { settings, metrics, busy: AtomicBool::new(false), unsettled: AtomicBool::new(false) }
+        LogActivity { settings, metrics, busy: AtomicBool::new(false), has_written: AtomicBool::new(false) }
     }
 
     /// Runs `work` with the log marked as busy, and records its duration.
@@ -44,7 +42,7 @@ impl LogActivity {
         self.busy.store(true, Ordering::Relaxed);
         let (done, begun, took) = self.timed(step, work);
         self.busy.store(false, Ordering::Relaxed);
-        self.unsettled.store(true, Ordering::Relaxed);
+        self.has_written.store(true, Ordering::Relaxed);
         if transactions > 0 {
             let batch = AppendBatch { transactions, begun, took, queued_at: since };
             append_timing::measure(&self.metrics, &self.settings, &batch);
@@ -91,10 +89,9 @@ impl LogActivity {
         self.busy.load(Ordering::Relaxed)
     }
 
-    /// Returns whether anything has been written since the last call, in which case the durable marks need to
-    /// be brought up to date and synced.
-    pub(crate) fn take_unsettled(&self) -> bool {
-        self.unsettled.swap(false, Ordering::Relaxed)
+    /// Returns whether any operation has been executed since the server started.
+    pub(crate) fn has_written(&self) -> bool {
+        self.has_written.load(Ordering::Relaxed)
     }
 
     /// Logs the result of a purge.

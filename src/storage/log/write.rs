@@ -165,7 +165,12 @@ impl<D: Disk> LogWriter<D> {
         // segment.
         let count = self.frame(entries)?;
         if self.live.is_none() {
-            let live = self.create(first, space)?;
+            let live = match self.create(first, space) {
+                Err(e) if e.is_full() && space.release_reserve_for(&self.dirs.log()) => {
+                    self.create(first, space)?
+                }
+                created => created?,
+            };
             self.live = Some(live);
         }
         self.discard_partial_write()?;

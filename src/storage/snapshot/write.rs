@@ -41,6 +41,7 @@ pub struct SnapshotWriter<D: Disk> {
     /// Number of bytes written to the file.
     at: u64,
     synced_to: u64,
+    sync_interval: u64,
     /// Whether the file has been renamed to its final name.
     complete: bool,
 }
@@ -90,10 +91,17 @@ impl<D: Disk> SnapshotWriter<D> {
             sum: Adler32::new(),
             at: 0,
             synced_to: 0,
+            sync_interval: SNAPSHOT_SYNC_BYTES,
             complete: false,
         };
         writer.chunk(&kind.header())?;
         Ok(writer)
+    }
+
+    /// Sets the number of bytes after which the unfinished file is synced.
+    pub(crate) fn with_sync_interval(mut self, bytes: u64) -> SnapshotWriter<D> {
+        self.sync_interval = bytes;
+        self
     }
 
     /// Returns the zxid in the snapshot's file name.
@@ -133,7 +141,7 @@ impl<D: Disk> SnapshotWriter<D> {
         self.file.write_all_at(ready, self.at).map_err(|e| io("cannot write", &self.tmp, &e))?;
         self.at += ready.len() as u64;
         ready.clear();
-        if self.at - self.synced_to >= SNAPSHOT_SYNC_BYTES {
+        if self.at - self.synced_to >= self.sync_interval {
             let _so_far = self.file.sync().map_err(|e| io("cannot sync", &self.tmp, &e))?;
             self.synced_to = self.at;
         }

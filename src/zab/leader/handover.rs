@@ -16,7 +16,7 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{HandOverFailure, HandOverRefusal, StepDownReason, SuccessorFault};
 use super::{Leader, LeaderOutput, LeaderStage, ToLearner};
-use crate::peer::{Packet, PacketKind};
+use crate::peer::{Packet, PacketKind, PingRound};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{Instant, LinkId, Rule, ServerId, Zxid, mutant};
 
@@ -35,6 +35,28 @@ pub(super) struct HandOver {
     waits_since: Instant,
     /// When the hand-over times out.
     pub deadline: Instant,
+}
+
+/// What the leader knows about the room on a follower's disk, from the worst successor to the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum FollowerRoom {
+    Lacking,
+    /// The follower has not answered a ping yet.
+    Awaited,
+    /// The follower cannot report its room, because it runs ZooKeeper or a release up to 0.5.0.
+    Unknown,
+    Enough,
+}
+
+impl FollowerRoom {
+    fn of(peer: &LearnerPeer) -> FollowerRoom {
+        match peer.answers.has_room {
+            Some(true) => FollowerRoom::Enough,
+            Some(false) => FollowerRoom::Lacking,
+            None if peer.answers.round() == PingRound::NEWLEADER => FollowerRoom::Awaited,
+            None => FollowerRoom::Unknown,
+        }
+    }
 }
 
 /// The error code of the extra transaction. Zero means that nothing happened, whereas a code such as
@@ -76,16 +98,15 @@ impl Leader {
         if self.is_paused() {
             return Err(HandOverRefusal::InProgress);
         }
-        let active = self.quorums.active();
-        let able = self.peers.active().filter(|(_, p)| {
-            !p.observer && active.is_voter(p.server) && active.weight(p.server) > 0 && is_candidate(p.server)
-        });
+        let able = self.electable_followers().filter(|(_, p)| is_candidate(p.server));
         // Prefer a follower that has answered recently. The ACKs alone cannot reveal a follower that has gone
         // silent, because in an idle ensemble it has acknowledged just as much as the others.
         // A follower that lags would have to apply its backlog before it could lead.
-        let answers = |p: &LearnerPeer| now.since(p.last_heard) <= 3 * self.config.ping_interval;
+        // One without room would have to hand over again.
         let (to, server) = able
-            .max_by_key(|(link, p)| (answers(p), self.keeps_up(*link), p.acked, p.server))
+            .max_by_key(|(link, p)| {
+                (self.is_responsive(p, now), self.keeps_up(*link), FollowerRoom::of(p), p.acked, p.server)
+            })
             .map(|(link, p)| (link, p.server))
             .ok_or(HandOverRefusal::NoCandidate)?;
         let ends = now + self.config.sync_timeout();
@@ -94,6 +115,25 @@ impl Leader {
         self.pause();
         self.recheck_commits = true;
         Ok(())
+    }
+
+    /// The followers that could take over at once, each with the room on its disk.
+    pub(crate) fn successors(&self, now: Instant) -> Vec<(ServerId, FollowerRoom)> {
+        self.electable_followers()
+            .filter(|(link, peer)| self.is_responsive(peer, now) && self.keeps_up(*link))
+            .map(|(_, peer)| (peer.server, FollowerRoom::of(peer)))
+            .collect()
+    }
+
+    fn electable_followers(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
+        let active = self.quorums.active();
+        self.peers
+            .active()
+            .filter(move |(_, p)| !p.observer && active.is_voter(p.server) && active.weight(p.server) > 0)
+    }
+
+    fn is_responsive(&self, peer: &LearnerPeer, now: Instant) -> bool {
+        now.since(peer.last_heard) <= 3 * self.config.ping_interval
     }
 
     /// Pauses writes by holding back the requests of learners. The caller must stop admitting requests too.

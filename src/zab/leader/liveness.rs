@@ -66,6 +66,7 @@ impl Leader {
         let learners = self.peers.active().filter(|(_, peer)| !peer.answers.is_native() && is_present(peer));
         LeaderReport {
             is_quorum_lost: self.rounds.is_quorum_lost,
+            asks_for_room: !receiver.observer,
             // Only the next leader needs the list.
             zookeeper_learners: (!receiver.observer).then(|| learners.map(|(_, peer)| peer.server).collect()),
         }

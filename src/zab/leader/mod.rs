@@ -44,6 +44,7 @@ mod syncs;
 mod tests;
 
 pub use catch_up::LagLimits;
+pub(crate) use handover::FollowerRoom;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
 pub(crate) use reasons::{
     HandOverFailure, HandOverRefusal, HangupReason, LearnerViolation, QuorumLoss, StepDownReason,

@@ -76,6 +76,7 @@ impl Leader {
         };
         peer.answers.record(pong, self.rounds.upcoming());
         peer.answers.capacity = Pong::capacity(zxid).or(peer.answers.capacity);
+        peer.answers.has_room = Pong::has_room(zxid).or(peer.answers.has_room);
         peer.record_lag(zxid);
         if self.rounds.confirmed().is_some_and(|confirmed| confirmed.round < pong.round) {
             self.count_answers(now);

@@ -93,3 +93,16 @@ fn a_relay_vouches_only_for_answers_that_precede_its_own_vouched_one() {
     assert_eq!(relayed(rig.ping(3, Some(1))).vouched, Some(PingRound::NEWLEADER));
     assert_eq!(relayed(rig.ping(4, Some(2))).vouched, Some(first));
 }
+
+#[test]
+fn the_room_is_reported_only_to_a_leader_that_asks() {
+    let mut rig = rig();
+    rig.learner.set_room(true);
+    rig.ping(1, None);
+    for (asks_for_room, pong) in [(false, "> Ping 0x4000000000000002"), (true, "> Ping 0x4004000000000002")] {
+        let ping = Ping { round: PingRound(2), interval: INTERVAL, vouched: None };
+        let report = crate::peer::LeaderReport { asks_for_room, ..Default::default() };
+        rig.learner.handle(LearnerInput::Packet(report.append_to(ping)), rig.now);
+        assert_eq!(rig.out(), [pong]);
+    }
+}

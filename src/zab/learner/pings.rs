@@ -28,6 +28,8 @@ pub(super) struct Pings {
     next_report: Instant,
     /// Whether the answers report that this member lags.
     is_lagging: bool,
+    /// Whether this member's disk has enough room for a leader.
+    has_room: bool,
     /// What the last ping reported about the leader.
     leader: LeaderReport,
 }
@@ -149,11 +151,18 @@ impl Learner {
         self.pings.is_lagging = is_lagging;
     }
 
+    /// Sets what the following answers report to a leader that asks for the room on this member's disk.
+    pub(crate) fn set_room(&mut self, has_room: bool) {
+        self.pings.has_room = has_room;
+    }
+
     /// Answers a ping with the sessions that have been active since the last report, split over as many
     /// packets as necessary.
     pub(crate) fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
         let is_native = self.has_native_leader();
         let zxid = Pong::with_lag(zxid, is_native && self.pings.is_lagging);
+        let zxid =
+            if self.pings.leader.asks_for_room { Pong::with_room(zxid, self.pings.has_room) } else { zxid };
         // A relay also reports the sessions of its observers and, to an Oxkeeper leader, which observers have
         // answered.
         let all = self.relay.as_mut().map(|relay| {

@@ -1,4 +1,4 @@
-//! The checkers for the invariants I1 to I21, with one file per invariant.
+//! The checkers for the invariants I1 to I22, with one file per invariant.
 //!
 //! The world reports each relevant step to every checker as an [`Observation`]. All checkers are enabled
 //! unless the plan disables some.
@@ -32,6 +32,7 @@ mod i18_no_needless_election;
 mod i19_live_sessions_survive;
 mod i20_dead_sessions_end;
 mod i21_reads_continue;
+mod i22_leader_has_room;
 
 pub use i10_sessions::sessions_in;
 
@@ -183,6 +184,8 @@ pub struct Survey<'a> {
     pub healthy: Vec<bool>,
     /// For each member, whether it is alone and turns read-only clients away in spite of `readonlymode.enabled`.
     pub denies_readers: Vec<bool>,
+    /// The leader, if its disk is full while a follower with room could take over.
+    pub needless_full_leader: Option<MemberIndex>,
     /// `Plan::leader_within`, or `None` while a disk or a link is slow or a disk is failing.
     pub leader_within: Option<Time>,
 }
@@ -245,6 +248,7 @@ impl Checks {
             Box::new(i19_live_sessions_survive::LiveSessionsSurvive::default()),
             Box::new(i20_dead_sessions_end::DeadSessionsEnd::default()),
             Box::new(i21_reads_continue::ReadsContinue::default()),
+            Box::new(i22_leader_has_room::LeaderHasRoom::default()),
         ];
         list.retain(|check| only.is_none_or(|n| n == check.number()) && !off.contains(&check.number()));
         Checks { list }

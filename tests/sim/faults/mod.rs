@@ -81,6 +81,8 @@ pub enum FaultKind {
     ClockJump { who: MemberIndex, ms: i64 },
     /// A member's disk runs out of space.
     DiskFull { who: MemberIndex },
+    /// Another program keeps the free space on a member's disk at `free` bytes, whatever the member writes or removes.
+    DiskStaysFull { who: MemberIndex, free: u64 },
     /// A member's disk fails, starting with its `op`-th operation from now. When the fault ends, the disk
     /// works again and an operator restarts the member with the same data.
     DiskFails { who: MemberIndex, op: u64 },

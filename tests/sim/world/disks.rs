@@ -10,9 +10,11 @@
 use super::{Event, TICK, World};
 use crate::book::id;
 use crate::check::Observation;
+use crate::faults::FaultKind;
 use crate::heap::MS;
 use crate::history::{self, count_up_to};
 use crate::net::{MemberIndex, exponential};
+use oxkeeper::disk::Disk as _;
 use oxkeeper::driver::SnapshotJob;
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{DiskDone, DiskOp};
@@ -86,8 +88,27 @@ impl World {
         self.heap.after(wait, Event::DiskWork { who, life });
     }
 
+    /// Applies any [`FaultKind::DiskStaysFull`] of this member.
+    pub(super) fn refill_disk(&self, member: MemberIndex) {
+        for fault in &self.schedule {
+            if let FaultKind::DiskStaysFull { who, free } = fault.what
+                && who == member
+                && fault.is_active(self.heap.now())
+            {
+                let disk = &self.machines[who].disk;
+                disk.set_capacity(Some(disk.used() + free));
+            }
+        }
+    }
+
+    /// Returns the free space on a member's disk, in bytes.
+    pub(super) fn free_space(&self, who: MemberIndex) -> u64 {
+        self.machines[who].disk.space(&self.dirs.log()).ok().flatten().map_or(u64::MAX, |space| space.free)
+    }
+
     /// Executes the queued disk operations.
     pub(super) fn execute_disk_ops(&mut self, who: MemberIndex) {
+        self.refill_disk(who);
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return };
         // Like a real disk thread, this one blocks on a frozen device only if it has something to write.
@@ -110,6 +131,7 @@ impl World {
 
     /// Runs the periodic disk check, unless the disk thread is busy, and schedules the next one.
     pub(super) fn check_disk(&mut self, who: MemberIndex) {
+        self.refill_disk(who);
         let life = self.machines[who].life;
         self.heap.after(TICK, Event::DiskCheck { who, life });
         let machine = &mut self.machines[who];

@@ -77,6 +77,7 @@ impl World {
                 let disk = &self.machines[who].disk;
                 disk.set_capacity(Some(disk.used() + 2048));
             }
+            FaultKind::DiskStaysFull { who, .. } => self.refill_disk(who),
             FaultKind::DiskFails { who, op } => {
                 let machine = &mut self.machines[who];
                 if machine.dies_at.is_none() {
@@ -138,7 +139,9 @@ impl World {
             FaultKind::Mistake { who, .. } => self.correct_mistake(who),
             FaultKind::WipeMajority => self.heal(),
             FaultKind::Slow { from, to, .. } => self.net.slow(from, to, 0),
-            FaultKind::DiskFull { who } => self.machines[who].disk.set_capacity(None),
+            FaultKind::DiskFull { who } | FaultKind::DiskStaysFull { who, .. } => {
+                self.machines[who].disk.set_capacity(None)
+            }
             FaultKind::DiskFails { who, .. } => self.restart_with_healthy_disk(who),
             FaultKind::Flip { who, .. } => {
                 if self.book.members[who].damaged {

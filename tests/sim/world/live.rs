@@ -7,7 +7,7 @@
 //! This module also checks the liveness requirements that scripted scenarios have during their fault phase.
 
 use super::{TICK, World};
-use crate::book::id;
+use crate::book::{id, voters};
 use crate::check::{Observation, Survey, View};
 use crate::clients::Phase;
 use crate::faults::FaultKind;
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// Gives I17 to I21 their periodic observations.
+    /// Gives I17 to I22 their periodic observations.
     pub(super) fn check_availability(&mut self) {
         let now = self.heap.now();
         if self.plan.stable_from.is_some_and(|from| now >= from) {
@@ -98,6 +98,7 @@ impl World {
                     | FaultKind::Stall { .. }
                     | FaultKind::Freeze { .. }
                     | FaultKind::DiskFull { .. }
+                    | FaultKind::DiskStaysFull { .. }
                     | FaultKind::DiskFails { .. }
             )
         });
@@ -106,6 +107,7 @@ impl World {
             clients: &self.clients,
             healthy: (0..self.machines.len()).map(|who| self.is_healthy(who)).collect(),
             denies_readers,
+            needless_full_leader: self.needless_full_leader(),
             leader_within: self.plan.leader_within.filter(|_| !is_slow),
         };
         let view =
@@ -114,6 +116,25 @@ impl World {
         if let Err(what) = self.checks.see(&view, &seen) {
             panic!("{what}");
         }
+    }
+
+    /// Returns the leader if its disk is full, one of its followers has room, and no fault hinders a hand-over.
+    fn needless_full_leader(&self) -> Option<MemberIndex> {
+        use FaultKind::{Crash, CrashLeader, DiskFull, DiskStaysFull};
+        let room = self.rules.room;
+        let leader = self.book.leader().filter(|who| self.free_space(*who) < room.full_below)?;
+        let pages = &self.book.members;
+        let could_lead = |who: MemberIndex| {
+            pages[who].serving
+                && (pages[who].role, pages[who].epoch) == (ServerRole::Follower, pages[leader].epoch)
+                && self.book.ensembles.iter().all(|ensemble| voters(ensemble).contains(&who))
+                && self.free_space(who) >= room.good_from + room.reserve
+        };
+        let mut active = self.schedule.iter().filter(|fault| fault.is_active(self.heap.now()));
+        let is_calm = active.all(|fault| {
+            matches!(fault.what, Crash { .. } | CrashLeader | DiskFull { .. } | DiskStaysFull { .. })
+        });
+        (is_calm && (0..pages.len()).any(could_lead)).then_some(leader)
     }
 
     /// Returns whether a member turns read-only clients away although it hears no other member.

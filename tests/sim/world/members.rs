@@ -278,6 +278,7 @@ impl World {
         };
         let now = self.now(who);
         let member = Member::new(config, start, now, self.watcher.clone());
+        worker.report_room_to(&member.shared());
         let machine = &mut self.machines[who];
         machine.life += 1;
         machine.is_off = false;

@@ -28,6 +28,7 @@ impl World {
             | FaultKind::Reset { who }
             | FaultKind::ClockJump { who, .. }
             | FaultKind::DiskFull { who }
+            | FaultKind::DiskStaysFull { who, .. }
             | FaultKind::DiskFails { who, .. }
             | FaultKind::Stall { who, .. }
             | FaultKind::Freeze { who }

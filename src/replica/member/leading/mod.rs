@@ -27,6 +27,7 @@ use super::links::SyncSource;
 use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
+use super::succession::Succession;
 use super::timing::{CAPACITY_UPDATE_INTERVAL, SNAPSHOT_WAIT};
 use crate::disk::Durable;
 use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
@@ -589,6 +590,15 @@ impl Leading {
     /// its outputs.
     pub(crate) fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), HandOverRefusal> {
         self.leader.hand_over(to, now.wall_ms, now.mono)
+    }
+
+    /// Starts a transfer to the follower that `succession` chooses, if any. Returns whether it did so.
+    pub(crate) fn seek_successor(&mut self, succession: &mut Succession, now: Now) -> bool {
+        if self.serving_epoch().is_none() || self.leader.is_paused() {
+            return false;
+        }
+        let successor = succession.begin_attempt(&self.leader.successors(now.mono), now.mono);
+        successor.is_some() && self.hand_over(successor, now).is_ok()
     }
 
     /// Starts a transfer before the first proposal if the tree differed from ZooKeeper's last digest. The successor's

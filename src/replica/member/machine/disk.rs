@@ -7,11 +7,12 @@
 //! A new role never receives a completion for a write of the previous role, because an election starts only
 //! after the disk has completed all of those writes.
 
-use super::{HandOverAttempts, Member, MemberPhase};
+use super::{Member, MemberPhase};
 use crate::disk::Durable;
 use crate::replica::member::role_end::RoleEnd;
+use crate::replica::member::succession::Succession;
 use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
-use crate::types::{Now, Zxid};
+use crate::types::{Now, Zxid, mutant};
 use crate::zab::Proposal;
 use crate::zab::leader::LeaderInput;
 use crate::zab::learner::LearnerInput;
@@ -163,6 +164,7 @@ impl Member {
     fn storage_reported(&mut self, state: StorageState, waiting: usize, now: Now) {
         if self.storage.state != state {
             self.storage.state = state;
+            self.storage.succession = Succession::default();
             self.cx.node.handle_storage(state);
         }
         match state {
@@ -170,9 +172,7 @@ impl Member {
             // `Full` covers two cases. If operations are waiting, the log cannot be written at all. Otherwise
             // free space is only low.
             StorageState::Full if waiting > 0 => self.handle_log_full(now),
-            StorageState::Full => self.handle_disk_nearly_full(now),
-            StorageState::Good => {
-                self.storage.hand_over = HandOverAttempts::None;
+            StorageState::Full | StorageState::Good => {
                 if let MemberPhase::Electing(electing) = &mut self.phase {
                     electing.space_available(&mut self.cx);
                 }
@@ -191,23 +191,20 @@ impl Member {
         }
     }
 
-    /// Called when free space is low but the log can still be written. A leader in this state rejects writes
-    /// that would grow the database, so it tries to transfer the leadership.
-    fn handle_disk_nearly_full(&mut self, now: Now) {
+    /// Applies the rule of [`Succession`], and returns whether a hand-over has begun. Like an operator's transfer,
+    /// it must begin while the role has no pending outputs.
+    pub(super) fn hand_over_if_full(&mut self, now: Now) -> bool {
+        if self.storage.state != StorageState::Full || self.is_cut_off() || mutant::on("full-leader-stays") {
+            return false;
+        }
+        let succession = &mut self.storage.succession;
         match &mut self.phase {
-            MemberPhase::Electing(electing) => electing.space_available(&mut self.cx),
-            MemberPhase::Leading(leading) => {
-                self.storage.hand_over = match (self.storage.hand_over, leading.serving_epoch()) {
-                    (HandOverAttempts::None, Some(epoch)) => HandOverAttempts::One { epoch },
-                    (HandOverAttempts::One { epoch }, Some(next)) if next == epoch + 1 => {
-                        HandOverAttempts::Exhausted
-                    }
-                    _ => return,
-                };
-                // If no follower can take over, this member remains the leader.
-                let _ = leading.hand_over(None, now);
+            MemberPhase::Leading(leading) => leading.seek_successor(succession, now),
+            MemberPhase::Learning(learning) if learning.synchronized_with().is_some() => {
+                succession.record_other_leader();
+                false
             }
-            MemberPhase::Learning(_) => {}
+            MemberPhase::Learning(_) | MemberPhase::Electing(_) => false,
         }
     }
 }

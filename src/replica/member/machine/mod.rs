@@ -31,6 +31,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::stranded::StrandedLearners;
+use super::succession::Succession;
 use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
@@ -74,23 +75,12 @@ impl LeaseWatch {
 #[derive(Debug)]
 struct StorageHealth {
     state: StorageState,
-    /// This member's attempts to transfer the leadership since its disk became nearly full.
-    hand_over: HandOverAttempts,
-}
-
-/// If a member with a nearly full disk leads again after another one has, the others are presumably short of space too,
-/// and further transfers would only cause more elections. But if it leads the very next epoch, its successor was late
-/// for the election, and it tries once more.
-#[derive(Clone, Copy, Debug)]
-enum HandOverAttempts {
-    None,
-    One { epoch: u32 },
-    Exhausted,
+    succession: Succession,
 }
 
 impl StorageHealth {
     fn new() -> StorageHealth {
-        StorageHealth { state: StorageState::Good, hand_over: HandOverAttempts::None }
+        StorageHealth { state: StorageState::Good, succession: Succession::default() }
     }
 }
 
@@ -280,7 +270,7 @@ impl Member {
         loop {
             let role_progressed = self.process_role_outputs(now);
             let election_progressed = self.process_election_outputs(now);
-            if !role_progressed && !election_progressed {
+            if !role_progressed && !election_progressed && !self.hand_over_if_full(now) {
                 break;
             }
         }

@@ -1,6 +1,7 @@
 //! Tests in which members elect a leader, serve clients, fail and restart, connected by the in-memory network
 //! in `net`.
 
+mod full_disks;
 mod hold;
 mod lag;
 mod last_copy;
@@ -397,46 +398,6 @@ fn a_member_with_a_full_disk_rejoins_when_its_log_can_be_written_again() {
     let mut one = cluster.connect(1);
     assert_eq!(cluster.create(&mut one, "/a"), Some(0));
     cluster.assert_converged();
-}
-
-fn report_little_space(cluster: &mut Cluster, id: i64) {
-    cluster.servers.get_mut(&id).unwrap().is_nearly_full = true;
-    let state = StorageState::Full;
-    let done = DiskDone::Logged { durable: None, state, snapshot_due: false, written: (0, 0), waiting: 0 };
-    cluster.deliver(id, MemberInput::Disk(done));
-    cluster.settle();
-}
-
-#[test]
-fn a_leader_with_little_space_hands_over_again_if_its_successor_missed_the_election() {
-    let mut cluster = Cluster::new(3, |_| {});
-    assert_eq!(cluster.elect(), 3);
-    cluster.advance(1000);
-    // The successor's disk holds up the transfer, so that it can crash in the middle.
-    cluster.servers.iter_mut().for_each(|(id, server)| server.stalled = *id != 3);
-    report_little_space(&mut cluster, 3);
-    let successor = [1, 2].into_iter().find(|id| {
-        cluster.servers[id].member.node().last_proposed() > cluster.servers[&3].member.node().last_proposed()
-    });
-    cluster.kill(successor.expect("a follower has the extra transaction"));
-    cluster.servers.values_mut().for_each(|server| server.stalled = false);
-    cluster.advance(1000);
-    assert_eq!(cluster.elect(), 3);
-    report_little_space(&mut cluster, 3);
-    assert_ne!(cluster.elect(), 3);
-}
-
-#[test]
-fn members_that_all_have_little_space_keep_a_leader() {
-    let mut cluster = Cluster::new(3, |_| {});
-    for _ in 0..10 {
-        let leader = cluster.elect();
-        cluster.advance(1000);
-        report_little_space(&mut cluster, leader);
-    }
-    let leader = cluster.elect();
-    let epoch = *cluster.servers[&leader].member.promises().current_epoch.get();
-    assert!((2..=4).contains(&epoch), "each member hands over at most once, but the epoch is {epoch}");
 }
 
 #[test]

@@ -1,0 +1,47 @@
+//! Tests of the files that a member must create although its disk has no free block.
+
+use super::*;
+
+/// Returns a member in epoch 9, which has created its reserve before the disk filled up.
+fn full_member(disk: &MemDisk) -> WorkerFixture {
+    let room = SpaceThresholds { full_below: 1 << 20, good_from: 2 << 20, reserve: 1 << 16 };
+    let mut rig = open_with(disk, &StorageRules { room, ..rules() });
+    rig.submit([DiskOp::SetAcceptedEpoch(9), DiskOp::SetCurrentEpoch(9)]);
+    rig.worker.check_space();
+    disk.set_capacity(Some(disk.used()));
+    rig.worker.check_space();
+    rig
+}
+
+#[test]
+fn the_reserve_makes_room_for_an_epoch() {
+    let done =
+        full_member(&MemDisk::new()).submit([DiskOp::SetAcceptedEpoch(10), DiskOp::SetCurrentEpoch(10)]);
+    assert!(matches!(done[..], [DiskDone::AcceptedEpochSet(_), DiskDone::CurrentEpochSet(_)]), "{done:?}");
+}
+
+#[test]
+fn the_reserve_makes_room_for_a_new_log_file() {
+    let done = full_member(&MemDisk::new()).submit(appends(epoch(9, 1..=1)));
+    assert!(matches!(done[..], [DiskDone::Logged { durable: Some(_), waiting: 0, .. }]), "{done:?}");
+}
+
+#[test]
+fn a_member_that_cannot_record_an_epoch_returns_only_after_a_trial_write() {
+    mutant::assert_detects(&["unrecorded-epoch-stands-again"], || {
+        let disk = MemDisk::new();
+        // This puts the log and the reserve on a file system of their own.
+        disk.hide_size(Path::new("/log"));
+        let mut rig = full_member(&disk);
+        let used = disk.used();
+        let done = rig.submit([DiskOp::SetAcceptedEpoch(10)]);
+        assert!(matches!(done[..], [DiskDone::Logged { waiting: 1, .. }]), "{done:?}");
+        rig.submit([DiskOp::Settle]);
+        assert!((0..3).all(|_| rig.worker.check_space().is_empty()));
+        disk.set_capacity(Some(used + 100));
+        let done = rig.worker.check_space();
+        assert!(matches!(done[..], [DiskDone::Logged { waiting: 0, .. }]), "{done:?}");
+        assert_eq!(disk.used(), used, "the reserve is kept, and the trial leaves nothing");
+        assert!(matches!(rig.submit([DiskOp::SetAcceptedEpoch(10)])[..], [DiskDone::AcceptedEpochSet(_)]));
+    });
+}

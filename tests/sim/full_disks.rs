@@ -1,0 +1,57 @@
+//! Scenarios in which other programs keep disks full. I22 checks who leads.
+
+use crate::faults::FaultKind;
+use crate::heap::{SECOND, Time};
+use crate::last_copy::run_each;
+use crate::plan::{Expect, Plan};
+use crate::silence::{AT, add, healthy};
+
+/// Free space with which a disk counts as full, although the log can grow.
+const LITTLE: u64 = 7 << 10;
+/// The time between two changes of the leader. It exceeds the limit of I22.
+const TERM: Time = 10 * SECOND;
+
+/// A minority has full disks while the leader changes twelve times, so that an epoch needs a new file.
+fn full_minority(plan: &mut Plan, free: u64) {
+    let leader = healthy(plan);
+    let voters = plan.shape.voters;
+    plan.length = AT + 13 * TERM;
+    for number in 0..voters / 2 {
+        let who = leader - (plan.seed as usize + number) % voters;
+        add(plan, AT, plan.length - AT, FaultKind::DiskStaysFull { who, free });
+    }
+    for term in 1..=12 {
+        let change = if term % 3 == 0 { FaultKind::Transfer { to: None } } else { FaultKind::CrashLeader };
+        add(plan, AT + term * TERM, SECOND, change);
+        plan.expectations.push((AT + term * TERM + 7 * SECOND, Expect::Writes));
+    }
+}
+
+pub fn little_space(plan: &mut Plan) {
+    full_minority(plan, LITTLE);
+}
+
+fn no_space(plan: &mut Plan) {
+    full_minority(plan, 0);
+}
+
+/// The leader's disk is the last to fill up, so it has no reason to hand over.
+fn all_full(plan: &mut Plan) {
+    let leader = healthy(plan);
+    plan.length = 40 * SECOND;
+    for who in 0..=leader {
+        let at = if who == leader { 2 * AT } else { AT };
+        add(plan, at, plan.length - at, FaultKind::DiskStaysFull { who, free: LITTLE });
+    }
+    plan.expectations = vec![(30 * SECOND, Expect::Writes), (35 * SECOND, Expect::Leaders(1))];
+}
+
+#[test]
+fn writes_continue_while_a_minority_has_full_disks() {
+    run_each(&[little_space, no_space]);
+}
+
+#[test]
+fn the_leadership_does_not_circulate_if_all_disks_are_full() {
+    run_each(&[all_full]);
+}
