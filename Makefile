@@ -15,7 +15,7 @@ SIM     = $(CARGO) test --release --locked --features mutants --test sim
 PACKAGED = $(if $(OXKEEPER_TEST_BINARY),,package)
 TESTED   = $(or $(OXKEEPER_TEST_BINARY),$(CURDIR)/packaging/generated/oxkeeper)
 
-.PHONY: help release-check run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help release-check run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults faults-disks inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:
 	@sed -n -e 's/^### \(.*\)/\n\1:/p' -e 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
@@ -125,12 +125,18 @@ process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 part
 	@packaging/setup.sh all
 	OXKEEPER_FULL=1 $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
-faults:     ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; over an hour; resumes)
+faults: $(if $(ARGS),,faults-disks) ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; over an hour; resumes)
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
 	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \
 	env OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_OLDER_BINARY=$$older OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-missing} $(ARGS) \
 	    $(PLAIN) --test faults -- --exact matrix::compare --nocapture
+
+# The part of `faults` with full and slow disks.
+faults-disks: $(if $(OXKEEPER_TEST_BINARY),,quick)
+	@packaging/setup.sh all
+	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
+	python3 -B tests/faults/disks/compare.py $(or $(OXKEEPER_TEST_BINARY),$(OX)) $$previous $(ARGS)
 
 inputs:     ## damage each Kerberos and TLS file of running members, kill the leader, and compare with ZooKeeper (20 minutes)
 	@packaging/setup.sh all
