@@ -47,9 +47,13 @@ impl SlowDisk {
             .stdin(Stdio::null())
             .spawn()
             .expect("strace");
+        let is_untraced = |thread: std::fs::DirEntry| {
+            std::fs::read_to_string(thread.path().join("status"))
+                .is_ok_and(|status| status.contains("TracerPid:\t0\n"))
+        };
+        // strace attaches to one thread after another, and the first is not the one that syncs.
         let traced = || {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-            status.lines().any(|line| line.starts_with("TracerPid:") && !line.ends_with("\t0"))
+            std::fs::read_dir(format!("/proc/{pid}/task")).is_ok_and(|all| !all.flatten().any(is_untraced))
         };
         let deadline = Instant::now() + SETTLE;
         while !traced() {
