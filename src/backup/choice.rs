@@ -141,9 +141,17 @@ impl Candidates {
                 Err(e) => self.warnings.push(format!("{} is not used: {e}", path.display())),
             }
         }
-        covering.retain(|(position, archive)| {
-            damaged.iter().all(|lost| can_replace(archive, *position, lost, at))
-        });
+        let may_lack_writes = |(position, archive): &mut (Position, _)| {
+            !damaged.iter().all(|lost| can_replace(archive, *position, lost, at))
+        };
+        reasons.extend(covering.extract_if(.., may_lack_writes).map(|(position, archive)| {
+            format!(
+                "{}: its state for that point ({}) may lack writes that the damaged archive had; to use it anyway, \
+                 pass its {MANIFEST}",
+                archive.path.display(),
+                position.zxid
+            )
+        }));
         covering.sort_by_key(|(position, _)| Reverse(*position));
         if let Some(&(closest, ref archive)) = covering.first() {
             if let Some(later) = refusing.iter().find(|other| comes_closer(other, at, closest)) {
@@ -239,6 +247,13 @@ fn can_replace(
         // That log may be unreadable, so the other archive must have its transactions on both sides of the time.
         let next = point::neighbours(archive, time).ok().and_then(|(_, next)| next);
         return position.zxid >= log.first.0 && next.is_some_and(|next| next <= log.last.0);
+    }
+    if let PointSpec::Zxid(zxid) = at {
+        let manifest = &damaged.manifest;
+        let logs = manifest.logs.iter().map(|log| (log.first.0, log.last.0));
+        let mut ranges =
+            logs.chain(manifest.snapshots.iter().map(|snapshot| (snapshot.zxid.0, snapshot.zxid.0)));
+        return !ranges.any(|(first, last)| first <= zxid && last.min(zxid) > position.zxid);
     }
     !comes_closer(damaged, at, position)
 }

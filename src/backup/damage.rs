@@ -65,7 +65,7 @@ fn refusal<D: Disk>(archive: &Archive<D>, damage: &ArchiveDamage) -> CommandErro
         None => "No point before it can be restored from this archive".to_owned(),
     };
     CommandError::Refused(format!(
-        "that point needs {member}, which cannot be used: {what} (offset {offset}); nothing was changed. \
+        "that point needs {member}, which cannot be used: {what} (offset {offset}). \
          {alternative}. To keep the later writes, copy the archive again, or use another member's backup"
     ))
 }

@@ -159,10 +159,9 @@ pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<Resto
         PointSpec::Zxid(zxid) => (zxid, None),
         PointSpec::Time(time) => last_before(archive, time)?,
     };
-    let (snapshot, mut logs) = select_members(m, target)?;
+    let (snapshot, mut logs) = select_intact_members(archive, target)?;
     // A log that begins before the snapshot adds nothing to the snapshot's own state.
     logs.retain(|log| target > snapshot.zxid.0 || archive.require(&log.file).is_ok());
-    archive.require(&snapshot.file)?;
     logs.iter().try_for_each(|log| archive.require(&log.file))?;
     let mut point = RestorePoint {
         snapshot,
@@ -216,6 +215,34 @@ pub(crate) fn select_members(
     let Some(snapshot) = m.snapshots.iter().rev().find(|s| can_start_from(s, target, m.last())) else {
         return Err(no_snapshot_error(&m.snapshots, target));
     };
+    Ok((snapshot, logs_between(m, snapshot, target)?))
+}
+
+/// Like [`select_members`], but replaces a damaged snapshot with an older one if intact logs lead through it.
+fn select_intact_members<D: Disk>(
+    archive: &Archive<D>,
+    target: Zxid,
+) -> Result<(&SnapshotMember, Vec<&LogMember>), CommandError> {
+    let m = &archive.manifest;
+    let (newest, logs) = select_members(m, target)?;
+    let Err(damage) = archive.require(&newest.file) else { return Ok((newest, logs)) };
+    let older =
+        m.snapshots.iter().rfind(|s| can_start_from(s, target, m.last()) && archive.require(&s.file).is_ok());
+    // A snapshot whose zxid is in no log may have come from a leader, with transactions that were never logged here.
+    let leads_through = |logs: &Vec<&LogMember>| {
+        logs.iter().all(|log| archive.require(&log.file).is_ok())
+            && logs.iter().any(|log| (log.first..=log.last).contains(&newest.zxid))
+    };
+    older
+        .and_then(|older| Some((older, logs_between(m, older, target).ok().filter(leads_through)?)))
+        .ok_or(damage)
+}
+
+fn logs_between<'m>(
+    m: &'m Manifest,
+    snapshot: &SnapshotMember,
+    target: Zxid,
+) -> Result<Vec<&'m LogMember>, CommandError> {
     let behind = m.logs.iter().filter(|l| l.last > snapshot.zxid);
     let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
     // Check that each log continues where the snapshot or the previous log ended.
@@ -232,7 +259,7 @@ pub(crate) fn select_members(
     if last < target && !next.is_some_and(|next| next.continues(last)) {
         return Err(gap_error(last, next.map_or(m.last(), |next| next.first.0), target));
     }
-    Ok((snapshot, logs))
+    Ok(logs)
 }
 
 /// Returns the transaction after `zxid` if it begins an epoch.

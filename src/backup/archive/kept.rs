@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::disk::Disk as _;
+use crate::disk::{Disk as _, DiskFile as _};
 use crate::os::disk::RealDisk;
 use crate::storage::{Dirs, log_witness, names};
 use crate::tool::error::CommandError;
@@ -47,6 +47,13 @@ pub(crate) fn folders(
     if !has_logs && !never_had_logs {
         return refuse(format!("{} has no transaction log", logs.display()));
     }
+    if restore_name(data).is_none() && !is_written_by_server(disk, &dirs) {
+        return Err(CommandError::Refused(format!(
+            "{} has no manifest.json, and may be an incomplete part of a backup. Pass the directory that has the \
+             manifest. If this is a copy of a folder that a restore has kept, give it its original name",
+            data.display()
+        )));
+    }
     Ok(Some(dirs))
 }
 
@@ -65,4 +72,18 @@ fn is_kept(disk: &RealDisk, folder: &Path) -> bool {
             || names::logs(disk, folder).is_ok_and(|all| !all.is_empty())
     };
     folder.is_dir() && !is_excluded && (restore_name(folder).is_some() || has_history())
+}
+
+/// Distinguishes a data directory from an unfinished backup, which has no manifest either. A standalone
+/// ZooKeeper server leaves no other evidence than the padding of its logs.
+pub(super) fn is_written_by_server(disk: &RealDisk, dirs: &Dirs) -> bool {
+    let last_log_byte = || {
+        let newest = names::logs(disk, &dirs.log()).ok()?.pop()?;
+        let file = disk.open_read(&newest.path).ok()?;
+        let mut byte = [u8::MAX];
+        file.read_at(&mut byte, file.len().ok()?.checked_sub(1)?).ok()?;
+        Some(byte[0])
+    };
+    let markers = [dirs.oxkeeper(), dirs.data().join("myid"), dirs.snap().join(names::CURRENT_EPOCH)];
+    markers.iter().any(|marker| marker.exists()) || last_log_byte() == Some(0)
 }

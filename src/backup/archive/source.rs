@@ -6,11 +6,11 @@
 
 use super::checksum::CopyThrottle;
 use super::disk::ArchiveDisk;
-use super::kept;
+use super::kept::{self, is_written_by_server};
 use super::manifest::{FileSums, Manifest, Source};
 use super::open::{Archive, is_folder};
 use super::plan::{self, Access, BackupPlan, PlannedMember};
-use crate::disk::{Disk as _, DiskFile as _};
+use crate::disk::Disk as _;
 use crate::limits::SMALL_FILE_BYTES;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
@@ -53,20 +53,6 @@ pub(crate) fn open_server_files(
         )));
     }
     open_data_directory(disk, &dirs, progress, on_notice).map(Some)
-}
-
-/// Distinguishes a data directory from an unfinished backup, which has no manifest either. A standalone
-/// ZooKeeper server leaves no other evidence than the padding of its logs.
-fn is_written_by_server(disk: &RealDisk, dirs: &Dirs) -> bool {
-    let last_log_byte = || {
-        let newest = names::logs(disk, &dirs.log()).ok()?.pop()?;
-        let file = disk.open_read(&newest.path).ok()?;
-        let mut byte = [u8::MAX];
-        file.read_at(&mut byte, file.len().ok()?.checked_sub(1)?).ok()?;
-        Some(byte[0])
-    };
-    let markers = [dirs.oxkeeper(), dirs.data().join("myid"), dirs.snap().join(names::CURRENT_EPOCH)];
-    markers.iter().any(|marker| marker.exists()) || last_log_byte() == Some(0)
 }
 
 /// Verifies a server's files, and presents them as an archive. `on_notice` receives the notices of the plan.

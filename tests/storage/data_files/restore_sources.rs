@@ -3,9 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use oxkeeper::storage::log::format;
+use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper::types::Zxid;
 use oxkeeper::types::java::rfc3339;
 
-use crate::data_files::files::state_of;
+use crate::data_files::files::{recorded, state_of};
 use crate::support::dirs::{Dir, copy_into};
 use crate::support::ox;
 
@@ -114,6 +117,8 @@ fn a_restore_is_undone_from_the_kept_folder_with_a_new_epoch() {
     site.expect("backup --data-dir copy --to backups --keep-days 7", 2, "omit --keep-days");
     site.expect("backup --data-dir copy --all --to undo", 0, "covers zxids 0x0 to 0x52");
     site.expect(&format!("restore --from {ARCHIVE}/version-2 --data-dir new"), 1, "no manifest.json");
+    fs::rename(site.path(ARCHIVE).join("version-2"), site.path("part")).unwrap();
+    site.expect("restore --from part --data-dir new", 1, "no manifest.json");
 }
 
 #[test]
@@ -144,4 +149,39 @@ fn a_separate_log_directory_needs_both_folders_of_the_same_restore() {
         }
         site.expect(&format!("{command} {data} {option} {logs}"), 0, "0x52");
     }
+}
+
+#[test]
+fn an_archive_from_after_a_restore_does_not_stand_in_for_a_lost_log() {
+    let site = Site::new();
+    for (epoch, at) in [(1, "end"), (2, "0x5")] {
+        site.expect(&format!("restore --from backups --at {at} --data-dir {at}"), 0, "");
+        let zxid = Zxid::new(epoch, 1);
+        let header =
+            TxnHeader { client_id: 1, cxid: 0, zxid, time: SECOND_LOG_MS + 9000, kind: kind::CREATE_SESSION };
+        let mut log = format::header().to_vec();
+        format::frame(
+            &Record { header, txn: Txn::CreateSession { timeout: 4000 }, digest: None }.to_bytes(),
+            &mut log,
+        );
+        fs::write(site.path(&format!("{at}/version-2/log.{:x}", zxid.0)), log).unwrap();
+        site.expect(&format!("backup --data-dir {at} --to both/auto-00000{epoch}-2026-12-21"), 0, "");
+    }
+    fs::remove_file(site.path("both/auto-000001-2026-12-21/version-2/log.13")).unwrap();
+    for point in ["--at 0x20", "--before 0x100000001"] {
+        site.expect(&format!("restore --from both {point} --data-dir new"), 1, "(0x5) may lack writes");
+    }
+}
+
+#[test]
+fn an_older_snapshot_takes_the_place_of_a_lost_one() {
+    let site = Site::new();
+    let rolled = recorded().into_iter().find(|path| path.ends_with("java-3.9.5-rolled")).unwrap();
+    copy_into(&rolled, &site.path("data/version-2")).unwrap();
+    site.expect("backup --data-dir data --all --to all", 0, "");
+    let archive =
+        oxkeeper::cli::archive::open(&oxkeeper::os::disk::RealDisk::new(), &site.path("all")).unwrap();
+    fs::remove_file(site.path("all").join(&archive.manifest.snapshots.last().unwrap().file.name)).unwrap();
+    site.expect("restore --from all --data-dir new", 0, "as recorded in the archive");
+    assert_eq!(state_of(&site.path("new")), state_of(&site.path("data")));
 }
