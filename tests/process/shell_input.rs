@@ -1,7 +1,7 @@
 //! Tests how the shell takes pasted input on a terminal, and how a single command ends its session.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 
 use nix::fcntl::OFlag;
@@ -19,7 +19,8 @@ fn succeeds(server: &Server, command: &[&str]) -> bool {
 fn each_pasted_line_runs_without_a_further_key() {
     let server = ox::start(&Spec::new()).unwrap();
     let home = Dir::new("paste");
-    let mut keyboard = posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC).unwrap();
+    let mut keyboard =
+        posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK).unwrap();
     grantpt(&keyboard).and_then(|()| unlockpt(&keyboard)).unwrap();
     let name = ptsname_r(&keyboard).unwrap();
     let open =
@@ -36,7 +37,19 @@ fn each_pasted_line_runs_without_a_further_key() {
         keyboard.write_all(input.as_bytes()).unwrap();
         eventually(created, || succeeds(&server, &["stat", created]));
     }
-    keyboard.write_all(b"quit\r").unwrap();
+    keyboard.write_all(b"get -w /a\rquit").unwrap();
+    let mut screen = Vec::new();
+    let mut shows_line_after = |text: &str| {
+        // The read ends with `WouldBlock`.
+        let _ = keyboard.read_to_end(&mut screen);
+        String::from_utf8_lossy(&screen).split_once(text).is_some_and(|(_, rest)| rest.contains("quit"))
+    };
+    eventually("the watch is set", || {
+        shows_line_after("get -w") && server.ask("mntr").contains("zk_watch_count\t1\n")
+    });
+    assert!(succeeds(&server, &["set", "/a", "x"]));
+    eventually("the line is shown again", || shows_line_after("NodeDataChanged"));
+    keyboard.write_all(b"\r").unwrap();
     assert!(shell.wait().unwrap().success());
     let history = std::fs::read_to_string(home.path().join(".oxkeeper_history")).unwrap();
     assert!(history.contains("/a/d/e") && !history.contains("hushed"), "{history}");

@@ -3,6 +3,7 @@
 //! Completion only reads from the ensemble and sets no watches. It gives up after a short time if the server
 //! is slow.
 
+use super::link::EditedLine;
 use super::table::COMMANDS;
 use super::walk::child;
 use super::walk::sort;
@@ -27,6 +28,7 @@ pub(crate) struct ShellCompleter {
     /// Lists the children of a path. It is replaced after each command, because `connect` starts a new
     /// session.
     pub children: Arc<Mutex<ChildLister>>,
+    pub edited: Arc<parking_lot::Mutex<EditedLine>>,
 }
 
 /// Returns a function that lists children through `client`. The function returns an empty list if the request
@@ -81,6 +83,12 @@ impl Completer for ShellCompleter {
 
 impl Hinter for ShellCompleter {
     type Hint = String;
+
+    /// The editor asks for a hint after each change, and has no other way to reveal the unfinished line.
+    fn hint(&self, line: &str, _: usize, _: &Context<'_>) -> Option<String> {
+        line.clone_into(&mut self.edited.lock().text);
+        None
+    }
 }
 impl Highlighter for ShellCompleter {}
 impl Validator for ShellCompleter {}

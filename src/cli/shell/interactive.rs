@@ -6,6 +6,8 @@
 //! * `addauth` lines are never written to the history file, because they may contain a password.
 
 use super::complete::{ShellCompleter, children_of};
+use super::link::EditedLine;
+use super::options::split_commands;
 use super::{LoopAction, Shell, locale};
 use crate::cli::output;
 use rustyline::error::ReadlineError;
@@ -82,7 +84,8 @@ fn run_with_editor(shell: &mut Shell) -> rustyline::Result<()> {
         .build();
     let mut editor: Editor<ShellCompleter, FileHistory> = Editor::with_config(config)?;
     let children = Arc::new(Mutex::new(children_of(shell.zk())));
-    editor.set_helper(Some(ShellCompleter { children: children.clone() }));
+    let edited = shell.event_printer.edited.clone();
+    editor.set_helper(Some(ShellCompleter { children: children.clone(), edited: edited.clone() }));
     let file = history_file();
     if let Some(file) = &file {
         let _ = editor.load_history(file);
@@ -90,14 +93,18 @@ fn run_with_editor(shell: &mut Shell) -> rustyline::Result<()> {
     // Watch events are printed directly. With an external printer, rustyline waits for the terminal although it has
     // input in its buffer, so a pasted command would stay unseen until the next key runs it.
     'input: loop {
-        let text = match editor.readline(&shell.prompt()) {
+        let prompt = shell.prompt();
+        edited.lock().prompt.clone_from(&prompt);
+        let input = editor.readline(&prompt);
+        *edited.lock() = EditedLine::default();
+        let text = match input {
             Ok(text) => text,
             Err(ReadlineError::Interrupted) => continue,
             Err(ReadlineError::Eof) => break,
             Err(e) => return Err(e),
         };
         // A bracketed paste can hold several lines.
-        for line in text.lines() {
+        for line in split_commands(&text) {
             if !line.trim_start().starts_with("addauth") {
                 let _ = editor.add_history_entry(line);
             }

@@ -16,11 +16,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{mpsc, oneshot};
 
+/// What the line editor shows while it waits for input. It is empty at all other times.
+#[derive(Default)]
+pub(crate) struct EditedLine {
+    pub prompt: String,
+    pub text: String,
+}
+
 /// Prints watch events. The shell shares these settings with the task that receives the events.
 #[derive(Clone)]
 pub(crate) struct EventPrinter {
     /// Whether events are printed, as set by the `printwatches` command.
     pub enabled: Arc<AtomicBool>,
+    /// Is printed again after an event, so that the user sees what Enter would run.
+    pub edited: Arc<parking_lot::Mutex<EditedLine>>,
     /// Formats events as text or as JSON.
     pub printer: ShellPrinter,
     /// Whether changes of the session state are printed as well.
@@ -32,6 +41,7 @@ impl EventPrinter {
     pub(crate) fn new(voice: ShellPrinter, states: bool) -> EventPrinter {
         EventPrinter {
             enabled: Arc::new(AtomicBool::new(true)),
+            edited: Arc::default(),
             printer: voice,
             prints_state_changes: states,
         }
@@ -42,7 +52,9 @@ impl EventPrinter {
         if wanted && self.enabled.load(Ordering::Relaxed) {
             let (text, _) = self.printer.render(&ShellOutput::Event(event));
             let mut out = output::stdout();
-            let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+            let edited = self.edited.lock();
+            let _ =
+                out.write_all((text + &edited.prompt + &edited.text).as_bytes()).and_then(|()| out.flush());
         }
     }
 }

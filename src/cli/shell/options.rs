@@ -238,6 +238,28 @@ pub(crate) fn split_line(line: &str) -> Vec<String> {
     }
 }
 
+/// Splits pasted text at the line breaks that are not inside a quoted word of [`split_line`].
+pub(super) fn split_commands(text: &str) -> Vec<&str> {
+    let mut commands = Vec::new();
+    let mut start = 0;
+    let mut at = 0;
+    while let Some(first) = text[at..].chars().next() {
+        at += first.len_utf8();
+        let rest = &text[at..];
+        match first {
+            '\n' => {
+                commands.push(&text[start..at - 1]);
+                start = at;
+            }
+            '"' | '\'' => at += rest.find(first).map_or(0, |end| end + 1),
+            _ if first.is_whitespace() => {}
+            _ => at += rest.find(char::is_whitespace).unwrap_or(rest.len()),
+        }
+    }
+    commands.push(&text[start..]);
+    commands
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -263,6 +285,12 @@ mod tests {
 
     fn words(line: &str) -> Vec<String> {
         split_line(line)
+    }
+
+    #[test]
+    fn a_pasted_value_keeps_its_line_breaks() {
+        let commands = ["set /a it's", "set /表 'k=1\nl=2'", "", "set /b \"open", "ls /"];
+        assert_eq!(split_commands(&commands.join("\n")), commands);
     }
 
     #[test]
