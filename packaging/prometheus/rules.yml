@@ -35,6 +35,13 @@ groups:
               and on (job, instance) uptime offset 5m)
             or increase(oxkeeper_slow_operations[5m])
           ) and on (job, instance) oxkeeper_serving
+      # After an outage, sessions can expire before the first scrape. ZooKeeper's uptime also restarts with each election.
+      - record: oxkeeper:expired_sessions:increase5m
+        expr: >
+          sum by (job) (
+            (stale_sessions_expired and on (job, instance) uptime < 5 * 60 * 1000 and on (job, instance) oxkeeper_serving)
+            or increase(stale_sessions_expired[5m])
+          ) and on (job) oxkeeper:up
       # In a fast crash loop, `uptime` is as likely to rise as to fall between two scrapes. It is used only if the start
       # time shows nothing, as on a host without /proc.
       - record: oxkeeper:restarts:30m
@@ -78,9 +85,8 @@ groups:
       # Checks that run zkCli.sh leave sessions to expire all day, so a burst must also stand out from the previous hour.
       - alert: OxkeeperSessionsExpire
         expr: >
-          sum by (job) (increase(stale_sessions_expired[5m])) >= 10
-          unless sum by (job) (rate(stale_sessions_expired[5m])) < 3 * sum by (job) (rate(stale_sessions_expired[1h] offset 5m))
-          and on (job) oxkeeper:up
+          oxkeeper:expired_sessions:increase5m >= 10
+          unless oxkeeper:expired_sessions:increase5m < 3 * 300 * sum by (job) (rate(stale_sessions_expired[1h] offset 5m))
         labels: {severity: warning}
         annotations:
           summary: "About {{ $value | printf `%.0f` }} sessions of {{ $labels.job }} have expired in 5 minutes: run oxkeeper status --ensemble, and oxkeeper history for the reasons"

@@ -21,8 +21,12 @@ pub(crate) fn is_due(ca: &Certificate<'_>, now: i64) -> bool {
 pub(crate) fn limiting_ca(material: &Material) -> Option<Certificate<'_>> {
     let mut chains = vec![material.chain_for(Purpose::SERVER), material.chain_for(Purpose::CLIENT)];
     chains.dedup();
-    let of_chain = |chain| limiting_ca_of(chain, material.trusted.iter().chain(&material.keys.certificates));
-    chains.into_iter().filter_map(of_chain).min_by_key(|ca| ca.not_after)
+    // A renewed root in the key store does not help the peers, which have the one in the trust store.
+    let of_chain = |chain| {
+        let both_stores = material.trusted.iter().chain(&material.keys.certificates);
+        [limiting_ca_of(chain, material.trusted.iter()), limiting_ca_of(chain, both_stores)]
+    };
+    chains.into_iter().flat_map(of_chain).flatten().min_by_key(|ca| ca.not_after)
 }
 
 /// Always continues with the longest-lived issuer of any certificate reached so far. A CA that has been renewed or
@@ -98,6 +102,30 @@ mod tests {
             .unwrap()
             .der()
             .to_vec()
+    }
+
+    #[test]
+    fn the_root_in_a_key_store_counts_only_if_the_trust_store_lacks_it() {
+        let [own, root, other] = ["own", "root", "other"].map(|name| (name, KeyPair::generate().unwrap()));
+        let pem = |der: Vec<u8>| X509::from_der(&der).unwrap().to_pem().unwrap();
+        let home = tempfile::tempdir().unwrap();
+        let mut side = crate::config::Settings::default().tls.client;
+        let key_store = [
+            own.1.serialize_pem().into_bytes(),
+            pem(certify(&own, &root, 2050)),
+            pem(certify(&root, &root, 2040)),
+        ];
+        std::fs::write(side.key_store.location.insert(home.path().join("key.pem")), key_store.concat())
+            .unwrap();
+        for (trusted, year) in [(&root, 2030), (&other, 2040)] {
+            std::fs::write(
+                side.trust_store.location.insert(home.path().join("ca.pem")),
+                pem(certify(trusted, trusted, 2030)),
+            )
+            .unwrap();
+            let material = Material::load(&side, "ssl.").unwrap();
+            assert_eq!(limiting_ca(&material).unwrap().not_after, date_time_ymd(year, 1, 1).unix_timestamp());
+        }
     }
 
     #[test]

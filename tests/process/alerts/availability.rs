@@ -62,6 +62,16 @@ pub fn many_sessions_expire() -> Recording {
     lab.clears_within(5)
 }
 
+pub fn sessions_expire_before_the_first_scrape() -> Recording {
+    let mut lab = Lab::plain(1, &[SHORT_SESSIONS]);
+    lab.group.member(1).kill();
+    lab.record(6);
+    lab.start_stopped();
+    lab.expire_sessions(1, 12);
+    lab.record(1);
+    lab.clears_within(5)
+}
+
 pub fn leaders_keep_changing() -> Recording {
     let mut lab = Lab::plain(3, &[]);
     let leader = lab.leader();

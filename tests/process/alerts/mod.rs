@@ -53,6 +53,7 @@ cases! {
     availability::a_server_restarts_three_times => "OxkeeperMemberRestarts:warning",
     availability::a_server_keeps_restarting => "OxkeeperMemberRestarts:warning OxkeeperMemberRestarts:critical",
     availability::many_sessions_expire => "OxkeeperSessionsExpire:warning",
+    availability::sessions_expire_before_the_first_scrape => "OxkeeperSessionsExpire" + "ALM-13000 OxkeeperMemberDown",
     availability::leaders_keep_changing => "OxkeeperFrequentElections",
     availability::a_member_has_another_history => "OxkeeperLeaderRefused OxkeeperMemberOutOfSync"
         + "OxkeeperFollowerMissing OxkeeperQuorumAtItsEdge",
