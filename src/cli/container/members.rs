@@ -64,9 +64,8 @@ pub(crate) fn missing_client_port(
         let (key, value) = line.split_once(['=', ':']).unwrap_or_default();
         PORT_KEYS.contains(&key) || (key.starts_with("server.") && value.trim_end_matches(';').contains(';'))
     };
-    let has_port_flag = |name| {
-        variables.list(name).is_ok_and(|flags| PORT_KEYS.iter().any(|key| flags.contains(&format!("{key}="))))
-    };
+    // The server ignores this flag, but an operator who has set it does not expect a plain port.
+    let has_port_flag = |name| variables.list(name).is_ok_and(|flags| flags.contains("secureClientPort="));
     if lines.iter().any(sets_port) || FLAG_VARIABLES.into_iter().any(has_port_flag) {
         return Ok(None);
     }

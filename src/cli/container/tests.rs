@@ -383,6 +383,7 @@ fn a_client_port_is_added_only_if_none_is_configured() {
         (("ZOO_CFG_EXTRA", "clientPort=2183"), Some("2183")),
         (("ZOO_CFG_EXTRA", "secureClientPort=2281"), None),
         (("ZOO_TLS_CLIENT_ENABLE", "yes"), None),
+        (("JVMFLAGS", "-Dzookeeper.clientPort=2184"), Some("2181")),
         (("JVMFLAGS", "-Dzookeeper.secureClientPort=2281"), None),
         (("ZOO_SERVERS", "server.1=0.0.0.0:2888:3888;2184"), None),
     ] {

@@ -187,7 +187,9 @@ fn print(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> {
     }
     if let Some([from, to]) = &timeline.searched {
         writeln!(out, "\n{}; searched the log from {from} to {to}", counted(timeline.events.len(), "event"))?;
-        if timeline.events.iter().all(|row| row.path.is_none() && row.session.is_none()) {
+        if timeline.problems.is_empty()
+            && timeline.events.iter().all(|row| row.path.is_none() && row.session.is_none())
+        {
             writeln!(out, "found no change of this path or by this session")?;
         }
     }

@@ -33,7 +33,9 @@ impl FromStr for TimeSpec {
         // The parsers of local times would accept a zone and ignore it, and take a bare number for an hour.
         let has_only = |marks: &str| text.chars().all(|c| c.is_ascii_digit() || marks.contains(c));
         let local = || text.parse().ok().filter(|_| has_only("-T :,."));
-        let time_of_day = || text.parse().ok().filter(|_| has_only(":,.") && text.contains(':'));
+        let padding = if text.find(':') == Some(1) { "0" } else { "" };
+        let time_of_day =
+            || format!("{padding}{text}").parse().ok().filter(|_| has_only(":,.") && text.contains(':'));
         parse_age_ms(text)
             .ok()
             .map(TimeSpec::AgeMs)
@@ -100,7 +102,7 @@ mod tests {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now = "2027-01-02T03:15:00+01:00".parse::<Timestamp>().unwrap().to_zoned_datetime(zone);
         for (since, until, start, end) in [
-            ("03:00", "03:30", "2027-01-02T02:00:00Z", "2027-01-02T02:30:00Z"),
+            ("3:00", "03:30", "2027-01-02T02:00:00Z", "2027-01-02T02:30:00Z"),
             ("23:50", "00:10:05", "2027-01-01T22:50:00Z", "2027-01-01T23:10:05Z"),
             ("2026-07-01 20:12:01,123", "21:00", "2026-07-01T18:12:01.123Z", "2026-07-01T19:00:00Z"),
             ("Dec 31 20:12:01", "Jan 02 01:00:00.5", "2026-12-31T19:12:01Z", "2027-01-02T00:00:00.5Z"),
