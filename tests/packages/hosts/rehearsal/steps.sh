@@ -59,9 +59,22 @@ is_closed_to() {
     done"
 }
 
+kafka_subtrees() {
+    ensemble_shell ls / | tail -n 1 | grep -oE '[a-z_-]+' | grep -vE '^(hadoop|yarn|rmstore|zookeeper|kept|written)' | sed 's,^,/,' | xargs
+}
+
+# The broker has only read some of its subtrees, so the review adds those to the policy that the survey has proposed for it.
+review_policies() {
+    on admin "subtrees=$(kafka_subtrees | tr ' ' ,)"'
+        cat policies.cfg
+        for policy in $(sed -n "s/\.mode=report$//p" policies.cfg); do sed -i "/^$policy\./d" policies.cfg; done
+        policy=$(sed -n "s/\.all=sasl:kafka$//p" policies.cfg | grep .)
+        sed -i "s|^$policy\.path=.*|$policy.path=$subtrees|" policies.cfg'
+}
+
 close_znodes() {
-    apply_securing propose enforce && is_closed_to kafka /hadoop-ha/cluster /yarn-leader-election /rmstore &&
-        is_closed_to yarn "$(ensemble_shell ls / | tail -n 1 | grep -oE '[a-z_-]+' | grep -vE '^(yarn|rmstore|zookeeper|kept|written)' | sed 's,^,/,' | xargs)"
+    step admin securing propose && review_policies && apply_securing enforce &&
+        is_closed_to kafka /hadoop-ha/cluster /yarn-leader-election /rmstore && is_closed_to yarn /hadoop-ha "$(kafka_subtrees)"
 }
 
 # Follows "Restrict open znodes" in access.md. Both ZKFCs match this ACL only if their principals are mapped.
