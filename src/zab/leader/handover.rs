@@ -102,10 +102,21 @@ impl Leader {
         // Prefer a follower that has answered recently. The ACKs alone cannot reveal a follower that has gone
         // silent, because in an idle ensemble it has acknowledged just as much as the others.
         // A follower that lags would have to apply its backlog before it could lead.
-        // One without room would have to hand over again.
+        // One without room would have to hand over again, but one whose disk hangs cannot take over at all.
         let (to, server) = able
             .max_by_key(|(link, p)| {
-                (self.is_responsive(p, now), self.keeps_up(*link), FollowerRoom::of(p), p.acked, p.server)
+                let is_logging = p.unacked.is_none_or(|(_, since)| self.is_recent(since, now));
+                let room = FollowerRoom::of(p);
+                let may_have_room = room != FollowerRoom::Lacking;
+                (
+                    self.is_recent(p.last_heard, now),
+                    self.keeps_up(*link),
+                    is_logging,
+                    may_have_room,
+                    p.acked,
+                    room,
+                    p.server,
+                )
             })
             .map(|(link, p)| (link, p.server))
             .ok_or(HandOverRefusal::NoCandidate)?;
@@ -117,12 +128,14 @@ impl Leader {
         Ok(())
     }
 
-    /// The followers that could take over at once, each with the room on its disk.
+    /// The followers that could take over at once, each with the room on its disk. The most up-to-date one is first.
     pub(crate) fn successors(&self, now: Instant) -> Vec<(ServerId, FollowerRoom)> {
-        self.electable_followers()
-            .filter(|(link, peer)| self.is_responsive(peer, now) && self.keeps_up(*link))
-            .map(|(_, peer)| (peer.server, FollowerRoom::of(peer)))
-            .collect()
+        let mut ready: Vec<_> = self
+            .electable_followers()
+            .filter(|(link, peer)| self.is_recent(peer.last_heard, now) && self.keeps_up(*link))
+            .collect();
+        ready.sort_by_key(|(_, peer)| std::cmp::Reverse(peer.acked));
+        ready.into_iter().map(|(_, peer)| (peer.server, FollowerRoom::of(peer))).collect()
     }
 
     fn electable_followers(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
@@ -132,8 +145,8 @@ impl Leader {
             .filter(move |(_, p)| !p.observer && active.is_voter(p.server) && active.weight(p.server) > 0)
     }
 
-    fn is_responsive(&self, peer: &LearnerPeer, now: Instant) -> bool {
-        now.since(peer.last_heard) <= 3 * self.config.ping_interval
+    fn is_recent(&self, time: Instant, now: Instant) -> bool {
+        now.since(time) <= 3 * self.config.ping_interval
     }
 
     /// Pauses writes by holding back the requests of learners. The caller must stop admitting requests too.

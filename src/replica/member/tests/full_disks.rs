@@ -78,3 +78,16 @@ fn a_stopping_leader_prefers_a_follower_with_room() {
     cluster.kill(3);
     assert_eq!((cluster.elect(), epoch(&cluster, 1)), (1, 2));
 }
+
+#[test]
+fn a_stopping_leader_prefers_a_full_disk_to_one_that_hangs() {
+    let mut cluster = Cluster::new(3, |_| {});
+    assert_eq!(cluster.elect(), 3);
+    report_little_space(&mut cluster, 1);
+    cluster.servers.get_mut(&2).unwrap().stalled = true;
+    cluster.connect(3);
+    cluster.advance(500);
+    cluster.deliver(3, MemberInput::Stop);
+    cluster.settle();
+    assert_eq!(cluster.servers[&3].transferred, [Ok(())]);
+}
