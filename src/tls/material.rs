@@ -186,14 +186,11 @@ fn load_trust_store(
     // certificate, but not its issuers.
     if trusted.is_empty() || !key_roots.is_empty() {
         let own = keys.iter().filter_map(|key| key.chain.first());
-        let key_certificates: Vec<_> = own.filter(|der| !trusted.contains(der)).cloned().collect();
-        dropped.extend(parse_all(key_roots.as_slice()).map(|root| DroppedRoot {
-            file: file.display().to_string(),
-            ca: root.display_name(),
-            key_certificates: key_certificates.clone(),
-        }));
-        trusted.extend(key_certificates);
+        let missing: Vec<_> = own.filter(|der| !trusted.contains(der)).cloned().collect();
+        trusted.extend(missing);
     }
+    let names = parse_all(key_roots.as_slice()).map(|root| root.display_name());
+    dropped.extend(names.map(|ca| DroppedRoot { file: file.display().to_string(), ca }));
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))
         {

@@ -53,14 +53,30 @@ pub(crate) fn certificate_warnings(
     Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
 }
 
-/// Turns the notice of a dropped root into an error if the members need that root. This member's certificate is then
-/// trusted only beside its key, which the stores of the other members lack.
-pub(super) fn check_dropped_roots(notices: &mut [TlsNotice], side: &TlsSide) -> Result<(), TlsError> {
+/// Turns the notice of a dropped root into an error if the members need that root.
+///
+/// Unless the other members are trusted individually, this member's certificate stands in for theirs, so it must not
+/// vouch for itself. One store does not show whether all members share its key, and a wrong pass would end the quorum.
+pub(super) fn check_dropped_roots(
+    notices: &mut [TlsNotice],
+    ensemble: &Ensemble,
+    me: Option<u64>,
+    side: &TlsSide,
+) -> Result<(), TlsError> {
     for notice in notices {
         let TlsNotice::DroppedRoot(root) = notice else { continue };
         let mut material = Material::load(side, "ssl.quorum.")?;
-        Arc::make_mut(&mut material.trusted).retain(|der| !root.key_certificates.contains(der));
-        if chain_defect(&material, purposes(side), clock::wall_ms() / 1000).is_some() {
+        let own = purposes(side).iter().filter_map(|purpose| material.chain_for(*purpose).first());
+        let own: Vec<_> = own.map(|der| der.to_vec()).collect();
+        Arc::make_mut(&mut material.trusted).retain(|der| !own.contains(der));
+        let trust = Trust::new(&material)?;
+        let hosts = HostCheck { ensemble, me, allowed: Vec::new(), trust: &trust };
+        let is_listed = |id: u64| {
+            material.trusted.iter().any(|der| hosts.matches_member(&der.as_slice().into(), &[], Some(id)))
+        };
+        if !ensemble.members.keys().all(|id| Some(*id) == me || is_listed(*id))
+            && rejection_reason(&material, &trust, purposes(side), clock::wall_ms() / 1000).is_some()
+        {
             *notice = TlsNotice::MembersNeedRoot(root.clone());
         }
     }

@@ -13,8 +13,8 @@ pub(crate) enum TlsNotice {
     #[error("{0}")]
     DroppedRoot(DroppedRoot),
     #[error(
-        "ssl.quorum.trustStore.location: members that have different keys will refuse each other, so no quorum \
-         can form: {0}"
+        "members that have different keys will refuse each other; give them a trust store without a key that \
+         contains their certificates, or trust their CA: {0}"
     )]
     MembersNeedRoot(DroppedRoot),
 }
@@ -28,6 +28,4 @@ pub(crate) enum TlsNotice {
 pub(crate) struct DroppedRoot {
     pub file: String,
     pub ca: String,
-    /// The certificates that are trusted only because their keys are in the store.
-    pub key_certificates: Vec<Vec<u8>>,
 }

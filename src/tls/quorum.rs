@@ -107,7 +107,7 @@ impl QuorumTls {
         let connector = quorum.ssl_quorum.then(|| ClientTls::new(side, &role)).transpose()?;
         let (acceptor, mut notices) = ServerTls::new(side, role)?;
         if quorum.ssl_quorum {
-            members::check_dropped_roots(&mut notices, side)?;
+            members::check_dropped_roots(&mut notices, &quorum.ensemble, quorum.my_id, side)?;
             let warnings = members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?;
             notices.extend(warnings.into_iter().map(TlsNotice::Warning));
         }

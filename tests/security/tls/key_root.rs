@@ -15,8 +15,10 @@ const CREATE_STORES: &str = r#"
 key='-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes'
 for ca in company cluster; do openssl req -x509 $key -days 900 -subj /CN=$ca -keyout $ca.key -out $ca.crt; done
 echo subjectAltName=IP:127.0.0.1 > extensions
-openssl req $key -subj /CN=server -keyout server.key |
-    openssl x509 -req -CA company.crt -CAkey company.key -CAcreateserial -days 400 -extfile extensions -out server.crt
+for name in server peer; do
+    openssl req $key -subj /CN=$name -keyout $name.key |
+        openssl x509 -req -CA company.crt -CAkey company.key -CAcreateserial -days 400 -extfile extensions -out $name.crt
+done
 create() { openssl pkcs12 -export -name server -inkey server.key -in server.crt -passout pass:changeit "$@"; }
 trust() { keytool -J-XX:TieredStopAtLevel=1 -noprompt -importcert -storepass changeit -keystore $1 -alias $2 -file $2.crt; }
 cat company.crt cluster.crt > both.crt
@@ -25,8 +27,10 @@ for cipher in AES-256-CBC PBE-SHA1-3DES PBE-SHA1-RC2-40 NONE; do
     create -legacy -certpbe $cipher -certfile company.crt -out $cipher.p12
     trust $cipher.p12 cluster
 done
-cp AES-256-CBC.p12 imported.p12
-trust imported.p12 company
+for name in company server peer; do
+    cp AES-256-CBC.p12 with-$name.p12
+    trust with-$name.p12 $name
+done
 chmod 644 *.p12
 "#;
 
@@ -56,14 +60,16 @@ fn the_root_of_a_key_is_dropped_only_if_keytool_has_marked_other_entries() {
     let (status, output) = process::run(command, None, LIMIT).unwrap();
     assert!(status.success(), "{output}");
     let names_root = |output: &str| output.contains("CN=company") && output.contains("keytool -importcert");
-    for store in ["AES-256-CBC", "PBE-SHA1-3DES", "PBE-SHA1-RC2-40", "NONE"] {
+    for store in ["AES-256-CBC", "PBE-SHA1-3DES", "PBE-SHA1-RC2-40", "NONE", "with-server"] {
         let (passes, output) = check(&home, store, "ssl.quorum.", "sslQuorum=true");
         assert!(!passes && names_root(&output) && output.contains("refuse each other"), "{store}: {output}");
         assert!(!output.contains("will reject this server's"), "a shared key still works: {output}");
         let (passes, output) = check(&home, store, "ssl.", "client.portUnification=true");
         assert!(passes && names_root(&output), "{store}: {output}");
     }
-    for store in ["openssl", "imported"] {
+    let (passes, output) = check(&home, "with-peer", "ssl.quorum.", "sslQuorum=true");
+    assert!(passes && names_root(&output), "the members are trusted individually: {output}");
+    for store in ["openssl", "with-company"] {
         let (passes, output) = check(&home, store, "ssl.quorum.", "sslQuorum=true");
         assert!(passes && !names_root(&output), "{store}: {output}");
     }
