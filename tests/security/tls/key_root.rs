@@ -19,7 +19,7 @@ for name in server peer; do
     openssl req $key -subj /CN=$name -keyout $name.key |
         openssl x509 -req -CA company.crt -CAkey company.key -CAcreateserial -days 400 -extfile extensions -out $name.crt
 done
-create() { openssl pkcs12 -export -name server -inkey server.key -in server.crt -passout pass:changeit "$@"; }
+create() { openssl pkcs12 -export -name key -inkey server.key -in server.crt -passout pass:changeit "$@"; }
 trust() { keytool -J-XX:TieredStopAtLevel=1 -noprompt -importcert -storepass changeit -keystore $1 -alias $2 -file $2.crt; }
 cat company.crt cluster.crt > both.crt
 create -certfile both.crt -caname company -caname cluster -out openssl.p12
