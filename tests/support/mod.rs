@@ -38,6 +38,7 @@ pub mod size;
 pub mod skip;
 pub mod slow_disk;
 pub mod small_disk;
+pub mod sources;
 pub mod turns;
 pub mod verdict;
 pub mod wait;

@@ -1,6 +1,7 @@
 //! Vulnerability regression tests that do not need a running server.
 
 use crate::cves::named::root;
+use crate::support::sources;
 use oxkeeper::auth::{AclCaller, Identities, Providers, all_of, any_of, fix_up};
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{EventKind, OpCode, Request, write_multi_end, write_multi_header};
@@ -81,28 +82,8 @@ fn a_mixed_list_comes_back_whole() {
 /// Returns the production code in these modules, each line paired with its file. Comments and unit tests are
 /// left out.
 fn production_lines(modules: &[&str]) -> Vec<(PathBuf, String)> {
-    let mut found = Vec::new();
-    for module in modules {
-        walk(&root().join("src").join(module), &mut found);
-    }
-    assert!(found.len() > 1000, "the sources are read");
-    found
-}
-
-fn walk(path: &Path, found: &mut Vec<(PathBuf, String)>) {
-    if path.is_dir() {
-        for entry in std::fs::read_dir(path).expect("a folder").flatten() {
-            walk(&entry.path(), found);
-        }
-    } else if path.extension().is_some_and(|e| e == "rs") && !path.ends_with("tests.rs") {
-        let text = std::fs::read_to_string(path).expect("a source");
-        let production = text.lines().take_while(|line| *line != "#[cfg(test)]");
-        found.extend(
-            production
-                .filter(|l| !l.trim_start().starts_with("//"))
-                .map(|l| (path.to_path_buf(), l.to_owned())),
-        );
-    }
+    let lines = modules.iter().flat_map(|module| sources::lines(module));
+    lines.map(|line| (line.file, line.text)).collect()
 }
 
 /// The address of a peer is never looked up. `kerberos/quorum/host_names.rs` looks up only the hosts in the
@@ -115,11 +96,11 @@ fn no_decision_asks_for_the_name_of_an_address() {
         "net",
         "server",
         "tls",
-        "kerberos/acceptor.rs",
-        "kerberos/server.rs",
-        "kerberos/quorum/judge.rs",
-        "kerberos/quorum/members.rs",
-        "kerberos/quorum/server.rs",
+        "kerberos/acceptor",
+        "kerberos/server",
+        "kerberos/quorum/judge",
+        "kerberos/quorum/members",
+        "kerberos/quorum/server",
     ];
     for (file, line) in production_lines(&modules) {
         for call in ["getnameinfo", "lookup_addr", "gethostbyaddr", "canonical_host"] {
@@ -135,7 +116,6 @@ fn ports_are_opened_in_one_place() {
         let found = all.iter().filter(|(_, line)| words.iter().any(|word| line.contains(word)));
         let relative = |file: &Path| file.strip_prefix(root()).expect("below the root").display().to_string();
         let mut files: Vec<String> = found.map(|(file, _)| relative(file)).collect();
-        files.retain(|file| !file.contains("/tests/"));
         files.sort();
         files.dedup();
         files
