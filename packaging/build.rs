@@ -24,10 +24,12 @@ fn main() {
     println!("cargo::rerun-if-env-changed=OXKEEPER_COMMIT");
     // A new stamp recompiles the crate, which is too slow for every commit during development.
     let is_release = env::var("OPT_LEVEL").is_ok_and(|level| level == "3");
-    let commit = env::var("OXKEEPER_COMMIT").ok().or_else(|| is_release.then(checked_out_commit)?);
+    let given = env::var("OXKEEPER_COMMIT").ok();
+    let (commit, time) = (is_release && given.is_none()).then(stamp).flatten().unzip();
+    let commit = given.or(commit);
     let otherwise = if is_release { "unknown" } else { "dev" };
     println!("cargo::rustc-env=OXKEEPER_COMMIT={}", commit.as_deref().unwrap_or(otherwise));
-    println!("cargo::rustc-env=OXKEEPER_BUILD_DATE={}", build_date(is_release));
+    println!("cargo::rustc-env=OXKEEPER_BUILD_DATE={}", build_date(is_release, time));
     if is_release {
         for input in ["src", "Cargo.toml", "Cargo.lock"] {
             println!("cargo::rerun-if-changed={input}");
@@ -49,12 +51,9 @@ fn link_allocator_options() {
     }
 }
 
-/// The abbreviated commit, with `.modified` appended if the sources differ from it.
-fn checked_out_commit() -> Option<String> {
-    // Without this check, sources unpacked inside another repository would report that repository's commit.
-    if !Path::new(".git").exists() {
-        return None;
-    }
+/// The last commit to the binary's inputs, and its time.
+fn stamp() -> Option<(String, String)> {
+    let stamp = output("sh", &["packaging/stamp.sh"])?;
     // Git appends to the reflog whenever HEAD moves. A file that is missing would make Cargo rebuild every
     // time.
     for name in ["HEAD", "logs/HEAD"] {
@@ -63,17 +62,15 @@ fn checked_out_commit() -> Option<String> {
             println!("cargo::rerun-if-changed={path}");
         }
     }
-    let commit = output("git", &["rev-parse", "--short=10", "HEAD"])?;
-    let changes = output("git", &["--no-optional-locks", "status", "--porcelain", "src", "Cargo.*"])?;
-    Some(if changes.is_empty() { commit } else { format!("{commit}.modified") })
+    stamp.split_once(' ').map(|(commit, time)| (commit.to_owned(), time.to_owned()))
 }
 
-/// The date in the format of ZooKeeper's version line. Reproducible builds set it through
-/// `SOURCE_DATE_EPOCH`. A development build has the first day of 1970.
-fn build_date(is_release: bool) -> String {
+/// The date in the format of ZooKeeper's version line. `SOURCE_DATE_EPOCH` overrides the time of the
+/// commit. A development build has the first day of 1970.
+fn build_date(is_release: bool, commit_time: Option<String>) -> String {
     let otherwise = if is_release { "now" } else { "@0" };
-    let when =
-        env::var("SOURCE_DATE_EPOCH").map_or_else(|_| otherwise.to_owned(), |seconds| format!("@{seconds}"));
+    let seconds = env::var("SOURCE_DATE_EPOCH").ok().or(commit_time);
+    let when = seconds.map_or_else(|| otherwise.to_owned(), |seconds| format!("@{seconds}"));
     output("date", &["-u", "-d", &when, "+%Y-%m-%d %H:%M UTC"])
         .expect("`date` failed: SOURCE_DATE_EPOCH, if set, must be a number of seconds since 1970")
 }

@@ -7,7 +7,7 @@
 #   packaging/package.sh archives       only the archives, from the files that were last staged
 #
 # ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has. DIST names another output
-# directory, and RELEASE another release number. The build is reproducible: timestamps come from the last commit,
+# directory, and RELEASE another release number. The build is reproducible: timestamps come from git (see stamp.sh),
 # the tools are pinned in toolchain.sh, and no path of this machine reaches the binary.
 #
 # The release number is <commit time>.<commit count>.g<commit>, so that package managers treat a later commit as
@@ -26,6 +26,8 @@ say() { printf '[package] %s\n' "$*"; }
 die() { say "$*" >&2; exit 1; }
 from_git() { [ -e .git ] && git "$@"; }
 
+read -r binary_commit binary_time < <(packaging/stamp.sh) || true
+binary_time=${SOURCE_DATE_EPOCH:-$binary_time}
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(from_git log -1 --format=%ct || stat -c %Y Cargo.lock)}
 export SOURCE_DATE_EPOCH TZ=UTC LC_ALL=C.UTF-8
 umask 022
@@ -67,7 +69,8 @@ stage() { # stage BINARY
 
 build_and_stage() {
     install_toolchain
-    build_portable
+    # OpenSSL records the time of its build too.
+    OXKEEPER_COMMIT=${OXKEEPER_COMMIT:-${binary_commit:-unknown}} SOURCE_DATE_EPOCH=${binary_time:-$SOURCE_DATE_EPOCH} build_portable
     stage "$binary"
     check_portable "$STAGE/oxkeeper"
 }
