@@ -22,7 +22,8 @@ pub fn not_run(part: &str, why: &str) {
     // A test's thread has its name, by which the release check finds out whether another suite has run it.
     let test = std::thread::current().name().map(|name| format!(" [{name}]")).unwrap_or_default();
     let line = format!("not run: {part}: {}{test}\n", why.trim().replace('\n', " "));
-    eprint!("{line}");
+    // The test harness captures `eprint!`, and would show only `ok`.
+    let _ = std::io::stderr().write_all(line.as_bytes());
     let file = OpenOptions::new().create(true).append(true).open(list());
     if let Ok(mut file) = file {
         // Use a single short write, so that lines from concurrent test binaries are not interleaved.
