@@ -40,6 +40,15 @@ jobs:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.command }}
+          cache-on-failure: true
+      - name: Cache the peers, the tools and the previous release
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/oxkeeper
+          key: peers-${{ matrix.command }}-${{ hashFiles('packaging/*.sh') }}
       - name: Choose seeds that no earlier run has used
         if: matrix.command == 'make sim-long'
         run: echo "OXKEEPER_SIM_FROM=$((GITHUB_RUN_NUMBER * 20000))" | tee -a "$GITHUB_ENV"
