@@ -10,12 +10,12 @@ PROFILE ?= quick
 OX      = $(OUT)/$(PROFILE)/oxkeeper
 PLAIN   = $(CARGO) test --locked
 # The feature also counts how often each protective rule triggers.
-SIM     = $(CARGO) test --release --locked --features mutants --test sim
+SIM     = OXKEEPER_COMMIT=dev $(CARGO) test --profile sim --locked --features mutants --test sim
 # Measurements use the packaged binary, unless the caller names another.
 PACKAGED = $(if $(OXKEEPER_TEST_BINARY),,package)
 TESTED   = $(or $(OXKEEPER_TEST_BINARY),$(CURDIR)/packaging/generated/oxkeeper)
 
-.PHONY: help release-check run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle clients hadoop process faults faults-disks inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
+.PHONY: help release-check run run-secure run-standalone quick build docs setup package image package-test rehearsal layouts check test test-extended advisories oracle oracle-defects clients hadoop process faults faults-disks inputs realms runbooks verdicts mixed upgrade sim-long bench capacity fuzz fips fmt clean-run
 
 help:
 	@sed -n -e 's/^### \(.*\)/\n\1:/p' -e 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 24
@@ -80,10 +80,10 @@ image:      ## build the container image: an OCI layout in ./dist/image and oxke
 	@packaging/setup.sh package
 	@packaging/package.sh image
 
-release-check: ## run every suite, and print one table (needs root; about a day on two cores; resumes)
+release-check: ## run the five jobs of a release, and print one table; ARGS=--all adds the deep suites (needs root; hours; resumes)
 	@exec python3 -B tests/release/check.py $(ARGS)
 
-### The suites that release-check runs besides make test
+### The suites of CI, of release-check, and the benchmark
 
 test-extended: ## run all linters, and the tests that `make test` leaves out; CI runs both
 	@tests/run extended
@@ -100,16 +100,18 @@ layouts: package ## migrate, back up, secure, restart and restore sites with oth
 	@packaging/setup.sh package-test
 	@tests/packages/hosts.sh layouts
 
-advisories: ## check the dependencies against current security advisories, and OpenSSL against its releases; fails if either cannot be fetched
+advisories: ## check the dependencies against current security advisories, and OpenSSL against its releases (needs the internet)
 	@packaging/setup.sh advisories
-	"$${OXKEEPER_CACHE:-$$HOME/.cache/oxkeeper}/toolchain/cargo-deny/bin/cargo-deny" --locked check --config security/deny.toml advisories
-	packaging/check-openssl.sh
+	@packaging/advisories.sh
 
 oracle:     ## send 100,000 random requests to Java ZooKeeper and to Oxkeeper, and compare every reply
 	@packaging/setup.sh all
-	OXKEEPER_ORACLE_REQUESTS=1000 $(PLAIN) --test interop oracle::java_against -- --nocapture
 	OXKEEPER_ORACLE_REQUESTS=$${OXKEEPER_ORACLE_REQUESTS:-100000} $(PLAIN) --test interop oracle::oxkeeper -- --nocapture
 	OXKEEPER_ORACLE_REQUESTS=30000 $(PLAIN) --test interop oracle::releases::replies -- --nocapture
+
+oracle-defects: ## check that comparison itself: ZooKeeper agrees with ZooKeeper, and injected defects are found
+	@packaging/setup.sh all
+	OXKEEPER_ORACLE_REQUESTS=1000 $(PLAIN) --test interop oracle::java_against -- --nocapture
 	$(CARGO) test --locked --features mutants --test interop oracle::every_defect -- --nocapture
 
 clients:    ## run real clients and Curator's full test suite against Java and Oxkeeper (15 minutes)
@@ -174,7 +176,7 @@ sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FR
 
 bench: $(PACKAGED) ## compare the packaged binary with ZooKeeper, and write tests/bench/results.md (needs root; an hour; resumes)
 	@packaging/setup.sh all
-	OXKEEPER_TEST_BINARY=$(TESTED) $(CARGO) bench --locked --bench bench -- $(ARGS)
+	OXKEEPER_TEST_BINARY=$(TESTED) OXKEEPER_COMMIT=dev $(CARGO) bench --profile load --locked --bench bench -- $(ARGS)
 
 capacity: $(PACKAGED) ## compare the largest loads that Oxkeeper and ZooKeeper hold in 512 MiB and 4 GiB, and their sessions on slow links (needs root; 45 minutes)
 	@packaging/setup.sh all

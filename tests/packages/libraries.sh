@@ -36,7 +36,7 @@ loads_nothing_else() {
 
 passes() { # passes CARGO_TEST_ARGUMENT...
     local result
-    OXKEEPER_TEST_BINARY=$system/oxkeeper cargo test --locked "$@" \
+    OXKEEPER_TEST_BINARY=$system/oxkeeper cargo test --locked --features portable "$@" \
         > "$work/tests" 2>&1 || { grep -E 'FAILED|panicked|^error' "$work/tests" | tr '\n' ' '; return 1; }
     result=$(grep -oE '[1-9][0-9]* passed' "$work/tests") && echo "(figure $result)"
     ! grep '^not run' "$OXKEEPER_NOT_RUN" && [ -n "$result" ]
@@ -60,4 +60,6 @@ for versions in "${SYSTEMS[@]}"; do
         kerberos::served:: kerberos::quorum:: login:: tls:: \
         --skip with_a_library_that_lacks_file2 --skip from_every_type_of_credential_cache
 done
+# These tests read the stores in their own process, to which the feature `portable` gives the packages' OpenSSL.
+holds 'key stores with the OpenSSL of the packages' passes --lib tls::
 exit "$failed"

@@ -1,12 +1,13 @@
-"""Runs every suite for a release, and prints one table: `make release-check`.
+"""Runs the jobs of a release, and prints one table: `make release-check`.
 
-Without arguments, it runs the suites that have no result for this version yet, and those that did not pass at another
-commit. Suites that are named run again in any case. The exit status is 0 only if all suites, or the named ones, have
-passed.
+Without arguments, it runs the suites of the five jobs that have no valid pass, except those that have failed at this
+commit. Jobs and suites that are named run again in any case. The exit status is 0 if all of them have passed, 3 if the
+only exception needs the internet, and otherwise 1.
 """
 
 import argparse
 import fcntl
+import hashlib
 import os
 import re
 import resource
@@ -19,14 +20,15 @@ from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
-from record import Attempt, Record, Result
-from suites import PACKAGE, SUITES, Subject, Suite
+from record import Record, Result
+from suites import DEEP, JOBS, PACKAGE, REQUIRED, SUITES, Subject, Suite
 
 # A suite that hangs must not keep the others from running. Fuzzing, the longest, takes four hours on two cores.
 SUITE_SECONDS = 12 * 3600
 # The time that a stopped suite gets to remove its hosts and mounts.
 CLEANUP_SECONDS = 60
 TIMED_OUT = 124
+NEEDS_INTERNET = 3
 PACKAGE_INPUTS = [".cargo", "Cargo.*", "LICENSE", "conf", "docs", "packaging", "security", "src", "systemd"]
 # Git's pathspecs that exclude the files that the suites themselves rewrite.
 NO_MEASUREMENTS = [":!tests/bench/results.*", ":!docs/images/benchmarks.svg"]
@@ -46,6 +48,11 @@ def git(*arguments: str) -> str:
 
 def head() -> str:
     return git("rev-parse", "--short=10", "HEAD")
+
+
+def current_inputs() -> str:
+    stamp = subprocess.run(["sh", "packaging/stamp.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout
+    return f"{stamp.split()[0]} {git('log', '-1', '--format=%H', '--', 'packaging', 'systemd', 'conf')}"
 
 
 def uncommitted() -> str:
@@ -96,7 +103,10 @@ class Check:
         latest = self.record.latest(suite.name)
         if latest is None or latest.status is None or (latest.is_altered() and latest.settings != self.settings):
             return True
-        return latest.commit != head() and self.record.result(latest) is not Result.PASSED
+        result = self.record.result(latest)
+        if result in (Result.EXPIRED, Result.OFFLINE) or (suite is PACKAGE and has_package_changed(latest.commit)):
+            return True
+        return latest.commit != head() and result is not Result.PASSED
 
     def run(self, suite: Suite) -> None:
         if suite.subject is Subject.PACKAGE and not self.provide_package():
@@ -119,6 +129,8 @@ class Check:
                 # A build for another architecture replaces the staged files.
                 self.binary.unlink(missing_ok=True)
                 shutil.copy("packaging/generated/oxkeeper", self.binary)
+            if status == 0 and (suite is PACKAGE or suite.subject is Subject.PACKAGE):
+                attempt.binary = hashlib.sha256(self.binary.read_bytes()).hexdigest()
             attempt.status = status
         finally:
             attempt.seconds = round(time.monotonic() - started)
@@ -127,38 +139,40 @@ class Check:
 
     def provide_package(self) -> bool:
         """Builds the packages unless they have the checkout's code. Returns whether they are available."""
-        built = self.record.latest(PACKAGE.name)
-        if built is None or self.is_due(PACKAGE) or has_package_changed(built.commit):
+        if self.is_due(PACKAGE):
             self.run(PACKAGE)
         return self.record.result(self.record.latest(PACKAGE.name)) is Result.PASSED
 
 
 def print_row(*cells: object) -> None:
-    print("{!s:19}{!s:12}{!s:13}{!s:>8}  {}".format(*cells).rstrip())
+    print("{!s:12}{!s:19}{!s:12}{!s:13}{!s:>8}  {}".format(*cells).rstrip())
 
 
-def print_table(record: Record) -> None:
-    print_row("SUITE", "COMMIT", "RESULT", "TIME", "SETTINGS")
-    latest: list[Attempt] = []
-    for suite in SUITES:
-        attempts = record.of(suite.name)
-        for attempt in attempts:
-            took = timedelta(seconds=attempt.seconds)
-            print_row(suite.name, attempt.commit, record.result(attempt).value, took, " ".join(attempt.settings))
-        if not attempts:
-            print_row(suite.name, "-", Result.NOT_RUN.value, "-", "")
-        latest += attempts[-1:]
+def print_table(record: Record, wanted: list[Suite]) -> None:
+    print_row("JOB", "SUITE", "COMMIT", "RESULT", "TIME", "SETTINGS")
+    for job, suites in {**JOBS, "-": DEEP}.items():
+        for suite in suites:
+            attempts = record.of(suite.name)
+            for attempt in attempts:
+                took = timedelta(seconds=attempt.seconds)
+                print_row(job, suite.name, attempt.commit, record.result(attempt).value, took, " ".join(attempt.settings))
+            if not attempts and suite in REQUIRED + wanted:
+                print_row(job, suite.name, "-", Result.NOT_RUN.value, "-", "")
+
+
+def print_summary(record: Record) -> None:
     print()
-    for attempt in latest:
+    for attempt in filter(None, (record.latest(suite.name) for suite in SUITES)):
         for gap in record.gaps(attempt):
             print(f"{attempt.suite}: {gap}")
-    commit = head()
-    passed = [attempt for attempt in latest if record.result(attempt) is Result.PASSED]
-    current = sum(attempt.commit == commit for attempt in passed)
-    print(f"{len(passed)} of {len(SUITES)} suites have passed, {current} of them at {commit}. Logs: {record.path}")
+    latest = [record.latest(suite.name) for suite in REQUIRED]
+    passed = sum(record.result(attempt) is Result.PASSED for attempt in latest)
+    took = timedelta(seconds=sum(attempt.seconds for attempt in latest if attempt))
+    print(f"SHA-256 of the packaged binary: {record.binary() or 'not built'}")
+    print(f"{passed} of the jobs' {len(REQUIRED)} suites have passed. Their last attempts took {took}. Logs: {record.path}")
 
 
-def run_suites(path: Path, named: list[Suite]) -> bool:
+def run_suites(path: Path, suites: list[Suite], *, repeat: bool) -> bool:
     """Returns whether every suite that was due has run."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:
@@ -171,18 +185,21 @@ def run_suites(path: Path, named: list[Suite]) -> bool:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise RefusedError("Another release check is running in this checkout.") from None
-        check = Check(Record(path))
+        check = Check(Record(path, current_inputs()))
         earlier = len(check.record.attempts)
-        due = named or [suite for suite in SUITES if check.is_due(suite)]
-        for suite in due:
-            check.run(suite)
+        due = []
+        for suite in suites:
+            if repeat or check.is_due(suite):
+                due.append(suite)
+                check.run(suite)
         return {suite.name for suite in due} <= {attempt.suite for attempt in check.record.attempts[earlier:]}
 
 
 def main() -> int:
-    known = {suite.name: suite for suite in SUITES}
+    known = {**JOBS, **{suite.name: [suite] for suite in SUITES}}
     parser = argparse.ArgumentParser(prog="make release-check ARGS=", description=__doc__)
     parser.add_argument("--table", action="store_true", help="only print the table")
+    parser.add_argument("--all", action="store_true", help="also run the deep suites")
     parser.add_argument("suites", nargs="*", metavar="SUITE", help=", ".join(known))
     options = parser.parse_args()
     if unknown := set(options.suites) - set(known):
@@ -192,17 +209,22 @@ def main() -> int:
     version = re.findall(r'^version = "(.*)"', Path("Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)[0]
     path = Path(os.environ.get("CARGO_TARGET_DIR", "target"), "release-check", version).resolve()
     path.mkdir(parents=True, exist_ok=True)
+    named = [suite for name in options.suites for suite in known[name]]
+    wanted = named or (SUITES if options.all else REQUIRED)
     has_run = False
     try:
-        has_run = options.table or run_suites(path, [known[name] for name in options.suites])
+        has_run = options.table or run_suites(path, wanted, repeat=bool(named))
     except KeyboardInterrupt:
         print("\nInterrupted. `make release-check` continues with this suite.", file=sys.stderr)
     except RefusedError as error:
         print(error, file=sys.stderr)
-    record = Record(path)
-    print_table(record)
-    results = {record.result(record.latest(name)) for name in options.suites or known}
-    return 0 if has_run and results == {Result.PASSED} else 1
+    record = Record(path, current_inputs())
+    print_table(record, wanted)
+    print_summary(record)
+    others = {record.result(record.latest(suite.name)) for suite in wanted} - {Result.PASSED}
+    if not has_run or others - {Result.OFFLINE}:
+        return 1
+    return NEEDS_INTERNET if others else 0
 
 
 if __name__ == "__main__":

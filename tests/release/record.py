@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from enum import Enum
 from pathlib import Path
 
-# tests/support/skip.rs ends a line with the name of the test, and tests/run may end one with the name of a suite.
+# tests/support/skip.rs ends a line with the name of the test.
 SKIPPING_TEST = re.compile(r" \[([\w:]+)\]$")
 STARTED_TEST = re.compile(r"^test ([\w:]+) \.\.\. (?!ignored)", re.MULTILINE)
 # Every other variable can select or shorten tests.
@@ -25,6 +25,10 @@ class Result(Enum):
     INCOMPLETE = "INCOMPLETE"
     # Nothing failed, but a variable may have shortened the suite.
     ALTERED = "ALTERED"
+    # The suite passed with another binary, or with other files of the packages.
+    EXPIRED = "EXPIRED"
+    # Nothing failed, but the suite needs the internet.
+    OFFLINE = "OFFLINE"
     INTERRUPTED = "INTERRUPTED"
     NOT_RUN = "NOT RUN"
 
@@ -36,6 +40,10 @@ class Attempt:
     commit: str
     # The caller's variables that can change the size or the subject of a suite.
     settings: list[str]
+    # The last commits to the binary's inputs, and to the other files that decide what the packages do.
+    inputs: str = ""
+    # The SHA-256 of the packaged binary, if the suite has built or used it.
+    binary: str = ""
     seconds: int = 0
     # None until the suite has ended by itself.
     status: int | None = None
@@ -45,8 +53,9 @@ class Attempt:
 
 
 class Record:
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, inputs: str) -> None:
         self.path = path
+        self.inputs = inputs
         stored = (Attempt(**json.loads(file.read_text())) for file in path.glob("*/attempt.json"))
         self.attempts = sorted(stored, key=lambda attempt: attempt.number)
 
@@ -55,7 +64,7 @@ class Record:
 
     def begin(self, suite: str, commit: str, settings: list[str]) -> Attempt:
         number = max((attempt.number for attempt in self.attempts), default=0) + 1
-        attempt = Attempt(number, suite, commit, settings)
+        attempt = Attempt(number, suite, commit, settings, self.inputs)
         self.directory(attempt).mkdir(exist_ok=True)
         for name in ("log", "not-run.txt"):
             (self.directory(attempt) / name).write_text("")
@@ -80,7 +89,9 @@ class Record:
         if attempt.status is None:
             return Result.INTERRUPTED
         if attempt.status != 0:
-            return Result.FAILED
+            return Result.OFFLINE if "needs the internet: " in self._read(attempt, "not-run.txt") else Result.FAILED
+        if self._has_expired(attempt):
+            return Result.EXPIRED
         if attempt.is_altered():
             return Result.ALTERED
         return Result.INCOMPLETE if self.gaps(attempt) else Result.PASSED
@@ -90,11 +101,18 @@ class Record:
         skips = self._skips(attempt)
         for other in self.attempts:
             counts = other.status == 0 and not other.is_altered() and other is self.latest(other.suite)
-            if skips and counts and other.suite != attempt.suite:
-                started = {other.suite, *STARTED_TEST.findall(self._read(other, "log"))}
+            if skips and counts and not self._has_expired(other) and other.suite != attempt.suite:
+                started = set(STARTED_TEST.findall(self._read(other, "log")))
                 complete = started - set(self._skips(other).values())
                 skips = {line: test for line, test in skips.items() if test not in complete}
         return sorted(skips)
+
+    def binary(self) -> str:
+        """Returns the checksum of the binary that was packaged last."""
+        return next((attempt.binary for attempt in reversed(self.attempts) if attempt.binary), "")
+
+    def _has_expired(self, attempt: Attempt) -> bool:
+        return attempt.inputs != self.inputs or attempt.binary not in ("", self.binary())
 
     def _skips(self, attempt: Attempt) -> dict[str, str | None]:
         """Maps each reported skip to the name of its test, if it has one."""

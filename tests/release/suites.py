@@ -30,35 +30,44 @@ def package_part(part: str) -> Suite:
     return Suite(f"package-{part}", Subject.PACKAGE, ("package-test", f"ARGS={part}"))
 
 
-PACKAGE = Suite("package", Subject.SOURCES)
+def packaged(*names: str) -> list[Suite]:
+    return [Suite(name, Subject.PACKAGE) for name in names]
 
-SUITES = [
-    Suite("test", Subject.SOURCES),
-    Suite("advisories", Subject.SOURCES),
-    PACKAGE,
-    package_part("artifacts"),
-    Suite("upgrade", Subject.PACKAGE),
-    Suite("test-extended", Subject.SOURCES),
-    # One of its tests needs a binary with mutants.
-    Suite("oracle", Subject.SOURCES),
-    Suite("clients", Subject.PACKAGE),
-    Suite("process", Subject.PACKAGE),
-    Suite("mixed", Subject.PACKAGE),
-    Suite("hadoop", Subject.PACKAGE),
-    Suite("inputs", Subject.PACKAGE),
-    Suite("realms", Subject.PACKAGE),
-    Suite("verdicts", Subject.PACKAGE),
-    Suite("runbooks", Subject.PACKAGE),
-    Suite("faults", Subject.PACKAGE),
-    Suite("faults-defects", Subject.PACKAGE, ("faults", "ARGS=OXKEEPER_FAULTS_CHECK=defects")),
-    *map(package_part, ["roots", "libraries", "hosts", "machines", "fresh"]),
-    Suite("layouts", Subject.PACKAGE),
-    Suite("rehearsal", Subject.PACKAGE),
-    Suite("capacity", Subject.PACKAGE),
-    Suite("bench", Subject.PACKAGE),
-    Suite("package-arm64", Subject.SOURCES, ("package-test", "ARCH=arm64")),
-    Suite("image", Subject.SOURCES),
+
+PACKAGE = Suite("package-build", Subject.SOURCES, ("package",))
+
+# The jobs that every release needs. After the build, the quick ones come first, so that a fix invalidates few passes.
+JOBS = {
+    "package": [
+        Suite("advisories", Subject.SOURCES),
+        PACKAGE,
+        *map(package_part, ["artifacts", "roots", "machines", "libraries"]),
+        Suite("image", Subject.SOURCES),
+    ],
+    "operations": [
+        Suite("runbooks-named", Subject.PACKAGE, ("runbooks", "ARGS=OXKEEPER_RUNBOOKS=named")),
+        *packaged("verdicts"),
+        Suite("faults-named", Subject.PACKAGE, ("faults", "ARGS=OXKEEPER_FAULTS=named")),
+    ],
+    "peers": packaged("upgrade", "oracle", "hadoop", "mixed"),
+    "hosts": [
+        Suite("hosts-main", Subject.PACKAGE, ("package-test", "ARGS=hosts:formats,tutorial,upgrade,restore")),
+        *packaged("rehearsal"),
+    ],
+    "arm64": [Suite("package-arm64", Subject.SOURCES, ("package-test", "ARCH=arm64", "ARGS=artifacts machines"))],
+}
+REQUIRED = [suite for job in JOBS.values() for suite in job]
+
+# CONTRIBUTING.md says which kind of change needs which of these.
+DEEP = [
+    *packaged("realms", "clients", "inputs"),
+    Suite("oracle-defects", Subject.SOURCES),
     Suite("fips", Subject.SOURCES),
+    *packaged("capacity", "process", "runbooks", "faults", "layouts"),
+    Suite("faults-defects", Subject.PACKAGE, ("faults", "ARGS=OXKEEPER_FAULTS_CHECK=defects")),
+    *map(package_part, ["hosts", "fresh"]),
+    Suite("package-emulated", Subject.SOURCES, ("package-test", "ARCH=arm64", "ARGS=emulated")),
     Suite("sim-long", Subject.SOURCES),
     Suite("fuzz", Subject.SOURCES),
 ]
+SUITES = REQUIRED + DEEP

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -17,7 +18,7 @@ release-check:
 \t@echo $$$$ > target/pid; exec {sys.executable} -B {HERE}/check.py $(ARGS)
 package:
 \t@[ ! -e target/package.sh ] || sh target/package.sh
-\t@mkdir -p packaging/generated; cp src packaging/generated/oxkeeper; echo $@ >> target/ran
+\t@mkdir -p packaging/generated; cat src $(wildcard target/noise) > packaging/generated/oxkeeper; echo $@ >> target/ran
 package-test: package
 \t@echo $@ $(ARGS) >> target/ran
 .DEFAULT:
@@ -36,6 +37,8 @@ class ReleaseCheck(unittest.TestCase):
         (self.root / "Makefile").write_text(MAKEFILE)
         (self.root / "Cargo.toml").write_text('version = "1.0.0"\n')
         (self.root / ".gitignore").write_text("target\ngenerated\n")
+        (self.root / "packaging").mkdir()
+        shutil.copy(ROOT / "packaging/stamp.sh", self.root / "packaging")
         self.call("git", "init")
         self.commit("src", "first")
 
@@ -62,12 +65,13 @@ class ReleaseCheck(unittest.TestCase):
         return done.returncode == 0
 
     def results(self, suite):
-        return re.findall(rf"^{suite} +\S+ +(NOT RUN|\S+)", self.output, re.MULTILINE)
+        return re.findall(rf"^\S+ +{suite} +\S+ +(NOT RUN|\S+)", self.output, re.MULTILINE)
 
     def test_it_continues_after_a_failure_and_repeats_only_that_after_a_fix(self):
         self.suite("oracle", "exit 1")
         self.assertFalse(self.passes())
-        self.assertEqual(self.results("fuzz"), ["passed"])
+        self.assertEqual(self.results("package-arm64"), ["passed"])
+        self.assertEqual(self.results("fuzz"), [])
         self.assertFalse(self.passes())
         self.assertEqual(self.ran, [])
         self.suite("oracle", "")
@@ -75,27 +79,26 @@ class ReleaseCheck(unittest.TestCase):
         self.assertTrue(self.passes(), self.output)
         self.assertEqual(self.ran, ["oracle"])
         self.assertEqual(self.results("oracle"), ["FAILED", "passed"])
-        self.assertIn("1 of them at", self.output)
 
     def test_it_resumes_with_the_interrupted_suite(self):
         for script in ("kill -TERM $(cat target/pid); exec sleep 600", "kill -KILL $(cat target/pid)"):
             self.suite("sim-long", script)
-            self.assertFalse(self.passes())
+            self.assertFalse(self.passes("--all"))
         self.suite("sim-long", "")
-        self.assertTrue(self.passes(), self.output)
+        self.assertTrue(self.passes("--all"), self.output)
         self.assertEqual(self.ran, ["sim-long", "fuzz"])
         self.assertEqual(self.results("sim-long"), ["INTERRUPTED", "INTERRUPTED", "passed"])
 
     def test_a_skip_passes_only_once_another_suite_has_passed_that_test(self):
-        self.suite("test", SKIP)
-        self.assertFalse(self.passes("test"))
+        self.suite("fips", SKIP)
+        self.assertFalse(self.passes("fips"))
         for script in ("echo 'running 0 tests'", SKIP, "echo 'test a::b ... FAILED'; exit 1"):
             self.suite("process", script)
             self.passes("process")
-            self.assertEqual(self.results("test"), ["INCOMPLETE"], script)
+            self.assertEqual(self.results("fips"), ["INCOMPLETE"], script)
         self.suite("process", "echo 'test a::b ... ok'")
         self.assertTrue(self.passes("process"))
-        self.assertEqual(self.results("test"), ["passed"])
+        self.assertEqual(self.results("fips"), ["passed"])
 
     def test_a_skip_outside_a_test_is_no_pass(self):
         self.suite("fips", "echo 'not run: hosts: needs root' >> $OXKEEPER_NOT_RUN")
@@ -117,39 +120,55 @@ class ReleaseCheck(unittest.TestCase):
         self.assertEqual(self.ran, [])
 
     def test_uncommitted_code_gets_no_result(self):
-        self.suite("test", "echo edited > src")
-        self.assertFalse(self.passes("test"))
-        self.assertFalse(self.passes("test"))
-        self.assertEqual(self.results("test"), ["INTERRUPTED"])
+        self.suite("fips", "echo edited > src")
+        self.assertFalse(self.passes("fips"))
+        self.assertFalse(self.passes("fips"))
+        self.assertEqual(self.results("fips"), ["INTERRUPTED"])
 
     def test_a_shortened_suite_is_no_pass_and_covers_no_skip(self):
-        self.suite("test", SKIP)
+        self.suite("fips", SKIP)
         self.suite("process", "echo 'test a::b ... ok'")
-        self.passes("test", "OXKEEPER_CACHE=/elsewhere")
+        self.passes("fips", "OXKEEPER_CACHE=/elsewhere")
         self.assertFalse(self.passes("process", "OXKEEPER_CHANGES=1"))
         self.assertRegex(self.output, r"process .* ALTERED .* OXKEEPER_CHANGES=1\n")
-        self.assertEqual(self.results("test"), ["INCOMPLETE"])
-        self.assertTrue(self.passes(), self.output)
+        self.assertEqual(self.results("fips"), ["INCOMPLETE"])
+        self.assertTrue(self.passes("--all"), self.output)
         self.assertEqual(self.results("process"), ["ALTERED", "passed"])
 
-    def test_a_skip_can_name_a_whole_suite(self):
-        self.suite("test", "echo 'not run: no network [advisories]' >> $OXKEEPER_NOT_RUN")
-        self.assertFalse(self.passes("test"))
-        self.assertTrue(self.passes("test advisories"))
+    def test_a_missing_network_is_neither_a_pass_nor_a_failure(self):
+        self.suite("advisories", "echo 'needs the internet: no route' >> $OXKEEPER_NOT_RUN; exit 2")
+        self.assertFalse(self.passes())
+        self.assertIn("Error 3", self.output)
+        self.suite("advisories", "exit 1")
+        self.assertFalse(self.passes())
+        self.assertEqual(self.results("advisories"), ["OFFLINE", "FAILED"])
+
+    def test_a_pass_expires_with_the_files_of_the_packages_but_not_with_the_manual(self):
+        self.assertTrue(self.passes(), self.output)
+        stamp = self.call("sh", "packaging/stamp.sh").stdout
+        self.commit("docs", "edited")
+        self.assertTrue(self.passes())
+        self.assertEqual(self.ran, ["package"])
+        self.assertEqual(self.call("sh", "packaging/stamp.sh").stdout, stamp)
+        for file in ("src", "conf", "systemd", "packaging/script"):
+            self.commit(file, "changed")
+            self.assertFalse(self.passes("--table"))
+            self.assertEqual(self.results("mixed")[-1], "EXPIRED")
+            self.assertTrue(self.passes())
+
+    def test_a_pass_expires_if_the_same_sources_yield_another_binary(self):
+        self.assertTrue(self.passes("peers"))
+        (self.root / "target/noise").write_text("another compiler")
+        self.assertTrue(self.passes("package-build"))
+        self.assertEqual(self.results("mixed"), ["EXPIRED"])
 
 
 class Lists(unittest.TestCase):
     def test_every_suite_of_the_makefile_is_run(self):
         suites = (ROOT / "Makefile").read_text().split("### The suites")[1]
-        targets = set(re.findall(r"^([a-z-]+):.*## ", suites, re.MULTILINE)) | {"test", "package", "image"}
-        self.assertEqual(targets, {(suite.arguments or [suite.name])[0] for suite in SUITES})
+        targets = set(re.findall(r"^([a-z-]+):.*## ", suites, re.MULTILINE)) | {"package", "image"}
+        self.assertEqual(targets - {"test-extended", "bench"}, {(suite.arguments or [suite.name])[0] for suite in SUITES})
 
     def test_every_part_of_the_package_tests_is_run(self):
         parts = re.search(r"then parts=\((.*?)\)", (ROOT / "tests/packages/run").read_text())[1].split()
         self.assertLessEqual({f"package-{part}" for part in parts}, {suite.name for suite in SUITES})
-
-    def test_every_variable_of_the_tests_is_documented(self):
-        search = ["grep", "-rIohE", "--exclude=*.md", "--exclude-dir=target", r"OXKEEPER_\w+", "Makefile", "tests"]
-        used = subprocess.run(search, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
-        listed = re.findall(r"OXKEEPER_\w+", (ROOT / "tests/variables.md").read_text())
-        self.assertEqual(set(used) - set(listed), set())

@@ -174,7 +174,10 @@ fn conclude(report: &Report) {
 #[test]
 fn java_against_java_shows_no_difference() {
     if setting("OXKEEPER_ORACLE_REQUESTS").is_none() {
-        return crate::support::skip::not_run("oracle: control with only ZooKeeper", "`make oracle` runs it");
+        return crate::support::skip::not_run(
+            "oracle: control with only ZooKeeper",
+            "`make oracle-defects` runs it",
+        );
     }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     conclude(&compare_profiles(Kind::Java396, requests(1000)));
@@ -194,7 +197,7 @@ fn oxkeeper_answers_as_java_does() {
 #[test]
 fn every_defect_that_clients_can_see_is_found() {
     if !cfg!(feature = "mutants") {
-        return crate::support::skip::not_run("oracle: injected defects", "`make oracle` runs it");
+        return crate::support::skip::not_run("oracle: injected defects", "`make oracle-defects` runs it");
     }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     const SEEN_BY_CLIENTS: [&str; 12] = [
