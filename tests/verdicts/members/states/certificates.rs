@@ -99,6 +99,7 @@ fn of_trust() -> Vec<State> {
         })
         .before_start(use_list)
         .reports("trusted_ca_revoked"),
+        warning("a CA that expires soon", use_expiring_ca, renew).reports("ca_expiring"),
     ]
 }
 
@@ -118,6 +119,16 @@ fn issue(lab: &Lab, id: u64, ca: &Authority, change: impl FnOnce(&mut Certificat
 fn expire_in(lab: &Lab, id: u64, seconds: i64) {
     let end = date_time_ymd(1970, 1, 1) + Duration::from_secs((now() + seconds).unsigned_abs());
     issue(lab, id, &lab.pki().ca, |params| params.not_after = end);
+}
+
+fn use_expiring_ca(lab: &mut Lab) {
+    let end = date_time_ymd(1970, 1, 1) + Duration::from_secs((now() + 60 * DAY).unsigned_abs());
+    let ca = Authority::with("expiring authority", |params| params.not_after = end);
+    edit(&lab.pki().path("ca.pem"), |trusted| trusted.to_owned() + &ca.pem);
+    for id in 1..=3 {
+        lab.reload(id);
+    }
+    issue(lab, SUBJECT, &ca, |_| ());
 }
 
 fn renew(lab: &mut Lab) {
