@@ -94,6 +94,17 @@ mod tests {
     }
 
     #[test]
+    fn utf8_bytes_are_encoded_like_their_string() {
+        for text in ["", "member-0000000001", "member-000000000é", "主节点", "a\u{1f600}b"] {
+            let mut expected = Vec::new();
+            Writer::new(&mut expected).string(Some(text));
+            let mut out = Vec::new();
+            Writer::new(&mut out).utf8(text.as_bytes());
+            assert_eq!(out, expected, "{text}");
+        }
+    }
+
+    #[test]
     fn malformed_text_is_replaced_as_java_does_up_to_a_length() {
         use crate::limits::LOSSY_STRING;
         let mut out = Vec::new();
@@ -111,6 +122,17 @@ mod tests {
         let mut out = Vec::new();
         Writer::new(&mut out).string(Some("a\u{1f600}b"));
         assert_eq!(&out, &[0, 0, 0, 8, b'a', 0xed, 0xa0, 0xbd, 0xed, 0xb8, 0x80, b'b']);
+    }
+
+    #[test]
+    fn utf8_bytes_are_encoded_like_their_string() {
+        for text in ["", "member-0000000001", "member-000000000é", "主节点", "a\u{1f600}b"] {
+            let mut expected = Vec::new();
+            Writer::new(&mut expected).string(Some(text));
+            let mut out = Vec::new();
+            Writer::new(&mut out).utf8(text.as_bytes());
+            assert_eq!(out, expected, "{text}");
+        }
     }
 
     #[test]
