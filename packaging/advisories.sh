@@ -1,15 +1,20 @@
 #!/bin/bash
 # Checks the dependencies against RustSec's advisories, and the included OpenSSL against its releases (make advisories).
-# Exits with status 1 if either has a finding, and otherwise with status 2 if either could not be fetched.
+# Exits with status 1 for a finding or an error, and otherwise with status 2 if either source is unreachable.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 deny=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/toolchain/cargo-deny/bin/cargo-deny
 missing=()
 
-if timeout 120 "$deny" fetch --config security/deny.toml db; then
+output=$(timeout 120 "$deny" fetch --config security/deny.toml db 2>&1)
+status=$?
+[ -z "$output" ] || printf '%s\n' "$output" >&2
+if [ $status = 0 ]; then
     "$deny" --locked check --config security/deny.toml advisories || exit 1
-else
+elif [ $status = 124 ] || [[ $output == *'error sending request'* ]]; then
     missing+=("RustSec's advisories")
+else
+    exit 1
 fi
 packaging/check-openssl.sh
 case $? in
