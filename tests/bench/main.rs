@@ -243,7 +243,7 @@ fn a_run_survives_a_failed_row_and_is_published_once_that_has_been_measured() {
     let file = root.join("progress.json");
     let incomplete = full_run(&file, |id, server| match (id, server) {
         ("site", Kind::Oxkeeper) => Err(io::Error::other("a session was lost")),
-        ("3-prometheus", Kind::Java) => Ok(150.0),
+        ("churn", Kind::Java) => Ok(50.0),
         _ => Ok(100.0),
     });
     let refusal = report::publish(&incomplete, root).unwrap_err().to_string();
@@ -256,8 +256,18 @@ fn a_run_survives_a_failed_row_and_is_published_once_that_has_been_measured() {
     report::publish(&complete, root).unwrap();
     assert_generated(root);
     let page = fs::read_to_string(root.join(report::PAGE)).unwrap();
-    assert_eq!(page.matches("\n|---|").count(), 1);
-    for part in ["| 21.0 (20.0; 22.0) |", "an attempt (Oxkeeper) failed", "Java: +50 %", "Oxkeeper: +0 %"] {
+    let (main, further) = page.split_once("## Further rows").unwrap();
+    for row in rows::ROWS.iter().filter(|row| row.is_published) {
+        let cell = format!("| {} |", row.title);
+        let is_main = rows::MAIN_ROWS.contains(&row.id);
+        assert_eq!((main.contains(&cell), further.contains(&cell)), (is_main, !is_main), "{}", row.id);
+    }
+    assert!(rows::MAIN_ROWS.iter().all(|id| rows::find(id).is_some()));
+    for part in [
+        "| 21.0 (20.0; 22.0) |",
+        "an attempt (Oxkeeper) failed",
+        "*connect and close*: Oxkeeper's figure is above",
+    ] {
         assert!(page.contains(part), "{part}: {page}");
     }
 }

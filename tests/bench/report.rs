@@ -14,7 +14,7 @@ use crate::kind::Kind;
 use crate::plot;
 use crate::record::{Record, Run};
 use crate::results::Plan;
-use crate::rows::{Goal, Row};
+use crate::rows::{Goal, MAIN_ROWS, Row};
 use crate::verdict::{JUDGED, Line, Verdict, lines};
 use crate::warm::Ending;
 
@@ -28,7 +28,7 @@ const INTRODUCTION: &str = "\
 `make bench` generates this page. The [README](README.md#what-limits-the-rows) explains what limits each row.
 
 Lower is better in every row, and the ratio is Oxkeeper divided by Java. The two runs behind each figure are in parentheses. The last
-three columns give Java / Oxkeeper. The first row is the closest to what a Kerberized site runs. See the [method](#method) for what
+three columns give Java / Oxkeeper. CPU seconds per million operations equal microseconds per operation. See the [method](#method) for what
 each figure means.
 ";
 
@@ -71,38 +71,19 @@ pub fn text(record: &Record) -> String {
 /// Formats a record as `results.md`.
 pub fn markdown(record: &Record) -> String {
     let lines = lines(record);
-    let mut page = format!("{INTRODUCTION}\n**{}.**\n\n", summary(&lines));
-    page += "![ZooKeeper and Oxkeeper in the main rows](../../docs/images/benchmarks.svg)\n";
+    let summary = summary(&lines);
+    let (main, further): (Vec<_>, Vec<_>) =
+        lines.into_iter().partition(|line| MAIN_ROWS.contains(&line.row.id));
+    let mut page = INTRODUCTION.to_owned();
+    for (heading, lines) in [("What a site would notice", main), ("Further rows", further)] {
+        let _ = write!(page, "\n## {heading}\n\n{}{}", results(&lines).markdown(), remarks(&lines));
+    }
     let dates: Vec<_> = record.dates.iter().map(String::as_str).collect();
-    let _ = writeln!(page, "\n## Results\n\n* Measured on {}", dates.join(" and "));
+    let _ = writeln!(page, "\n## The run\n\n* {summary}\n* Measured on {}", dates.join(" and "));
     for condition in &record.conditions {
         let _ = writeln!(page, "* {condition}");
     }
-    let _ = write!(page, "\n{}{}", results(&lines).markdown(), remarks(&lines));
-    page + &metrics(&lines).unwrap_or_default() + "\n" + include_str!("method.md")
-}
-
-/// Describes what the Prometheus provider costs each server.
-fn metrics(lines: &[Line]) -> Option<String> {
-    let find = |id| lines.iter().find(|line| line.row.id == id);
-    let without = find("3-writers")?;
-    let with = find("3-prometheus")?;
-    let mut text = "\n## The effect of metrics\n\n\
-        With 16 synchronous writers, replacing the default provider by Prometheus changes the CPU time per set:\n\n"
-        .to_owned();
-    for server in JUDGED {
-        let change = with.value(server)? / without.value(server)? - 1.0;
-        let spread = with.spread_of(server)?.max(without.spread_of(server)?);
-        let relation = if change.abs() > spread { "exceeds" } else { "is within" };
-        let spread = percent(Some(spread));
-        let _ = writeln!(
-            text,
-            "* {}: {:+.0} %, which {relation} the spread of {spread}.",
-            server.name(),
-            change * 100.0
-        );
-    }
-    Some(text)
+    page + "\n" + include_str!("method.md")
 }
 
 fn summary(lines: &[Line]) -> String {

@@ -94,7 +94,7 @@ impl Row {
             (
                 Kind::Floor,
                 _,
-                "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap",
+                "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap" | "listing",
             ) => Need::Never,
             (Kind::Previous, ..)
             | (Kind::Floor, Setup | Trio | Standalone | Tree | Greedy, _)
@@ -127,6 +127,8 @@ const fn row(group: Group, id: &'static str, title: &'static str, unit: &'static
 pub const ROWS: &[Row] = &[
     row(Setup, "site", "three secured servers: 120 Java clients, 90% reads", CPU, Ratio(0.25)),
     row(Setup, "site-paced", "three secured servers: the same at 2,000/s", CPU, Ratio(1.0)),
+    row(Setup, "site-quiet", "three secured servers: the same at 30/s, per member", IDLE, Comparison)
+        .on_request(),
     row(Setup, "site-idle", "three secured servers: idle member with 50 sessions", IDLE, Absolute(10.0)),
     row(Setup, "site-empty", "three secured servers: idle member without sessions", IDLE, Absolute(10.0)),
     row(Setup, "setup-set", "three secured servers: set 100 B, pipelined", CPU, Ratio(0.2)),
@@ -135,7 +137,7 @@ pub const ROWS: &[Row] = &[
     row(Trio, "3-writers", "three servers: 16 synchronous writers, set 1 KiB", CPU, Comparison),
     row(Trio, "3-calls", "three servers: 16 writers, system calls per set", "calls", Absolute(12.0)),
     row(Trio, "3-wake-ups", "three servers: 16 writers, wake-ups per set", "wake-ups", Absolute(4.0)),
-    row(Metrics, "3-prometheus", "three servers: 16 writers, Prometheus provider", CPU, Comparison),
+    row(Metrics, "3-prometheus", "three servers: 16 writers, Prometheus", CPU, Comparison).on_request(),
     row(Metrics, "3-null", "three servers: 16 writers, null metrics provider", CPU, Comparison).on_request(),
     row(Trio, "3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", CPU, Ratio(0.15)),
     row(Trio, "3-writer", "three servers: one synchronous writer, p50", LATENCY, Ratio(1.0)),
@@ -149,6 +151,7 @@ pub const ROWS: &[Row] = &[
     row(Standalone, "get-open", "get 1 KiB at 5,000/s, p99.9", LATENCY, Ratio(1.0 / 3.0)),
     row(Standalone, "get-pipe", "get 1 KiB, pipelined", CPU, Ratio(0.125)),
     row(Standalone, "children", "getChildren of 100, pipelined", CPU, Ratio(0.2)).on_request(),
+    row(Standalone, "listing", "list 10,000 unchanged children", CPU, Comparison).on_request(),
     row(Standalone, "writer", "one synchronous writer, set 100 B", CPU, Ratio(0.5)),
     row(Standalone, "set-open", "set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
     row(Standalone, "set-pipe", "set 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
@@ -176,6 +179,22 @@ pub const ROWS: &[Row] = &[
     row(Tree, "snap-calm", "p99 during snapshots / p99 between them", "times", Slowdown(2.0)),
     row(Backup, "scrape", "scrape of 1,000 series, large tree", "CPU ms", Absolute(5.0)),
     row(Backup, "backup", "set at 500/s, p99 during a backup / without", "times", Slowdown(2.0)),
+];
+
+/// The rows that a site would notice, with which the page begins.
+pub const MAIN_ROWS: [&str; 12] = [
+    "site",
+    "site-paced",
+    "site-quiet",
+    "site-idle",
+    "3-writer",
+    "3-open",
+    "3-kill",
+    "3-closed",
+    "listing",
+    "krb-login",
+    "heap",
+    "start",
 ];
 
 /// The row called `id`.
@@ -223,7 +242,7 @@ impl Measurement {
     }
 }
 
-/// Returns the 15-byte name of child `i` in the `getChildren` row.
+/// Returns the 15-byte name of child `i` in the rows that list children.
 pub fn child_name(i: usize) -> String {
     format!("child-{i:09}")
 }

@@ -31,6 +31,9 @@ const PIPELINED: Shape = Shape { threads: CONNS, conns: 1, block: 100, ahead: 2 
 /// from idle does not dominate the server's own cost.
 const DEPTH_1: Shape = Shape { threads: 1, conns: 32, block: 1, ahead: 1 };
 
+/// The number of children in the large listing.
+const LISTED: usize = 10_000;
+
 /// The durations and sizes of the workloads.
 #[derive(Clone, Copy)]
 pub struct Scale {
@@ -140,12 +143,27 @@ pub fn main_row(id: &str, server: &RunningServer, times: Times) -> io::Result<Me
             })
         }
         (_, Some((shape, template))) => load::run(&[addr], &[pid], shape, times, template),
+        ("listing", _) => large_listing(addr, pid, times),
         ("fanout", _) => crowd::fan_out(addr, pid, "/bench/watched", 1, times),
         ("fanout-burst", _) => crowd::fan_out(addr, pid, "/bench/watched", 10, times),
         ("churn", _) => crowd::churn(addr, pid, times),
         _ => Err(io::Error::other(format!("no row {id} in this group"))),
     };
     outcome.map(Measurement::from)
+}
+
+/// Uses `getChildren2`, because ZooKeeper caches the encoded reply only for that request.
+fn large_listing(addr: SocketAddr, pid: u32, times: Times) -> io::Result<load::Outcome> {
+    const PARENT: &str = "/bench/listing";
+    let children = (0..LISTED).map(|i| format!("{PARENT}/{}", child_name(i)));
+    let paths = std::iter::once(PARENT.to_owned()).chain(children);
+    session::bulk(addr, paths.clone().map(|path| wire::create(&path, b"")), &[])?;
+    let least = 4 + LISTED * (4 + child_name(0).len()) + STAT;
+    let outcome = load::run(&[addr], &[pid], Shape { block: 1, ahead: 1, ..PIPELINED }, times, |_| {
+        Template::fixed(wire::read(op::CHILDREN2, PARENT, false), least)
+    })?;
+    session::bulk(addr, paths.rev().map(|path| wire::delete(&path)), &[])?;
+    Ok(outcome)
 }
 
 /// Deletes the znodes that a create row made. `counts` has one entry per connection.

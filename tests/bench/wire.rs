@@ -31,6 +31,8 @@ pub mod op {
     pub const SET: i32 = 5;
     /// `getChildren`
     pub const CHILDREN: i32 = 8;
+    /// `getChildren2`, which also returns the `Stat`.
+    pub const CHILDREN2: i32 = 12;
     /// `multi`
     pub const MULTI: i32 = 14;
     /// `multiRead`

@@ -149,6 +149,9 @@ public class Sessions {
         }
 
         void send() {
+            if (isResting) {
+                return;
+            }
             sent = System.nanoTime();
             if (ThreadLocalRandom.current().nextInt(100) < READ_PERCENT) {
                 client.getData(path, false, this, null);
@@ -173,9 +176,6 @@ public class Sessions {
             long bucket = (System.nanoTime() - sent) / 1000 / BUCKET_MICROS;
             BUCKETS.incrementAndGet((int) Math.min(bucket, BUCKETS.length() - 1));
             COMPLETED.increment();
-            if (isResting) {
-                return;
-            }
             if (gapNanos == 0) {
                 send();
             } else {

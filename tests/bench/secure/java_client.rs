@@ -120,16 +120,18 @@ impl JavaClient {
     /// Measures the mean CPU milliseconds per second of `servers`, in windows of `length`.
     pub fn measure_idle(&self, servers: &[u32], length: Duration) -> io::Result<Measurement> {
         std::thread::sleep(SETTLE);
-        let mut values = Vec::new();
+        let mut measurement = Measurement::default();
         for _ in 0..IDLE_WINDOWS {
+            let before = self.completed()?;
             let meter = Meter::start(servers)?;
             std::thread::sleep(length);
             let window = meter.finish(servers.len() as u64)?;
-            values.push(window.cpu_per_million / 1000.0 / window.length.as_secs_f64());
+            let seconds = window.length.as_secs_f64();
+            measurement.values.push(window.cpu_per_million / 1000.0 / seconds);
+            // This fails if the client has lost a connection.
+            measurement.rates.push((self.completed()? - before) as f64 / seconds);
         }
-        // This fails if the client has lost a connection.
-        self.completed()?;
-        Ok(Measurement { values, ..Measurement::default() })
+        Ok(measurement)
     }
 
     fn completed(&self) -> io::Result<u64> {

@@ -24,7 +24,7 @@ use crate::warm::Times;
 use crate::wire::{self, op};
 
 /// The rows that use ZooKeeper's Java client.
-const SITE_ROWS: [&str; 4] = ["site", "site-paced", "site-idle", "site-empty"];
+const SITE_ROWS: [&str; 5] = ["site", "site-paced", "site-quiet", "site-idle", "site-empty"];
 /// The sessions of an idle member.
 const IDLE_SESSIONS: usize = 50;
 /// An idle window covers a whole period of the clients' pings or, without clients, of the servers' timers.
@@ -34,6 +34,8 @@ const TWO_TICKS: Duration = Duration::from_secs(4);
 const SESSIONS: usize = 6;
 /// A load that every server sustains on two cores, in requests per second.
 const PACED_PER_SECOND: u32 = 2000;
+/// The load of a nearly idle ensemble, in requests per second.
+const QUIET_PER_SECOND: u32 = 30;
 /// Size of an encoded `Stat`, in bytes.
 const STAT: usize = 68;
 /// The beginnings of the lines that are taken from the `zoo.cfg` of [`Trio`] instead of the generated one.
@@ -106,6 +108,10 @@ fn site_rows(
         client.measure(pids, times.continued())
     })?;
     let after_load = |idle| Measurement { warm_up: full_speed.warm_up, ..idle };
+    results.measure("site-quiet", kind, || {
+        client.pace(QUIET_PER_SECOND)?;
+        client.measure_idle(pids, PING_INTERVAL).map(after_load)
+    })?;
     results.measure("site-idle", kind, || {
         client.rest(IDLE_SESSIONS * pids.len())?;
         client.measure_idle(pids, PING_INTERVAL).map(after_load)
