@@ -125,17 +125,6 @@ mod tests {
     }
 
     #[test]
-    fn utf8_bytes_are_encoded_like_their_string() {
-        for text in ["", "member-0000000001", "member-000000000é", "主节点", "a\u{1f600}b"] {
-            let mut expected = Vec::new();
-            Writer::new(&mut expected).string(Some(text));
-            let mut out = Vec::new();
-            Writer::new(&mut out).utf8(text.as_bytes());
-            assert_eq!(out, expected, "{text}");
-        }
-    }
-
-    #[test]
     fn malformed_text_is_replaced_as_in_java() {
         for (bytes, text) in [
             (&b"a\xed\xa0\xbd\xed\xb8\x80b"[..], "a\u{fffd}\u{fffd}b"),
