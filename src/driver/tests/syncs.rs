@@ -59,11 +59,14 @@ fn idle_marks_become_durable_despite_a_full_disk_and_an_io_error_fails_the_stora
 }
 
 #[test]
-fn an_incoming_snapshot_is_synced_once_per_16_mib() {
+fn the_distance_between_the_syncs_of_an_incoming_snapshot_doubles_up_to_16_mib() {
     let (bytes, zxid) = encoded_snapshot(epoch(1, 1..=1));
     let rig = open(&MemDisk::new());
     let mut receiver = receiver(&rig, zxid);
     assert_eq!(receiver.feed(&mut BytesMut::from(&bytes[..])), Ok(true));
     let mut writer = receiver.finish().unwrap().writer;
-    assert_eq!(count(&rig.disk, || writer.chunk(&vec![0; 17 << 20]).unwrap()).0, 1);
+    let mebibyte = vec![0; 1 << 20];
+    let synced_at: Vec<_> =
+        (1..=50).filter(|_| count(&rig.disk, || writer.chunk(&mebibyte).unwrap()).0 > 0).collect();
+    assert_eq!(synced_at, [1, 3, 5, 10, 20, 36]);
 }

@@ -27,6 +27,9 @@ use std::path::{Path, PathBuf};
 /// ms.
 const SNAPSHOT_SYNC_BYTES: u64 = 256 << 10;
 
+/// Number of bytes after which the first sync takes place, even if the interval is longer.
+const FIRST_SYNC_BYTES: u64 = 1 << 20;
+
 /// A snapshot that is being written.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
@@ -99,6 +102,10 @@ impl<D: Disk> SnapshotWriter<D> {
     }
 
     /// Sets the number of bytes after which the unfinished file is synced.
+    ///
+    /// The distance between syncs begins at [`FIRST_SYNC_BYTES`] and doubles until it reaches `bytes`, so that no
+    /// later sync has more to write than all earlier ones together. An incoming snapshot depends on this: the leader
+    /// waits for `initLimit` plus the duration of the transfer so far, which then suffices on a disk of any speed.
     pub(crate) fn with_sync_interval(mut self, bytes: u64) -> SnapshotWriter<D> {
         self.sync_interval = bytes;
         self
@@ -141,7 +148,8 @@ impl<D: Disk> SnapshotWriter<D> {
         self.file.write_all_at(ready, self.at).map_err(|e| io("cannot write", &self.tmp, &e))?;
         self.at += ready.len() as u64;
         ready.clear();
-        if self.at - self.synced_to >= self.sync_interval {
+        let interval = self.synced_to.max(FIRST_SYNC_BYTES).min(self.sync_interval);
+        if self.at - self.synced_to >= interval {
             let _so_far = self.file.sync().map_err(|e| io("cannot sync", &self.tmp, &e))?;
             self.synced_to = self.at;
         }
