@@ -29,6 +29,7 @@ use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WA
 use crate::proto::OpCode;
 use crate::session::SessionTracker;
 use crate::types::audit_event::Decision;
+use crate::types::room::{Room, SharedRoom};
 use crate::types::{ConnId, Instant, SessionId, mutant};
 use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -61,8 +62,8 @@ pub struct Shared {
     pub(super) is_disk_full: AtomicBool,
     /// Whether a full disk still has room for the writes of a client's election. The storage updates the flag.
     election_room: OnceLock<Arc<AtomicBool>>,
-    /// Whether the disk has enough room to take over from a leader whose disk is full. The storage updates the flag.
-    room_to_lead: OnceLock<Arc<AtomicBool>>,
+    /// The room for taking over from a leader whose disk is full. The storage updates it.
+    room_to_lead: OnceLock<SharedRoom>,
     /// The size of such writes since the disk became full.
     pub(super) election_bytes: AtomicU64,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
@@ -149,12 +150,16 @@ impl Shared {
         assert!(self.election_room.set(flag).is_ok(), "a node has only one storage");
     }
 
-    pub(crate) fn track_room_to_lead(&self, flag: Arc<AtomicBool>) {
-        assert!(self.room_to_lead.set(flag).is_ok(), "a node has only one storage");
+    pub(crate) fn track_room_to_lead(&self, room: SharedRoom) {
+        assert!(self.room_to_lead.set(room).is_ok(), "a node has only one storage");
     }
 
-    pub(super) fn has_room_to_lead(&self) -> bool {
-        !self.is_disk_full() && self.room_to_lead.get().is_none_or(|flag| flag.load(Ordering::Relaxed))
+    pub(super) fn room_to_lead(&self) -> Room {
+        if self.is_disk_full() {
+            Room::Lacking
+        } else {
+            self.room_to_lead.get().map_or(Room::Enough, SharedRoom::get)
+        }
     }
 
     pub(super) fn has_election_room(&self) -> bool {

@@ -10,6 +10,7 @@
 
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
+use crate::types::room::{Room, SharedRoom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -79,7 +80,7 @@ pub struct SpaceMonitor<D: Disk> {
     /// Whether the reserve file exists.
     reserve: bool,
     has_election_room: Arc<AtomicBool>,
-    has_room_to_lead: Arc<AtomicBool>,
+    room_to_lead: SharedRoom,
 }
 
 impl<D: Disk> SpaceMonitor<D> {
@@ -94,7 +95,7 @@ impl<D: Disk> SpaceMonitor<D> {
             exhausted: false,
             reserve,
             has_election_room: Arc::default(),
-            has_room_to_lead: Arc::default(),
+            room_to_lead: SharedRoom::default(),
         }
     }
 
@@ -108,10 +109,9 @@ impl<D: Disk> SpaceMonitor<D> {
         Arc::clone(&self.has_election_room)
     }
 
-    /// Returns a flag that is set while both file systems have `good_from` bytes left. With less, a new leader
-    /// would soon have to hand over again.
-    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.has_room_to_lead)
+    /// Returns a value that is [`Room::Enough`] while both file systems have `good_from` bytes left.
+    pub(crate) fn room_to_lead(&self) -> SharedRoom {
+        self.room_to_lead.clone()
     }
 
     /// Returns whether the log itself has run out of space.
@@ -147,7 +147,11 @@ impl<D: Disk> SpaceMonitor<D> {
         self.exhausted &= free < self.thresholds.full_below + kept;
         let has_election_room = log.is_none_or(|log| log.free >= DISK_ELECTIONS_FROM + kept);
         self.has_election_room.store(has_election_room, Relaxed);
-        self.has_room_to_lead.store(free >= self.thresholds.good_from, Relaxed);
+        self.room_to_lead.set(match free {
+            _ if self.full => Room::Lacking,
+            free if free < self.thresholds.good_from => Room::Little,
+            _ => Room::Enough,
+        });
         if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
             self.reserve = self.create_reserve().is_ok();
         }
@@ -285,15 +289,22 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_needs_64_mib() {
+    fn a_successor_has_little_room_below_64_mib_and_none_until_a_full_disk_has_recovered() {
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
         let mut space = SpaceMonitor::new(disk.clone(), dirs, SpaceThresholds::default());
-        assert!(!space.room_to_lead().load(Relaxed), "nothing has been measured");
-        for (free, has_room) in [(64 << 20, true), ((64 << 20) - 1, false)] {
+        assert_eq!(space.room_to_lead().get(), Room::Lacking, "nothing has been measured");
+        for (free, room) in [
+            (64 << 20, Room::Enough),
+            ((64 << 20) - 1, Room::Little),
+            (32 << 20, Room::Little),
+            ((32 << 20) - 1, Room::Lacking),
+            (63 << 20, Room::Lacking),
+            (128 << 20, Room::Enough),
+        ] {
             disk.set_capacity(Some(free));
             space.check();
-            assert_eq!(space.room_to_lead().load(Relaxed), has_room);
+            assert_eq!(space.room_to_lead().get(), room, "{free}");
         }
     }
 

@@ -24,6 +24,7 @@ use super::space::{DiskHealth, SpaceMonitor};
 use super::{cut, install, preserve, purge, replaced, set_aside, truncate};
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::lineage::{Conflict, Lineage};
+use crate::types::room::SharedRoom;
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -186,7 +187,7 @@ impl<D: Disk> Storage<D> {
     }
 
     /// See [`SpaceMonitor::room_to_lead`].
-    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
+    pub(crate) fn room_to_lead(&self) -> SharedRoom {
         self.space.room_to_lead()
     }
 

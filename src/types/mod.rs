@@ -24,6 +24,7 @@ pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod rate_limit;
 pub(crate) mod role;
+pub(crate) mod room;
 mod rule_counts;
 pub(crate) mod session_end;
 pub(crate) mod stages;

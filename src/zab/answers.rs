@@ -24,7 +24,7 @@ pub(super) struct PingAnswers {
     vouched: Option<PingRound>,
     /// The capacity for znodes that the learner has reported last.
     pub capacity: Option<DataCapacity>,
-    /// Whether the learner's disk has enough room for a leader, if it has reported that.
+    /// Whether the learner's disk has enough room for a leader, if its last answer has reported that.
     pub has_room: Option<bool>,
 }
 

@@ -5,9 +5,10 @@
 //! therefore win any election, and then hands over.
 //!
 //! A follower that reports a lack of room is never chosen, so the leadership does not circulate if all disks are full.
-//! A follower that cannot report is tried once. It is tried again only after another member has led, because
-//! otherwise two restarts would use up both followers of a three-member ensemble. That causes no circulation either:
-//! ZooKeeper never hands over, and an earlier release with a full disk does so at most twice.
+//! A follower that cannot report, or has little room, is tried once. It is tried again only after another member has
+//! led, because otherwise two restarts would use up both followers of a three-member ensemble. That causes no
+//! circulation either: ZooKeeper never hands over, an earlier release with a full disk does so at most twice, and a
+//! member that has used up its little room reports a lack until it has enough again.
 
 use crate::types::{Instant, ServerId};
 use crate::zab::leader::FollowerRoom;

@@ -52,6 +52,7 @@ use crate::disk::Durable;
 use crate::error::Code;
 use crate::proto::OpCode;
 use crate::session::{SessionIdGenerator, SessionTracker};
+use crate::types::room::Room;
 use crate::types::{Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
 use hold_state::HoldState;
@@ -204,8 +205,8 @@ impl Node {
         self.shared.is_disk_full.store(state != StorageState::Good, std::sync::atomic::Ordering::Relaxed);
     }
 
-    pub(crate) fn has_room_to_lead(&self) -> bool {
-        self.shared.has_room_to_lead()
+    pub(crate) fn room_to_lead(&self) -> Room {
+        self.shared.room_to_lead()
     }
 
     /// Drops a request that has waited too long for the node. Its connection is closed, because a client that

@@ -33,6 +33,7 @@ use crate::os::clock;
 use crate::replica::{DiskDone, DiskOp, RecoveredDatabase};
 use crate::storage::StorageError;
 use crate::storage::log::format::FRAME;
+use crate::types::room::SharedRoom;
 use crate::types::{Instant, LinkId};
 
 /// Idle time after which the disk thread brings the log's durable marks up to date and checks the free disk
@@ -79,7 +80,7 @@ impl<D: Disk> DiskService<D> {
     }
 
     /// See [`Storage::room_to_lead`](crate::storage::Storage::room_to_lead).
-    pub(crate) fn room_to_lead(&self) -> Arc<AtomicBool> {
+    pub(crate) fn room_to_lead(&self) -> SharedRoom {
         self.worker.lock().storage().room_to_lead()
     }
 

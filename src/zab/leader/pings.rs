@@ -76,7 +76,10 @@ impl Leader {
         };
         peer.answers.record(pong, self.rounds.upcoming());
         peer.answers.capacity = Pong::capacity(zxid).or(peer.answers.capacity);
-        peer.answers.has_room = Pong::has_room(zxid).or(peer.answers.has_room);
+        // Keep-alives and the first parts of a long report name no round, and have no flags.
+        if pong.round != PingRound::NEWLEADER {
+            peer.answers.has_room = Pong::has_room(zxid);
+        }
         peer.record_lag(zxid);
         if self.rounds.confirmed().is_some_and(|confirmed| confirmed.round < pong.round) {
             self.count_answers(now);

@@ -97,7 +97,7 @@ fn a_relay_vouches_only_for_answers_that_precede_its_own_vouched_one() {
 #[test]
 fn the_room_is_reported_only_to_a_leader_that_asks() {
     let mut rig = rig();
-    rig.learner.set_room(true);
+    rig.learner.set_room(crate::types::room::Room::Enough);
     rig.ping(1, None);
     for (asks_for_room, pong) in [(false, "> Ping 0x4000000000000002"), (true, "> Ping 0x4004000000000002")] {
         let ping = Ping { round: PingRound(2), interval: INTERVAL, vouched: None };

@@ -6,6 +6,7 @@ use super::{Learner, LearnerOutput};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
 use crate::peer::{KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::capacity::DataCapacity;
+use crate::types::room::Room;
 use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
@@ -28,8 +29,8 @@ pub(super) struct Pings {
     next_report: Instant,
     /// Whether the answers report that this member lags.
     is_lagging: bool,
-    /// Whether this member's disk has enough room for a leader.
-    has_room: bool,
+    /// The room on this member's disk.
+    room: Room,
     /// What the last ping reported about the leader.
     leader: LeaderReport,
 }
@@ -152,8 +153,8 @@ impl Learner {
     }
 
     /// Sets what the following answers report to a leader that asks for the room on this member's disk.
-    pub(crate) fn set_room(&mut self, has_room: bool) {
-        self.pings.has_room = has_room;
+    pub(crate) fn set_room(&mut self, room: Room) {
+        self.pings.room = room;
     }
 
     /// Answers a ping with the sessions that have been active since the last report, split over as many
@@ -161,8 +162,11 @@ impl Learner {
     pub(crate) fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
         let is_native = self.has_native_leader();
         let zxid = Pong::with_lag(zxid, is_native && self.pings.is_lagging);
-        let zxid =
-            if self.pings.leader.asks_for_room { Pong::with_room(zxid, self.pings.has_room) } else { zxid };
+        // A follower with little room reports nothing. The leader then treats it like one that cannot report, and
+        // tries it after those with enough room.
+        let room = self.pings.room;
+        let reports_room = self.pings.leader.asks_for_room && room != Room::Little;
+        let zxid = if reports_room { Pong::with_room(zxid, room == Room::Enough) } else { zxid };
         // A relay also reports the sessions of its observers and, to an Oxkeeper leader, which observers have
         // answered.
         let all = self.relay.as_mut().map(|relay| {

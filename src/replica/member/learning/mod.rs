@@ -427,7 +427,7 @@ impl Learning {
 impl Learning {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
     pub(crate) fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
-        self.learner.set_room(cx.node.has_room_to_lead());
+        self.learner.set_room(cx.node.room_to_lead());
         let mut progressed = self.forward_requests(cx);
         while let Some(output) = self.learner.poll_output() {
             progressed = true;

@@ -1,6 +1,7 @@
 //! Tests of who leads while disks are full.
 
 use super::*;
+use crate::types::room::{Room, SharedRoom};
 
 fn report_little_space(cluster: &mut Cluster, id: i64) {
     cluster.servers.get_mut(&id).unwrap().is_nearly_full = true;
@@ -65,6 +66,25 @@ fn a_full_leader_stays_until_a_follower_has_room() {
     cluster.start(1);
     cluster.advance(2000);
     assert_eq!((cluster.elect(), epoch(&cluster, 1)), (1, 2));
+}
+
+#[test]
+fn a_full_leader_chooses_a_follower_with_little_room_only_if_none_has_enough() {
+    for (second, successor) in [(Room::Lacking, 1), (Room::Enough, 2)] {
+        let mut cluster = Cluster::new(3, |_| {});
+        assert_eq!(cluster.elect(), 3);
+        // Both followers have reported enough room before.
+        cluster.advance(200);
+        for (id, room) in [(1, Room::Little), (2, second)] {
+            let shared = SharedRoom::default();
+            shared.set(room);
+            cluster.servers[&id].member.node().shared().track_room_to_lead(shared);
+        }
+        cluster.advance(200);
+        report_little_space(&mut cluster, 3);
+        cluster.advance(100_000);
+        assert_eq!((cluster.elect(), epoch(&cluster, successor)), (successor, 2), "{second:?}");
+    }
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Tests of ping rounds, and of a quorum that goes silent.
 
 use super::*;
-use crate::peer::{Ping, PingRound, Pong};
+use crate::peer::{KEEP_ALIVE, Ping, PingRound, Pong};
+use crate::zab::leader::FollowerRoom;
 
 impl Rig {
     /// Answers a round, and returns the pings that this causes.
@@ -98,4 +99,20 @@ fn a_zookeeper_follower_counts_as_heard_until_it_has_answered_a_ping() {
     let answered = rig.now;
     rig.wait(2000);
     assert_eq!(heard(&rig), Some(answered));
+}
+
+#[test]
+fn the_room_of_a_follower_comes_from_its_last_answer_to_a_round() {
+    let mut rig = Rig::serving(&[1, 2, 3]);
+    rig.pass(500);
+    let answer = Pong { round: PingRound(2), is_native: true }.to_zxid();
+    for (zxid, room) in [
+        (Pong::with_room(answer, false), FollowerRoom::Lacking),
+        (KEEP_ALIVE.zxid, FollowerRoom::Lacking),
+        (answer, FollowerRoom::Unknown),
+    ] {
+        let packet = Packet::with(PacketKind::Ping, zxid, Bytes::new());
+        rig.leader.handle(LeaderInput::Packet { link: A, packet }, rig.now);
+        assert_eq!(rig.leader.successors(rig.now), [(ServerId(2), room)]);
+    }
 }
