@@ -105,7 +105,8 @@ impl<D: Disk> SnapshotWriter<D> {
     ///
     /// The distance between syncs begins at [`FIRST_SYNC_BYTES`] and doubles until it reaches `bytes`, so that no
     /// later sync has more to write than all earlier ones together. An incoming snapshot depends on this: the leader
-    /// waits for `initLimit` plus the duration of the transfer so far, which then suffices on a disk of any speed.
+    /// waits for `initLimit` plus the duration of the transfer so far, which then suffices on any disk that can sync
+    /// the first part within `initLimit`.
     pub(crate) fn with_sync_interval(mut self, bytes: u64) -> SnapshotWriter<D> {
         self.sync_interval = bytes;
         self
