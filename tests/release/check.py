@@ -18,9 +18,10 @@ import sys
 import time
 from contextlib import suppress
 from datetime import timedelta
+from fnmatch import fnmatchcase
 from pathlib import Path
 
-from record import Record, Result
+from record import Attempt, Record, Result
 from suites import DEEP, JOBS, PACKAGE, REQUIRED, SUITES, Subject, Suite
 
 # A suite that hangs must not keep the others from running. Fuzzing, the longest, takes four hours on two cores.
@@ -36,6 +37,7 @@ NO_MEASUREMENTS = [":!tests/bench/results.*", ":!docs/images/benchmarks.svg"]
 NOT_INHERITED = ["ARGS", "MAKEFLAGS", "MAKEOVERRIDES", "MFLAGS"]
 # With these, a suite would test something other than this release.
 NOT_INHERITED += ["ARCH", "DIST", "RELEASE", "OXKEEPER_PROFILE", "OXKEEPER_TEST_BINARY"]
+NOT_INHERITED += ["OXKEEPER_COMMIT", "SOURCE_DATE_EPOCH", "CARGO_PROFILE_RELEASE_*"]
 
 
 class RefusedError(Exception):
@@ -52,15 +54,28 @@ def head() -> str:
 
 def current_inputs() -> str:
     stamp = subprocess.run(["sh", "packaging/stamp.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout
-    return f"{stamp.split()[0]} {git('log', '-1', '--format=%H', '--', 'packaging', 'systemd', 'conf')}"
+    others = ["--", "packaging", "systemd", "conf"]
+    modified = ".modified" if git("status", "--porcelain", *others) else ""
+    return f"{stamp.split()[0]} {git('log', '-1', '--format=%H', *others)}{modified}"
 
 
 def uncommitted() -> str:
     return git("status", "--porcelain", "--", ".", *NO_MEASUREMENTS)
 
 
-def has_package_changed(since: str) -> bool:
-    return bool(git("diff", "--name-only", since, "--", *PACKAGE_INPUTS, *NO_MEASUREMENTS))
+def checksum(file: Path) -> str:
+    return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+def package_times() -> set[tuple[Path, int]]:
+    return {(file, file.stat().st_mtime_ns) for file in Path("dist").glob("oxkeeper*") if file.is_file()}
+
+
+def is_outdated(build: Attempt) -> bool:
+    """Returns whether the packages' inputs have changed, or a build outside the check has replaced the packages."""
+    if git("diff", "--name-only", build.commit, "--", *PACKAGE_INPUTS, *NO_MEASUREMENTS):
+        return True
+    return not all(Path(name).is_file() and checksum(Path(name)) == known for name, known in build.packages.items())
 
 
 def stop(process: "subprocess.Popen[bytes]") -> None:
@@ -94,7 +109,11 @@ class Check:
     def __init__(self, record: Record) -> None:
         self.record = record
         self.binary = record.path / "oxkeeper"
-        self.environment = {name: value for name, value in os.environ.items() if name not in NOT_INHERITED}
+        self.environment = {
+            name: value
+            for name, value in os.environ.items()
+            if not any(fnmatchcase(name, pattern) for pattern in NOT_INHERITED)
+        }
         self.environment["PATH"] += ":/usr/sbin:/sbin"
         names = sorted(name for name in self.environment if name.startswith(("OXKEEPER_", "FUZZ_")))
         self.settings = [f"{name}={self.environment[name]}" for name in names]
@@ -104,7 +123,7 @@ class Check:
         if latest is None or latest.status is None or (latest.is_altered() and latest.settings != self.settings):
             return True
         result = self.record.result(latest)
-        if result in (Result.EXPIRED, Result.OFFLINE) or (suite is PACKAGE and has_package_changed(latest.commit)):
+        if result in (Result.EXPIRED, Result.OFFLINE) or (suite is PACKAGE and is_outdated(latest)):
             return True
         return latest.commit != head() and result is not Result.PASSED
 
@@ -120,6 +139,7 @@ class Check:
         if suite.subject is Subject.PACKAGE:
             environment["OXKEEPER_TEST_BINARY"] = str(self.binary)
         print(f"{suite.name}: running, see {directory / 'log'}", flush=True)
+        earlier_packages = package_times()
         started = time.monotonic()
         try:
             status = execute(suite.command(), environment, directory / "log")
@@ -129,8 +149,9 @@ class Check:
                 # A build for another architecture replaces the staged files.
                 self.binary.unlink(missing_ok=True)
                 shutil.copy("packaging/generated/oxkeeper", self.binary)
+                attempt.packages = {str(file): checksum(file) for file, _ in package_times() - earlier_packages}
             if status == 0 and (suite is PACKAGE or suite.subject is Subject.PACKAGE):
-                attempt.binary = hashlib.sha256(self.binary.read_bytes()).hexdigest()
+                attempt.binary = checksum(self.binary)
             attempt.status = status
         finally:
             attempt.seconds = round(time.monotonic() - started)

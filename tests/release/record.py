@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from enum import Enum
 from pathlib import Path
 
@@ -44,6 +44,8 @@ class Attempt:
     inputs: str = ""
     # The SHA-256 of the packaged binary, if the suite has built or used it.
     binary: str = ""
+    # The SHA-256 of each package that the suite has written to dist/, if it is the build.
+    packages: dict[str, str] = field(default_factory=dict)
     seconds: int = 0
     # None until the suite has ended by itself.
     status: int | None = None

@@ -19,6 +19,7 @@ release-check:
 package:
 \t@[ ! -e target/package.sh ] || sh target/package.sh
 \t@mkdir -p packaging/generated; cat src $(wildcard target/noise) > packaging/generated/oxkeeper; echo $@ >> target/ran
+\t@mkdir -p dist; cp packaging/generated/oxkeeper dist/oxkeeper$(ARCH).deb
 package-test: package
 \t@echo $@ $(ARGS) >> target/ran
 .DEFAULT:
@@ -36,7 +37,7 @@ class ReleaseCheck(unittest.TestCase):
         (self.root / "target").mkdir()
         (self.root / "Makefile").write_text(MAKEFILE)
         (self.root / "Cargo.toml").write_text('version = "1.0.0"\n')
-        (self.root / ".gitignore").write_text("target\ngenerated\n")
+        (self.root / ".gitignore").write_text("target\ngenerated\ndist\n")
         (self.root / "packaging").mkdir()
         shutil.copy(ROOT / "packaging/stamp.sh", self.root / "packaging")
         self.call("git", "init")
@@ -117,6 +118,31 @@ class ReleaseCheck(unittest.TestCase):
         self.commit("src", "broken")
         self.suite("package", "exit 1")
         self.assertFalse(self.passes("mixed"))
+        self.assertEqual(self.ran, [])
+
+    def test_packages_that_were_replaced_or_removed_are_built_again(self):
+        self.assertTrue(self.passes(), self.output)
+        self.assertTrue(self.passes("arm64 package-roots"))
+        self.assertNotIn("package", self.ran[2:])
+        package = self.root / "dist/oxkeeper.deb"
+        for change in (lambda: package.write_text("another branch"), package.unlink):
+            change()
+            self.assertTrue(self.passes("package-roots"))
+            self.assertEqual(self.ran, ["package", "package-test roots"])
+            self.assertEqual(package.read_text(), "first")
+
+    def test_the_caller_cannot_change_the_stamp_or_the_profile(self):
+        self.suite("package", '[ -z "$OXKEEPER_COMMIT$SOURCE_DATE_EPOCH$CARGO_PROFILE_RELEASE_LTO" ]')
+        variables = ["OXKEEPER_COMMIT=other", "SOURCE_DATE_EPOCH=1", "CARGO_PROFILE_RELEASE_LTO=off"]
+        self.assertTrue(self.passes("package-build", *variables), self.output)
+
+    def test_a_pass_does_not_count_for_uncommitted_files_of_the_packages(self):
+        self.assertTrue(self.passes(), self.output)
+        (self.root / "packaging/untracked").write_text("")
+        self.assertFalse(self.passes("--table"))
+        self.assertFalse(self.passes())
+        (self.root / "packaging/untracked").unlink()
+        self.assertTrue(self.passes())
         self.assertEqual(self.ran, [])
 
     def test_uncommitted_code_gets_no_result(self):
