@@ -12,18 +12,28 @@ const LITTLE: u64 = 7 << 10;
 const TERM: Time = 10 * SECOND;
 
 /// A minority has full disks while the leader changes twelve times, so that an epoch needs a new file.
+///
+/// A power failure can tear the leader's lineage file. The restarted member then gives the other voters a head start
+/// of `initLimit`, which they cannot use if one of them has no space to record the epoch.
 fn full_minority(plan: &mut Plan, free: u64) {
     let leader = healthy(plan);
+    let head_start = if free == 0 { plan.shape.ticks.init_time() } else { 0 };
+    let changes = [
+        (FaultKind::KillLeader, 0),
+        (FaultKind::CrashLeader, head_start),
+        (FaultKind::Transfer { to: None }, 0),
+    ];
+    let mut at = AT + TERM;
+    for (change, delay) in changes.into_iter().cycle().take(12) {
+        add(plan, at, SECOND, change);
+        plan.expectations.push((at + delay + 7 * SECOND, Expect::Writes));
+        at += delay + TERM;
+    }
+    plan.length = at;
     let voters = plan.shape.voters;
-    plan.length = AT + 13 * TERM;
     for number in 0..voters / 2 {
         let who = leader - (plan.seed as usize + number) % voters;
         add(plan, AT, plan.length - AT, FaultKind::DiskStaysFull { who, free });
-    }
-    for term in 1..=12 {
-        let change = if term % 3 == 0 { FaultKind::Transfer { to: None } } else { FaultKind::CrashLeader };
-        add(plan, AT + term * TERM, SECOND, change);
-        plan.expectations.push((AT + term * TERM + 7 * SECOND, Expect::Writes));
     }
 }
 

@@ -42,8 +42,10 @@ pub enum FaultKind {
     /// A process crashes, and one of its files is damaged before it restarts. `number` selects the file and
     /// the kind of damage.
     Damage { who: MemberIndex, number: usize },
-    /// The current leader crashes.
+    /// The current leader crashes, in half of the cases through a power failure.
     CrashLeader,
+    /// The current leader's process is killed. Its machine keeps the data that has not been synced.
+    KillLeader,
     /// A machine loses power. Unlike after `Crash`, its peers see no connection close until it is back.
     PowerOff { who: MemberIndex },
     /// All machines lose power at the same instant.

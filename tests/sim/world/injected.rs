@@ -48,6 +48,11 @@ impl World {
                     self.crash(who, power, lasts);
                 }
             }
+            FaultKind::KillLeader => {
+                if let Some(who) = self.book.leader() {
+                    self.crash(who, false, lasts);
+                }
+            }
             FaultKind::PowerCut => (0..self.machines.len()).for_each(|who| self.crash(who, true, lasts)),
             FaultKind::RestartAll => self.restart_all(lasts),
             FaultKind::CopyDisk { who } => self.copy_disk(who),

@@ -120,7 +120,7 @@ impl World {
 
     /// Returns the leader if its disk is full, one of its followers has room, and no fault hinders a hand-over.
     fn needless_full_leader(&self) -> Option<MemberIndex> {
-        use FaultKind::{Crash, CrashLeader, DiskFull, DiskStaysFull};
+        use FaultKind::{Crash, CrashLeader, DiskFull, DiskStaysFull, KillLeader};
         let room = self.rules.room;
         let leader = self.book.leader().filter(|who| self.free_space(*who) < room.full_below)?;
         let pages = &self.book.members;
@@ -132,7 +132,10 @@ impl World {
         };
         let mut active = self.schedule.iter().filter(|fault| fault.is_active(self.heap.now()));
         let is_calm = active.all(|fault| {
-            matches!(fault.what, Crash { .. } | CrashLeader | DiskFull { .. } | DiskStaysFull { .. })
+            matches!(
+                fault.what,
+                Crash { .. } | CrashLeader | KillLeader | DiskFull { .. } | DiskStaysFull { .. }
+            )
         });
         (is_calm && (0..pages.len()).any(could_lead)).then_some(leader)
     }
