@@ -123,7 +123,7 @@ class ReleaseCheck(unittest.TestCase):
     def test_packages_that_were_replaced_or_removed_are_built_again(self):
         self.assertTrue(self.passes(), self.output)
         self.assertTrue(self.passes("arm64 package-roots"))
-        self.assertNotIn("package", self.ran[2:])
+        self.assertEqual(self.ran, ["package", "package-test artifacts machines", "package-test roots"])
         package = self.root / "dist/oxkeeper.deb"
         for change in (lambda: package.write_text("another branch"), package.unlink):
             change()

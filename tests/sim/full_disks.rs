@@ -13,18 +13,12 @@ const TERM: Time = 10 * SECOND;
 
 /// A minority has full disks while the leader changes twelve times, so that an epoch needs a new file.
 ///
-/// A power failure can tear the leader's lineage file. The restarted member then gives the other voters a head start
-/// of `initLimit`, which they cannot use if one of them has no space to record the epoch.
-fn full_minority(plan: &mut Plan, free: u64) {
+/// The two `crashes` take turns with a transfer. Each comes with the extra time that the next election may take.
+fn full_minority(plan: &mut Plan, free: u64, crashes: [(FaultKind, Time); 2]) {
     let leader = healthy(plan);
-    let head_start = if free == 0 { plan.shape.ticks.init_time() } else { 0 };
-    let changes = [
-        (FaultKind::KillLeader, 0),
-        (FaultKind::CrashLeader, head_start),
-        (FaultKind::Transfer { to: None }, 0),
-    ];
+    let changes = crashes.into_iter().chain([(FaultKind::Transfer { to: None }, 0)]);
     let mut at = AT + TERM;
-    for (change, delay) in changes.into_iter().cycle().take(12) {
+    for (change, delay) in changes.cycle().take(12) {
         add(plan, at, SECOND, change);
         plan.expectations.push((at + delay + 7 * SECOND, Expect::Writes));
         at += delay + TERM;
@@ -38,11 +32,14 @@ fn full_minority(plan: &mut Plan, free: u64) {
 }
 
 pub fn little_space(plan: &mut Plan) {
-    full_minority(plan, LITTLE);
+    full_minority(plan, LITTLE, [(FaultKind::CrashLeader, 0), (FaultKind::CrashLeader, 0)]);
 }
 
+/// A power failure can tear the leader's lineage file. The restarted member then gives the other voters a head start
+/// of `initLimit`, which they cannot use if one of them has no space to record the epoch.
 fn no_space(plan: &mut Plan) {
-    full_minority(plan, 0);
+    let head_start = plan.shape.ticks.init_time();
+    full_minority(plan, 0, [(FaultKind::KillLeader, 0), (FaultKind::CrashLeader, head_start)]);
 }
 
 /// The leader's disk is the last to fill up, so it has no reason to hand over.
