@@ -127,8 +127,7 @@ const fn row(group: Group, id: &'static str, title: &'static str, unit: &'static
 pub const ROWS: &[Row] = &[
     row(Setup, "site", "three secured servers: 120 Java clients, 90% reads", CPU, Ratio(0.25)),
     row(Setup, "site-paced", "three secured servers: the same at 2,000/s", CPU, Ratio(1.0)),
-    row(Setup, "site-quiet", "three secured servers: the same at 30/s, per member", IDLE, Comparison)
-        .on_request(),
+    row(Setup, "site-quiet", "three secured servers: the same at 30/s, per member", IDLE, Comparison),
     row(Setup, "site-idle", "three secured servers: idle member with 50 sessions", IDLE, Absolute(10.0)),
     row(Setup, "site-empty", "three secured servers: idle member without sessions", IDLE, Absolute(10.0)),
     row(Setup, "setup-set", "three secured servers: set 100 B, pipelined", CPU, Ratio(0.2)),
@@ -151,7 +150,7 @@ pub const ROWS: &[Row] = &[
     row(Standalone, "get-open", "get 1 KiB at 5,000/s, p99.9", LATENCY, Ratio(1.0 / 3.0)),
     row(Standalone, "get-pipe", "get 1 KiB, pipelined", CPU, Ratio(0.125)),
     row(Standalone, "children", "getChildren of 100, pipelined", CPU, Ratio(0.2)).on_request(),
-    row(Standalone, "listing", "list 10,000 unchanged children", CPU, Comparison).on_request(),
+    row(Standalone, "listing", "list 10,000 unchanged children", CPU, Comparison),
     row(Standalone, "writer", "one synchronous writer, set 100 B", CPU, Ratio(0.5)),
     row(Standalone, "set-open", "set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
     row(Standalone, "set-pipe", "set 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
