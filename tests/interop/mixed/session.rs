@@ -8,6 +8,7 @@ use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use oxkeeper::jute::records::read_stat;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, OpCode, ReplyHeader, Request};
 
@@ -21,6 +22,8 @@ pub enum Expect {
     Code(i32),
     /// A stat with the given data version.
     Version(i32),
+    /// A stat with the given number of children.
+    Children(i32),
     /// Any reply. For example, ZooKeeper versions differ in how they report a failed multi.
     Anything,
 }
@@ -107,13 +110,16 @@ impl Session {
             return Err(format!("the zxid went back from {:#x} to {}", self.last_zxid, header.zxid));
         }
         self.last_zxid = self.last_zxid.max(header.zxid.0);
-        // In a stat, the version comes after two zxids and two timestamps.
-        let version =
-            reader.rest().get(32..36).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
+        let stat = read_stat(&mut reader).ok();
+        let version = stat.map(|stat| stat.version);
+        let children = stat.map(|stat| stat.num_children);
         match expect {
             Expect::Code(code) if header.err != code => Err(format!("code {} instead of {code}", header.err)),
             Expect::Version(expected) if version != Some(expected) => {
                 Err(format!("code {} and version {version:?} instead of version {expected}", header.err))
+            }
+            Expect::Children(expected) if children != Some(expected) => {
+                Err(format!("code {} and {children:?} children instead of {expected}", header.err))
             }
             _ => Ok(()),
         }

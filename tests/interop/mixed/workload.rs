@@ -90,9 +90,8 @@ impl Cell {
         let mut addresses = group.addresses();
         addresses.extend([FOLLOWER, OBSERVER].repeat(3).into_iter().map(|id| group.member(id).address()));
         let addresses = addresses.as_slice();
-        let has_create2 = self.java() != Kind::Java3414;
         let replies: Result<Vec<usize>, String> = std::thread::scope(|scope| {
-            let run = move |number| Client::new(number, seed, addresses, has_create2)?.run(rounds);
+            let run = move |number| Client::new(number, seed, addresses, self)?.run(rounds);
             let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || run(number))).collect();
             clients.into_iter().map(|client| client.join().expect("a client does not panic")).collect()
         });
@@ -111,7 +110,7 @@ struct Client<'a> {
     session: Session,
     random: Rng,
     addresses: &'a [String],
-    has_create2: bool,
+    cell: Cell,
     /// The client's own znode.
     home: String,
     /// The version that `home` will have once all requests sent so far have been applied.
@@ -120,12 +119,12 @@ struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
-    fn new(number: u64, seed: u64, addresses: &'a [String], has_create2: bool) -> Result<Client<'a>, String> {
+    fn new(number: u64, seed: u64, addresses: &'a [String], cell: Cell) -> Result<Client<'a>, String> {
         let mut random = Rng::new(seed * CLIENTS + number);
         let mut session = Session::open(random.pick(addresses).as_str(), 0)?;
         let home = format!("/client{number}");
         session.send(OpCode::Create, &create(&home, PERSISTENT), OK)?;
-        Ok(Client { session, random, addresses, has_create2, home, version: 0, replies: 0 })
+        Ok(Client { session, random, addresses, cell, home, version: 0, replies: 0 })
     }
 
     fn run(mut self, rounds: usize) -> Result<usize, String> {
@@ -160,8 +159,9 @@ impl<'a> Client<'a> {
         let version = self.version;
         let session = &mut self.session;
         let fails = |code: Code| Expect::Code(code.number());
+        let has_create2 = self.cell.java() != Kind::Java3414;
         let create_op =
-            if self.has_create2 && self.random.below(2) == 0 { OpCode::Create2 } else { OpCode::Create };
+            if has_create2 && self.random.below(2) == 0 { OpCode::Create2 } else { OpCode::Create };
         match self.random.below(16) {
             0..=3 => session.send(OpCode::Sync, &Request::Sync { path: home.into() }, OK),
             4 | 5 => {
@@ -233,8 +233,14 @@ impl<'a> Client<'a> {
             self.session.send_record(OpCode::Multi, &multi(&parts), OK)?;
         }
         self.replace_session()?;
-        // This fails if any ephemeral is left.
-        self.session.send(OpCode::Delete, &delete(&parent), OK)
+        let request = Request::Exists { path: parent.as_str().into(), watch: false };
+        self.session.send(OpCode::Exists, &request, Expect::Children(0))?;
+        // A ZooKeeper leader counts the ephemerals as children until it has applied the close itself, which
+        // can be after a learner has answered. It would refuse the delete with NotEmpty in the meantime.
+        if self.cell.leader == Kind::Oxkeeper {
+            self.session.send(OpCode::Delete, &delete(&parent), OK)?;
+        }
+        Ok(())
     }
 
     fn close(&mut self) -> Result<(), String> {
