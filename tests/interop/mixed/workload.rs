@@ -235,8 +235,8 @@ impl<'a> Client<'a> {
         self.replace_session()?;
         let request = Request::Exists { path: parent.as_str().into(), watch: false };
         self.session.send(OpCode::Exists, &request, Expect::Children(0))?;
-        // A ZooKeeper leader counts the ephemerals as children until it has applied the close itself, which
-        // can be after a learner has answered. It would refuse the delete with NotEmpty in the meantime.
+        // A learner can confirm the close before a ZooKeeper leader has applied it. Until then, that leader
+        // still counts the ephemerals as children, and would refuse the delete with NotEmpty.
         if self.cell.leader == Kind::Oxkeeper {
             self.session.send(OpCode::Delete, &delete(&parent), OK)?;
         }
