@@ -169,7 +169,12 @@ impl Operator {
         self.site.step(&THREE[1..], "restore-others");
         self.site.step(&THREE, "start");
         self.verify(&THREE, "the restore");
-        self.site.step(&THREE, "restore-check");
+        // This step is one command of several lines, which `Site::step` would run separately.
+        let check = manual::step("restore-check").join("\n");
+        for member in THREE {
+            let report = self.site.run(member, &check);
+            assert!(report.contains("The ensemble is healthy"), "{member}: {report}");
+        }
     }
 }
 
