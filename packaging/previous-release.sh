@@ -8,10 +8,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
+# Version 0.6.0.
+COMMIT=16271f084100066d5812ca9ca33eaed760fb2d60
 # Version 0.5.0.
-COMMIT=ede2130db002b649b9dc0c2f554fe3bb556122ef
-# Version 0.4.0.
-OLDER_COMMIT=51fa63b4f4b317c554edfbc9f23393b6a929dd3d
+OLDER_COMMIT=ede2130db002b649b9dc0c2f554fe3bb556122ef
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {
