@@ -18,6 +18,17 @@ account_of() {
     getent "$2" "$id" | cut -d: -f1 || echo "$id"
 }
 
+has_selinux() { selinuxenabled 2> /dev/null || [ -e /sys/fs/selinux/enforce ]; }
+
+# Prints a directive for each directory on standard input. SELinux does not let systemd read the links in places such as
+# /data or /home. Without SELinux the links stay, because they outlive the releases that they lead to.
+allow_writes() {
+    local directory
+    while IFS= read -r directory; do
+        if has_selinux && [[ $directory = /* ]]; then realpath -m "$directory" || return 1; else printf '%s\n' "$directory"; fi
+    done | uniq | LC_ALL=C sed 's/%/%%/g; s/.*/ReadWriteDirectories="-&"/'
+}
+
 generate_drop_in() {
     local user line path=${CONFIG//%/%%}
     user=$(account_of Uid passwd %u)
@@ -28,12 +39,15 @@ generate_drop_in() {
             User=*) echo "User=$user" ;;
             Group=*) echo "Group=$(account_of Gid group %g)" ;;
             ExecStart=?*) echo "${line% *} $path" ;;
+            ReadWriteDirectories=*)
+                if has_selinux; then tr ' ' '\n' <<< "${line#*=}" | sed 's/^-//' | allow_writes; else echo "$line"; fi || exit 1
+                ;;
             *) echo "$line" ;;
         esac
     done || return 1
     # Root's ZooKeeper may well use files of other users, such as a tarball in a home directory.
     [ "$user" != root ] || echo CapabilityBoundingSet=CAP_DAC_OVERRIDE
-    { directories; dirname "$CONFIG"; } | uniq | LC_ALL=C sed 's/%/%%/g; s/.*/ReadWriteDirectories="-&"/'
+    { directories; dirname "$CONFIG"; } | allow_writes
 }
 
 # Writes DRAFT. A drop-in that the operator has written or edited is kept if it names CONFIG.
