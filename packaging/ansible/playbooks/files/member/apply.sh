@@ -12,9 +12,15 @@ is_listed() { [[ " $SERVERS" = *"=$HOST:"* ]]; }
 wanted_servers() { tr ' ' '\n' <<< "$SERVERS" | cut -d';' -f1 | LC_ALL=C sort; }
 present_servers() { server_lines | cut -d';' -f1 | LC_ALL=C sort; }
 
+has_wanted_servers() {
+    local present
+    present=$(present_servers) || exit 1
+    [ "$present" = "$(wanted_servers)" ]
+}
+
 # set_servers FILE: changes only the lines of members that join, leave or get another role. Keeps the owner and mode.
 set_servers() {
-    [ "$(CONFIG=$1 present_servers)" != "$(wanted_servers)" ] || return 0
+    ! CONFIG=$1 has_wanted_servers || return 0
     cp -p "$1" "$1.new" && LC_ALL=C awk -v servers="$SERVERS" '
         function id_of(line) { sub(/^[ \t]*server\./, "", line); return line + 0 }
         BEGIN { count = split(servers, lines, " "); for (i = 1; i <= count; i++) wanted[id_of(lines[i])] = lines[i] }
@@ -95,7 +101,7 @@ find_need_to_leave() {
     if ! is_listed; then
         # The restarted members would not follow a leader that they do not list.
         [ "$(mode)" != leader ] || need=hand-over
-    elif [ -d "$PENDING" ] || [ "$(present_servers)" != "$(wanted_servers)" ]; then
+    elif [ -d "$PENDING" ] || ! has_wanted_servers; then
         need=restart
     fi
 }
@@ -178,7 +184,7 @@ put_back() {
 begin_installation() {
     begin_change
     # The package's initial configuration is not put back, because it would serve standalone without authentication.
-    [ -d "$PENDING/files" ] || [ -z "$(server_lines)" ] || touch "$PENDING/was-installed"
+    [ -d "$PENDING/files" ] || ! has_server_lines || touch "$PENDING/was-installed"
     echo "$need" > "$PENDING/need" || exit 1
     reply changed true
 }
@@ -294,10 +300,12 @@ members_in_sync() {
 }
 
 retire() {
+    local present
+    present=$(present_servers) || exit 1
     rm -f "$KNOWN_HOSTS"
     ! is_listed || return 0
     # The host may belong to another ensemble by now.
-    if grep -qxFf <(wanted_servers) <(present_servers); then
+    if grep -qxFf <(wanted_servers) <<< "$present"; then
         quietly systemctl disable oxkeeper $TIMER && systemctl stop oxkeeper $TIMER || exit 1
         end_change
         reply changed true

@@ -57,7 +57,8 @@ claim() {
 }
 
 survey() {
-    local hosts
+    local hosts lines
+    lines=$(server_lines) || exit 1
     # A short election must not look like an ensemble that is down.
     [ "$PROCEDURE" = restore ] || ! has oxkeeper || ! is_running || retry 15 is_serving
     reply serving "$(is_serving && echo true || echo false)"
@@ -65,8 +66,8 @@ survey() {
     reply interrupted "$([ -d "$PENDING" ] && echo true || echo false)"
     ! grep -qsE '^[[:space:]]*group\.[0-9]' "$(members_file)" || reply has_groups true
     reply session_timeout "$(longest_session)"
-    server_lines | reply_list server
-    hosts=$({ cat "$KNOWN_HOSTS" 2> /dev/null; server_lines | sed 's/^[^=]*=//; s/:.*//'; } | sort -u | grep .)
+    grep -a . <<< "$lines" | reply_list server
+    hosts=$({ cat "$KNOWN_HOSTS" 2> /dev/null; sed 's/^[^=]*=//; s/:.*//' <<< "$lines"; } | sort -u | grep .)
     grep . <<< "$hosts" | reply_list known_host
     $DRY_RUN || [ "$PROCEDURE" != apply ] || echo "$hosts" > "$KNOWN_HOSTS"
 }

@@ -136,7 +136,7 @@ discard_previous_keytab() {
 # applies another mapping.
 test_ids() {
     local report status unchecked="It was not checked whether clients keep their ids"
-    grep -q '^Restart needed' "$folder/installed" && [ -n "$(server_lines)" ] || return 0
+    grep -q '^Restart needed' "$folder/installed" && has_server_lines || return 0
     if [[ $(oxkeeper check --help) != *--ids-after* ]] || ! write_draft; then
         ! grep -qE '^(jaas\.|kerberos\.keytab=)' <<< "$(read_settings)" ||
             warn_at_end "$unchecked, which needs release 0.6.0 on the members and its install.sh."

@@ -40,7 +40,7 @@ inspect() {
         fail "Neither Oxkeeper nor ZooKeeper is running with $CONFIG. Start the server, or name its file with -e oxkeeper_config=FILE."
     [ -f "$CONFIG" ] || fail "$CONFIG does not exist. Name the server's zoo.cfg with -e oxkeeper_config=FILE."
     [ "$UNIT" != oxkeeper ] || [ "$(unit_config)" -ef "$CONFIG" ] || fail "Oxkeeper uses $(unit_config), and not $CONFIG. Omit oxkeeper_config."
-    count=$(server_lines | wc -l)
+    count=$(server_lines | wc -l) || exit 1
     [ "$count" = "$HOST_COUNT" ] || fail "$CONFIG lists $count servers, but the inventory has $HOST_COUNT hosts. Pass all members of one ensemble."
     find_need
     reply need "$need"

@@ -32,10 +32,12 @@ json_field() { sed -nE "s/.*\"$1\":\"([^\"]*)\".*/\\1/p" "$folder/report"; }
 block_of() { echo "$SITE_UNITS/$1.d/unfinished-restore.conf"; }
 
 refuse_unsuitable_member() {
+    local count
     if has_zookeeper_process && [ -n "$CONFIG" ] || { [ -e "$SAVED" ] && ! is_running && ! systemctl is-enabled --quiet oxkeeper; }; then
         fail "This host uses ZooKeeper. Run the playbook migrate first."
     fi
-    { has oxkeeper && [ "$(server_lines | wc -l)" -gt 1 ]; } ||
+    count=$(server_lines | wc -l) || exit 1
+    { has oxkeeper && [ "$count" -gt 1 ]; } ||
         fail "oxkeeper.service is not configured as a member of an ensemble. On a new machine, install the package." \
             "On all members, first run: systemctl disable --now oxkeeper; systemctl stop $TIMER" \
             "Otherwise they may serve an empty tree. Then run the member's install.sh, but do not start it." \

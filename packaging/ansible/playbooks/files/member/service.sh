@@ -55,11 +55,23 @@ member_id() { head -n 1 "$(directories | head -n 1)/myid" | tr -dc 0-9; }
 
 unit_config() { unit_property oxkeeper ExecStart | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p'; }
 
-# Prints the server lines in the form that `oxkeeper setup` writes. The last line for an ID counts.
+# Prints the server lines in the form that `oxkeeper setup` writes. The last line for an ID counts, and a missing file has none.
+# Callers must check the status, because a member without lines is taken for a new one. The sort of uutils rejects `-t=`.
 server_lines() {
-    tr '[:upper:]\r' '[:lower:]\n' 2> /dev/null < "$(members_file)" |
+    local file
+    file=$(members_file)
+    [ -e "$file" ] || return 0
+    { tr '[:upper:]\r' '[:lower:]\n' < "$file" && echo; } |
         LC_ALL=C sed -nE 's/^[[:space:]]*server\.0*([0-9]+)[[:space:]=:]+/server.\1=/p' |
-        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | grep -a . | tac | LC_ALL=C sort -sut= -k1,1
+        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | tac | LC_ALL=C sort -s -u -t = -k 1,1 ||
+        { say "The server lines of $file could not be read. Repair the error above, and run the playbook again."; return 1; }
+}
+
+# Ends the action if the lines cannot be read, so it must not be called in a subshell.
+has_server_lines() {
+    local lines
+    lines=$(server_lines) || exit 1
+    [ -n "$lines" ]
 }
 
 # Succeeds while the installed keytab is about to be replaced, which only apply.sh does.

@@ -24,10 +24,10 @@ served_config() {
 
 # is_member_config FILE: a host may also run the members of other ensembles.
 is_member_config() {
-    [ ! "$1" -ef "$CONFIG" ] && [ ! "$(CONFIG=$1 directories | head -n 1)" -ef "$(directories | head -n 1)" ] || return 0
+    { [ ! "$1" -ef "$CONFIG" ] && [ ! "$(CONFIG=$1 directories | head -n 1)" -ef "$(directories | head -n 1)" ]; } 2> /dev/null || return 0
     # Under a manager, the unit still names the package's sample. For apply, such a host is a new member.
-    [ "$PROCEDURE" != apply ] && [ -z "$(server_lines)" ] && [ -n "$(CONFIG=$1 server_lines)" ]
-} 2> /dev/null
+    [ "$PROCEDURE" != apply ] && ! has_server_lines && CONFIG=$1 has_server_lines
+}
 
 refuse_unmanaged_server() {
     local pid file

@@ -8,7 +8,7 @@ runs_installed_binary() { [ "/proc/$(unit_property oxkeeper MainPID)/exe" -ef /u
 # Sets `need` to nothing, restart or install.
 find_need() {
     [ -e "$CONFIG" ] || fail "$HOST has no configured oxkeeper.service. Use the playbook apply or migrate for it."
-    is_running || systemctl is-enabled --quiet oxkeeper || [ -n "$(CONFIG=$(unit_config) server_lines)" ] ||
+    is_running || systemctl is-enabled --quiet oxkeeper || CONFIG=$(unit_config) has_server_lines ||
         fail "oxkeeper.service on $HOST is not configured as a member. Use the playbook apply or migrate for it." \
             'If a manager starts its server, see "Under a cluster manager" in migration-details.md.'
     # Starting Oxkeeper would stop a ZooKeeper that runs in its place.
