@@ -82,12 +82,14 @@ startup_settings() {
     case $1 in
         */zoo.cfg)
             # A backslash continues an entry, but not a comment. The order matters only for a repeated key.
-            LC_ALL=C sed -E -e 's/^[[:space:]]+//' -e '/^([#!]|$)/d' \
+            # The sort of uutils rejects `-t=`.
+            settings=$(LC_ALL=C sed -E -e 's/^[[:space:]]+//' -e '/^([#!]|$)/d' \
                 -e :join -e '/(^|[^\\])(\\\\)*\\$/{N;s/\\\n[[:space:]]*//;bjoin' -e '}' "$1" |
-                grep -aEv "$reloadable" | LC_ALL=C sort -s -t= -k1,1
+                grep -aEv "$reloadable" | LC_ALL=C sort -s -t = -k 1,1) || fail "the settings in zoo.cfg could not be compared"
+            printf '%s\n' "$settings" | sha256sum
             ;;
-        *) grep -aEv '^[[:space:]]*(#|//|$)' "$1" ;;
-    esac | sha256sum
+        *) grep -aEv '^[[:space:]]*(#|//|$)' "$1" | sha256sum ;;
+    esac
 }
 
 # Notes what a running server needs for a file whose content changes. It loads keys and certificates by itself.
@@ -96,7 +98,8 @@ note_activation() {
         session.secret:*) needs_reload=true ;;
         *.pem:* | *.keytab:* | backup.conf:* | *:site-credentials) ;;
         *)
-            if [ "$(startup_settings "$new/$1")" != "$(startup_settings "$old/$1")" ]; then
+            new_settings=$(startup_settings "$new/$1") && old_settings=$(startup_settings "$old/$1") || exit 1
+            if [ "$new_settings" != "$old_settings" ]; then
                 needs_restart=true
             elif [ "$1" = zoo.cfg ] && [ "$(checksum "$new/$1")" != "$(checksum "$old/$1")" ]; then
                 needs_reload=true
@@ -347,6 +350,37 @@ create_directory() {
     [ -d "$1" ] || (umask 022 && install -d -o "$account" -g "${3:-$(id -g "$account")}" -m "$2" "$1")
 }
 
+# The test program of uutils ignores ACLs, unlike the shell's.
+# shellcheck disable=SC2016
+is_writable() { as service sh -c '[ -w "$0" ]' "$1"; }
+
+# is_new_disk PATH: a link on the way to it must be root's too.
+is_new_disk() {
+    [ "$(stat -c %u "$1"):$(stat -Lc %u "$1")" = 0:0 ] && mountpoint -q "$1" &&
+        contents=$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found) && [ -z "$contents" ]
+}
+
+# claim_directory PATH: gives a newly mounted disk to the service. Any other directory keeps its owner, because it may be
+# shared, or be the mount point of a disk that is not mounted.
+claim_directory() {
+    [ -d "$1" ] && [ ! -e "$1/version-2" ] && [ "$(stat -Lc %u "$1")" != "$(id -u "$account")" ] || return 0
+    if is_writable "$1"; then return 0; fi
+    if is_new_disk "$1"; then
+        $dry_run || { chown "$account:$(id -g "$account")" "$1/" && chmod 0700 "$1/"; } || fail "$1 could not be given to $account"
+        echo "$changed: $1" >> "$changes"
+    # The unit may give the service a group that its account lacks, but myid is written with the account alone.
+    elif [ "$1" = "${data%/}" ] || [ -z "$(find "$1/" -maxdepth 0 -perm -g+w ! -gid 0)" ]; then
+        fail "$account cannot write to $1, which belongs to $(stat -Lc %U "$1"), so nothing was installed.
+If its disk is not mounted yet, mount it. Otherwise, unless other programs use the directory, run: chown $account: '$1'"
+    fi
+}
+
+claim_directories() {
+    claim_directory "${data%/}"
+    data_log=$(directories "$([ -e "$new/zoo.cfg" ] && echo zoo.cfg || echo "$config")" | sed -n '2s|/*$||p')
+    case $data_log in "${data%/}") ;; /*) claim_directory "$data_log" ;; esac
+}
+
 create_directories() {
     if $mrs; then
         create_directory "$data" 0700 wheel
@@ -543,6 +577,7 @@ if [ -n "$draft" ]; then
     exit 0
 fi
 
+[ "$scope" != all ] || claim_directories
 worked=false report=''
 if ! $dry_run; then
     if $installed && check; then worked=true; fi
