@@ -115,22 +115,31 @@ fn small_text_file(path: &Path) -> Option<String> {
     fs::read_to_string(path).ok()
 }
 
-/// Builds a seccomp filter that fails the x86-64 system calls added after Linux 3.10, and
-/// `prctl(PR_GET_AUXV)`, which was added in Linux 6.4.
-fn linux_3_10() -> [sock_filter; 8] {
+/// Builds a seccomp filter that fails the x86-64 system calls added after Linux 3.10, `prctl(PR_GET_AUXV)`,
+/// which was added in Linux 6.4, and `mmap(MAP_DROPPABLE)`, which was added in Linux 6.11.
+///
+/// With such a mapping, glibc 2.41 and later would use the `getrandom` of the vDSO, which no filter can
+/// remove. That function answers a request for no bytes without a system call, so a program that probes in
+/// this way would not fall back to `/dev/urandom`, and its later requests would fail.
+fn linux_3_10() -> [sock_filter; 13] {
     const LOAD: u16 = 0x20;
+    const AND: u16 = 0x54;
     const IF_ABOVE: u16 = 0x25;
     const IF_EQUAL: u16 = 0x15;
     const RETURN: u16 = 0x06;
     /// Offsets in `struct seccomp_data`.
     const CALL: u32 = 0;
     const FIRST_ARGUMENT: u32 = 16;
+    const FOURTH_ARGUMENT: u32 = 40;
     const ALLOW: u32 = 0x7FFF_0000;
     const ENOSYS: u32 = 0x0005_0000 | 38;
     const EINVAL: u32 = 0x0005_0000 | 22;
     const LAST_CALL: u32 = 313;
     const PRCTL: u32 = 157;
     const PR_GET_AUXV: u32 = 0x4155_5856;
+    const MMAP: u32 = 9;
+    const MAP_TYPE: u32 = 0x0F;
+    const MAP_DROPPABLE: u32 = 0x08;
     // `jf` is the number of instructions that are skipped if a comparison fails.
     let instruction = |code, k, jf| sock_filter { code, jt: 0, jf, k };
     [
@@ -139,7 +148,12 @@ fn linux_3_10() -> [sock_filter; 8] {
         instruction(RETURN, ENOSYS, 0),
         instruction(IF_EQUAL, PRCTL, 3),
         instruction(LOAD, FIRST_ARGUMENT, 0),
-        instruction(IF_EQUAL, PR_GET_AUXV, 1),
+        instruction(IF_EQUAL, PR_GET_AUXV, 6),
+        instruction(RETURN, EINVAL, 0),
+        instruction(IF_EQUAL, MMAP, 4),
+        instruction(LOAD, FOURTH_ARGUMENT, 0),
+        instruction(AND, MAP_TYPE, 0),
+        instruction(IF_EQUAL, MAP_DROPPABLE, 1),
         instruction(RETURN, EINVAL, 0),
         instruction(RETURN, ALLOW, 0),
     ]
