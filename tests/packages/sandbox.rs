@@ -125,7 +125,10 @@ fn assert_restricted(sandbox: &Sandbox) {
     let python = "import mmap; mmap.mmap(-1, 4096, prot=mmap.PROT_READ|mmap.PROT_WRITE|mmap.PROT_EXEC)";
     assert!(!sandbox.run("python3", &["-c", python]).0, "memory is never writable and executable");
     let python = "import socket; socket.socket(socket.AF_NETLINK, socket.SOCK_RAW)";
-    assert!(!sandbox.run("python3", &["-c", python]).0, "no other address family");
+    assert!(sandbox.run("python3", &["-c", python]).0, "name lookups need netlink");
+    let python = "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW)";
+    let (_, said) = sandbox.run("python3", &["-c", python]);
+    assert!(said.contains("Address family not supported"), "no other address family: {said}");
 }
 
 /// Writes `zoo.cfg`, a keytab, a JAAS file and JKS stores to the sandbox's read-only configuration directory.

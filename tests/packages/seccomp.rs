@@ -148,12 +148,13 @@ pub fn filter(lines: &[String]) -> Result<Vec<u8>, String> {
     program.load_call_number();
     program.emit(AT_LEAST, 0, 1, X32);
     program.emit(RETURN, 0, 0, KILL);
-    // Allow only the address families `AF_UNIX`, `AF_INET` and `AF_INET6`.
-    program.emit(EQUAL, 0, 6, call("socket")?);
+    // Allow only the address families `AF_UNIX`, `AF_INET`, `AF_INET6` and `AF_NETLINK`.
+    program.emit(EQUAL, 0, 7, call("socket")?);
     program.load_argument(0);
-    program.emit(EQUAL, 3, 0, 1);
-    program.emit(EQUAL, 2, 0, 2);
-    program.emit(EQUAL, 1, 0, 10);
+    program.emit(EQUAL, 4, 0, 1);
+    program.emit(EQUAL, 3, 0, 2);
+    program.emit(EQUAL, 2, 0, 10);
+    program.emit(EQUAL, 1, 0, 16);
     program.emit(RETURN, 0, 0, ERROR | EAFNOSUPPORT);
     program.load_call_number();
     program.refuse(call("mmap")?, 2, WRITE_AND_EXECUTE, WRITE_AND_EXECUTE);

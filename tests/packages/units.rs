@@ -127,6 +127,14 @@ fn the_manual_names_every_directive_that_systemd_239_ignores() {
 }
 
 #[test]
+fn the_units_that_resolve_names_allow_netlink() {
+    for file in ["oxkeeper.service", "oxkeeper@.service"] {
+        let families = directives(file).into_iter().find(|(key, _)| key == "RestrictAddressFamilies");
+        assert_eq!(families.expect(file).1, "AF_INET AF_INET6 AF_NETLINK AF_UNIX", "{file}");
+    }
+}
+
+#[test]
 fn the_drop_ins_for_old_systemd_use_only_what_version_219_knows() {
     let known: BTreeMap<_, _> = DIRECTIVES.iter().copied().collect();
     for file in ["old-systemd.conf", "old-systemd-template.conf", "old-systemd-mounts.conf", "zookeeper.conf"]
@@ -238,10 +246,10 @@ fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), St
 
 #[test]
 fn the_exposure_score_is_within_the_documented_limits() {
-    let (small, said) = need!("systemd-analyze security", exposure(None, "14"));
+    let (small, said) = need!("systemd-analyze security", exposure(None, "15"));
     eprintln!("{said}");
     assert!(small, "{said}");
-    for (drop_in, threshold) in [("ip-allow.conf", "13"), ("private-users.conf", "13")] {
+    for (drop_in, threshold) in [("ip-allow.conf", "14"), ("private-users.conf", "13")] {
         let (smaller, said) = exposure(Some(drop_in), threshold).expect("as before");
         eprintln!("with {drop_in}: {said}");
         assert!(smaller, "{said}");
