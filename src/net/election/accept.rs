@@ -90,9 +90,14 @@ pub(crate) async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddres
     };
     if !new.is_empty() {
         let tries = shared.config.bind_tries;
+        let replaces_all = new.len() == listen.len();
         let bound = spawn_blocking(move || bind(&new, tries)).await;
         let opened = bound.map_err(PortError::Task).and_then(|bound| {
-            bound?.into_iter().try_for_each(|socket| {
+            let bound = bound?;
+            if replaces_all {
+                shared.loopback.set_sockets(&bound);
+            }
+            bound.into_iter().try_for_each(|socket| {
                 info!(at = %socket.at(), "election: listening on the address from the new configuration");
                 open(&shared, socket)
             })

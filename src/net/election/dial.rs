@@ -95,6 +95,7 @@ async fn attempt(shared: Arc<ElectionContext>, to: ServerId) -> Result<Dialled, 
 /// Performs the handshake if an attempt has connected, and reports the outcome to the channel. A failure is
 /// also reported to the election.
 async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dialled, String>) {
+    shared.loopback.compare_with(to, &shared.book.configured(to));
     let grace = Duration::from_millis(PEER_HANDSHAKE_MS);
     let outcome = match attempt {
         Ok(dialled) if shared.peers.reached(to) => tokio::select! {

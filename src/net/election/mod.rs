@@ -12,6 +12,7 @@
 //! | `accept` | incoming connections |
 //! | `dial` | outgoing connections |
 //! | `inquiry` | requests between members for the web console, on separate connections |
+//! | `loopback` | the warning that other hosts cannot reach the election port |
 //! | `notifications` | sends and receives notifications on an established connection |
 //!
 //! # Invariants
@@ -25,6 +26,7 @@ mod address_book;
 pub(crate) mod config;
 mod dial;
 mod inquiry;
+mod loopback;
 mod notifications;
 mod peers;
 
@@ -49,6 +51,7 @@ use address_book::AddressBook;
 pub use config::ElectionConfig;
 use config::election_addresses;
 pub(crate) use inquiry::{Inquiries, InquiryError, Protection};
+use loopback::LoopbackWarning;
 use peers::PeerTable;
 
 /// Number of threads that serve election connections. One is enough, because an election takes only a few
@@ -93,6 +96,7 @@ struct ElectionContext {
     /// Serializes changes of the listening addresses.
     rebind_lock: tokio::sync::Mutex<()>,
     inquiries: OnceLock<Arc<Inquiries>>,
+    loopback: LoopbackWarning,
 }
 
 impl ElectionContext {
@@ -136,7 +140,9 @@ impl ElectionNetwork {
             accept_tasks: Mutex::default(),
             rebind_lock: tokio::sync::Mutex::default(),
             inquiries: OnceLock::new(),
+            loopback: LoopbackWarning::default(),
         });
+        shared.loopback.set_sockets(&sockets);
         sockets.into_iter().try_for_each(|socket| accept::open(&shared, socket))?;
         Ok(ElectionNetwork { shared })
     }

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 
 use super::error::PortError;
 use super::names::KnownHost;
@@ -118,6 +119,11 @@ impl Reserved {
     /// Returns the address as it was configured.
     pub(crate) fn at(&self) -> &PeerAddress {
         &self.at
+    }
+
+    /// Returns the addresses that are bound.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.sockets.addresses()
     }
 
     /// Starts listening.
