@@ -58,6 +58,8 @@ case $format in
 deb)
     system_package lib/systemd/system usr/share/zsh/vendor-completions usr/share/doc/oxkeeper
     put 644 usr/share/doc/oxkeeper packaging/deb/copyright
+    # dpkg would ask about an edited copy if a release changed this file, so it must stay as it is.
+    put_as etc/needrestart/conf.d/oxkeeper.conf packaging/deb/needrestart.conf
     put_as usr/share/lintian/overrides/oxkeeper packaging/deb/lintian-overrides
     ;;
 rpm)

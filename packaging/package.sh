@@ -94,7 +94,8 @@ make_deb() {
     mkdir "$control"
     fill_in packaging/deb/control > "$control/control"
     install -m 755 -t "$control" packaging/deb/{postinst,prerm,postrm}
-    (cd "$root" && find . -type f -printf '%P\n' | sort | xargs -d '\n' md5sum) > "$control/md5sums"
+    install -m 644 -t "$control" packaging/deb/conffiles
+    (cd "$root" && find . -type f ! -path './etc/*' -printf '%P\n' | sort | xargs -d '\n' md5sum) > "$control/md5sums"
     echo 2.0 > "$work/debian-binary"
     tar_of "$control" . | "$packagers/bin/xz" --threads=1 > "$work/control.tar.xz"
     tar_of "$root" . | "$packagers/bin/xz" --threads=1 > "$work/data.tar.xz"

@@ -89,6 +89,14 @@ fn both_packages_keep_the_released_files_in_their_places() {
 }
 
 #[test]
+fn the_deb_keeps_needrestart_from_restarting_its_units() {
+    let files = layout("deb");
+    let in_etc: Vec<_> = files.keys().filter(|path| path.starts_with("etc/")).collect();
+    assert_eq!(in_etc, ["etc/needrestart/conf.d/oxkeeper.conf"]);
+    assert_eq!(include_str!("../../packaging/deb/conffiles"), format!("/{}\n", in_etc[0]));
+}
+
+#[test]
 fn the_tarball_has_the_layout_of_zookeepers() {
     let files = layout("tar");
     for (path, mode) in [("bin/oxkeeper", 0o755), ("bin/zkServer.sh", 0o755), ("conf/zoo_sample.cfg", 0o644)]
@@ -203,7 +211,7 @@ fn packaging_scripts_have_valid_syntax() {
     for folder in ["packaging/deb", "packaging/rpm", "packaging/wrappers"] {
         for file in glob(&format!("{folder}/*")) {
             let name = file.display().to_string();
-            if ["changelog", "control", "copyright", "lintian-overrides", ".spec"]
+            if ["changelog", "conffiles", "control", "copyright", "lintian-overrides", ".conf", ".spec"]
                 .iter()
                 .any(|text| name.ends_with(text))
             {
