@@ -13,6 +13,7 @@ use crate::config::{Settings, Severity};
 use crate::kerberos::configure_library;
 use crate::os::secrecy::{exposed, is_readable_by_other_group};
 use crate::server::lifecycle::preflight;
+use crate::server::lifecycle::private_tmp::resolve;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DefectKind {
@@ -90,7 +91,11 @@ impl<'a> Inspection<'a> {
                 format!("use another directory, or change that setting with `systemctl edit {name}`"),
             ),
             (Mount::ReadOnly(setting), Need::Directory | Need::Output) => {
-                let directory = path.parent().filter(|_| need == Need::Output).unwrap_or(path).display();
+                let directory = path.parent().filter(|_| need == Need::Output).unwrap_or(path);
+                // SELinux does not let systemd read the links in places such as /data.
+                let has_selinux = Path::new("/sys/fs/selinux/enforce").exists();
+                let directory = if has_selinux { resolve(directory) } else { directory.to_owned() };
+                let directory = directory.display();
                 (
                     format!("{setting}= makes this path read-only for {name}"),
                     format!(
