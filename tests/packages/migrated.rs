@@ -88,6 +88,21 @@ fn the_playbooks_read_settings_as_the_server_does() {
 }
 
 #[test]
+fn the_playbooks_fail_if_the_server_lines_cannot_be_read() {
+    assert_passes("server_line_readers", "true");
+}
+
+#[test]
+fn the_drop_in_resolves_links_only_under_selinux() {
+    assert_passes("linked_directories", "true");
+}
+
+#[test]
+fn the_installer_takes_over_only_empty_mount_points() {
+    assert_passes("new_disks", "can_mount");
+}
+
+#[test]
 fn the_playbooks_read_the_real_output_of_status() {
     assert_passes("status_readers", "true");
 }

@@ -249,6 +249,52 @@ addresses() {
     accepts '^note +stage 2 would fail.*reverse DNS' oxkeeper check --rolling-to draft
 }
 
+can_mount() { has_accounts && mount -t tmpfs disk $DATA; }
+mount_new_disk() { mount -t tmpfs -o mode=755 disk "$1" && mkdir -m 700 "$1/lost+found"; }
+
+new_disks() {
+    local logs=/var/lib/zk-log
+    echo zk:x:1234:1234::/run:/bin/sh >> /etc/passwd
+    echo zk:x:1234: >> /etc/group
+    sed -i s/User=root/User=zk/ /etc/systemd/system/oxkeeper.service
+    configure dataLogDir=$logs
+    mkdir $logs
+    chown zk $DATA $logs
+    write_directory
+    rm $DATA/myid
+    chown root $DATA $logs
+    refuses "zk cannot write to $DATA, which belongs to root" installer --dry-run
+    refuses "not mounted yet.*chown zk: '$DATA'" installer --force
+
+    mount_new_disk $DATA
+    mount_new_disk $logs
+    touch $logs/foreign
+    refuses "zk cannot write to $logs" installer --dry-run
+    rm $logs/foreign
+    accepts "would change: $logs" installer --dry-run
+    [ "$(stat -c %U $DATA $logs | xargs)" = 'root root' ]
+    accepts "changed: $logs" installer
+    [ "$(stat -c %U:%a $DATA $logs $DATA/lost+found | xargs)" = 'zk:700 zk:700 root:700' ]
+    accepts 'Nothing changed' installer
+}
+
+server_line_readers() {
+    local failing_sort='sort() { return 2; }; ! has_server_lines; echo continued'
+    printf 'server.2=zk9:1:2\r\nserver.02 = ZK2:1:2:participant' >> $CONFIG
+    reads 'server_lines | xargs' 'server.1=127.0.0.11:2888:3888 server.2=zk2:1:2'
+    reads 'CONFIG=/missing server_lines && ! CONFIG=/missing has_server_lines && echo none' none
+    refuses "server lines of $CONFIG could not be read" as_playbook "$failing_sort"
+    lacks continued said
+}
+
+linked_directories() {
+    # shellcheck disable=SC2016 # as_playbook expands it
+    local allow='. "$0/drop_in.sh"; echo /var/lib/link | allow_writes'
+    ln -s $DATA /var/lib/link
+    reads "selinuxenabled() { true; }; $allow" "ReadWriteDirectories=\"-$DATA\""
+    [ -e /sys/fs/selinux/enforce ] || reads "selinuxenabled() { false; }; $allow" 'ReadWriteDirectories="-/var/lib/link"'
+}
+
 . tests/packages/playbook_checks.sh
 
 create_host
