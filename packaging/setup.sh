@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs what a fresh Debian 12 or EL9 machine lacks to build and test Oxkeeper.
+# Installs what a fresh Debian or EL9 machine lacks to build and test Oxkeeper.
 #
 #   packaging/setup.sh build          compiler and libraries
 #   packaging/setup.sh run            those, and MIT Kerberos' KDC and tools, OpenSSL and curl, for `make run`

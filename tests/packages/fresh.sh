@@ -1,11 +1,12 @@
 #!/bin/bash
-# fresh.sh [SCENARIO...]: runs the README's commands in minimal Debian 12 roots that have only Rust, make and git, and
+# fresh.sh [SCENARIO...]: runs the README's commands in minimal Debian roots that have only Rust, make and git, and
 # empty caches. It needs root, debootstrap and the package registries, but nothing from dist/. The scenarios are:
 #
 #   unprivileged   without sudo and micromamba, `make run` stops at once and prints the command that is needed
 #   sudo           with sudo, the set-up installs system packages
 #   micromamba     with micromamba, `make run` serves a Kerberos login to an ordinary user
 #   root           `make run` serves a Kerberos login, and `make test` then passes without skipping anything
+#   debian13       the same as root, on Debian 13; the other scenarios use Debian 12
 #
 # OXKEEPER_FRESH_DIR names a directory in which the roots and logs are kept. A second run resumes in them with the
 # current sources, which is useful after a fix, but no longer tests a fresh machine.
@@ -15,23 +16,23 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
 umask 022
 . tests/packages/parts.sh
 . packaging/realm.sh
-BASE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/bookworm-minimal.tar
+CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 CHECKOUT=/home/user/oxkeeper
 STEP_SECONDS=5400
 TIMEFORMAT='(figure %0R s, with %0U s of user and %0S s of system time)'
 
 make_base() {
-    [ ! -s "$BASE" ] || return 0
+    [ ! -s "$base" ] || return 0
     local from
     from=$(mirror)
-    debootstrap --variant=minbase --include=make,git,ca-certificates bookworm "$work/base" ${from:+"$from"} || return 1
+    debootstrap --variant=minbase --include=make,git,ca-certificates "$suite" "$work/base" ${from:+"$from"} || return 1
     rm -f "$work"/base/var/cache/apt/archives/*.deb
-    mkdir -p "${BASE%/*}" && tar -C "$work/base" -cf "$BASE.new" . && mv "$BASE.new" "$BASE"
+    mkdir -p "$CACHE" && tar -C "$work/base" -cf "$base.new" . && mv "$base.new" "$base"
     rm -rf --one-file-system "$work/base"
 }
 
 make_root() {
-    mkdir -p "$root"/{opt/rust,"$CHECKOUT"} && tar -C "$root" -xf "$BASE" || return 1
+    mkdir -p "$root"/{opt/rust,"$CHECKOUT"} && tar -C "$root" -xf "$base" || return 1
     # The root reaches the registries with this machine's name servers and certificate authorities.
     cp /etc/hosts /etc/resolv.conf "$root/etc/"
     [ ! -d /usr/local/share/ca-certificates ] || cp -rL /usr/local/share/ca-certificates "$root/usr/local/share/"
@@ -117,7 +118,9 @@ scenario_root() {
     holds "make test passes" passes_tests
 }
 
-[ $# != 0 ] || set -- unprivileged sudo micromamba root
+scenario_debian13() { scenario_root; }
+
+[ $# != 0 ] || set -- unprivileged sudo micromamba root debian13
 for scenario in "$@"; do
     has "scenario_$scenario" || { echo "there is no scenario $scenario" >&2; exit 2; }
 done
@@ -132,6 +135,8 @@ fi
 for scenario in "$@"; do
     printf '\n--- %s\n' "$scenario"
     root=$work/$scenario
+    if [ "$scenario" = debian13 ]; then suite=trixie; else suite=bookworm; fi
+    base=$CACHE/$suite-minimal.tar
     prepare > "$work/said" 2>&1 || { fail "a minimal root: $(tail -n 5 "$work/said")"; break; }
     "scenario_$scenario"
 done

@@ -1,6 +1,7 @@
 #!/bin/bash
-# hosts.sh [SCENARIO...]: uses the packages as a site does, on hosts that run systemd under systemd-nspawn. Commands
+# hosts.sh [debian13] [SCENARIO...]: uses the packages as a site does, on hosts that run systemd under systemd-nspawn. Commands
 # are taken from the manual where it has them. Needs root, and a package mirror for the first run.
+# The hosts run Debian 12, or with the word debian13 the system that hosts/debian13.sh describes.
 #
 #   DIST                         the directory of the packages to test (default: dist)
 #   OXKEEPER_PREVIOUS_PACKAGES   a directory with the previous release's deb and RPM (default: built from git history)
@@ -32,6 +33,11 @@ umask 022
 . tests/packages/hosts/mistakes.sh
 . tests/packages/hosts/lockouts.sh
 . tests/packages/hosts/recipes.sh
+if [ "${1:-}" = debian13 ]; then
+    shift
+    . tests/packages/hosts/debian13.sh
+    [ $# != 0 ] || set -- tutorial playbooks playbook_{upgrade,migration} restore
+fi
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
     playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} \
     adoption_{tarball,kerberos,other_tree,mistakes} lockouts restore recipes recipes_migrated

@@ -51,7 +51,11 @@ JOBS = {
     ],
     "peers": packaged("upgrade", "oracle", "hadoop", "mixed"),
     "hosts": [
-        Suite("hosts-main", Subject.PACKAGE, ("package-test", "ARGS=hosts:formats,tutorial,upgrade,restore")),
+        Suite(
+            "hosts-main",
+            Subject.PACKAGE,
+            ("package-test", "ARGS=hosts:formats,tutorial,upgrade,restore hosts:debian13"),
+        ),
         *packaged("rehearsal"),
     ],
     "arm64": [Suite("package-arm64", Subject.SOURCES, ("package-test", "ARCH=arm64", "ARGS=artifacts machines"))],

@@ -1,8 +1,9 @@
 # shellcheck shell=bash disable=SC2154 # hosts.sh sets $work
-# containers.sh: Debian 12 hosts that boot their own systemd under systemd-nspawn. Each host has an overlay of one cached
+# containers.sh: Debian hosts that boot their own systemd under systemd-nspawn. Each host has an overlay of one cached
 # root file system, and a network namespace on a bridge that has no connection to the outside.
 
-ROOT=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/hosts/bookworm-$ARCH
+SUITE=bookworm
+ROOT=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/hosts/$SUITE-$ARCH
 PACKAGES=systemd-sysv,dbus,krb5-kdc,krb5-admin-server,krb5-user,dnsmasq-base,openssh-server,openssl,curl,rpm,prometheus
 PACKAGES+=,adduser,default-jre,libzookeeper-java,ansible-core,sudo
 RPM_ROOT=${ROOT%/*}/bullseye-$ARCH
@@ -13,15 +14,22 @@ declare -A supervisor=()
 
 make_root() {
     [ "$(cat "$ROOT/.complete" 2> /dev/null)" != "$PACKAGES" ] || return 0
-    echo "making a Debian 12 root ..."
+    echo "making a root of Debian $SUITE ..."
     rm -rf --one-file-system "$ROOT"
     mkdir -p "$ROOT"
     # shellcheck disable=SC2016 # mmdebstrap passes the root to its hooks
     mmdebstrap --quiet --variant=apt --include="$PACKAGES" --dpkgopt=force-unsafe-io \
         --customize-hook='chroot "$1" sh -c "cd /opt && apt-get -qq -o APT::Sandbox::User=root download zookeeper zookeeperd"' \
-        bookworm "$ROOT" "deb $(mirror) bookworm main" || return 1
+        "$SUITE" "$ROOT" "deb $(mirror) $SUITE main" && adapt_root || return 1
     echo "$PACKAGES" > "$ROOT/.complete"
 }
+
+# debian13.sh replaces these functions.
+adapt_root() { :; }
+adapt_site_files() { :; }
+prepare_host() { :; }
+prepare_member() { :; }
+remove_data() { on "$1" 'rm -rf /var/lib/oxkeeper'; }
 
 # Debian 11 stands in for an older RPM distribution: it has rpm, systemd 247, and Python 2.7 as its only Python.
 make_rpm_root() {
@@ -75,7 +83,7 @@ create() {
     cp -a --remove-destination "$work/site/." "$root"
     echo "$1.example.com" > "$root/etc/hostname"
     systemd-id128 new > "$root/etc/machine-id"
-    boot "$1"
+    boot "$1" && prepare_host "$1"
 }
 
 destroy() { # destroy HOST

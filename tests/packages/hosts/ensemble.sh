@@ -34,6 +34,17 @@ check_sees_the_sandbox() {
         ! grep ReadWrite said"
 }
 
+warns_of_loopback() {
+    local status
+    ! on zk1 'journalctl -o cat -u oxkeeper | grep "only on the loopback"' || return 1
+    on zk1 'cp /etc/hosts saved.hosts
+        echo "127.0.1.1 zk1.example.com" >> /etc/hosts
+        systemctl restart oxkeeper' &&
+        eventually on zk1 'journalctl -o cat -u oxkeeper | grep "WARN.*only on the loopback address 127.0.1.1.*/etc/hosts"'
+    status=$?
+    on zk1 'cp saved.hosts /etc/hosts' && restart zk1 && return $status
+}
+
 scenario_tutorial() {
     local command
     need_ensemble || return
@@ -44,6 +55,9 @@ scenario_tutorial() {
     done
     holds 'status --ensemble, /readyz and the metrics report no problem' eventually each is_healthy
     holds 'check as root refuses a dataLogDir until the unit can write to it' check_sees_the_sandbox
+    holds 'apt installs the package again without a restart' leaves_alone zk1 on "apt-get install -y --reinstall /test/new/*_$ARCH.deb"
+    holds 'a member whose name leads to loopback warns of that' warns_of_loopback
+    holds 'the ensemble is healthy again' eventually each is_healthy
 }
 
 scenario_boot() {

@@ -158,7 +158,7 @@ restore_older_membership() {
 }
 
 lose_data() {
-    on "$1" 'systemctl stop oxkeeper && rm -rf /var/lib/oxkeeper' &&
+    on "$1" 'systemctl stop oxkeeper' && remove_data "$1" &&
         on admin "scp -r ensemble/hosts/$1.example.com $1.example.com:" && step "$1" tutorial install
 }
 

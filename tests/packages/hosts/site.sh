@@ -30,6 +30,7 @@ X
     cp -p "$ROOT/etc/ssh/ssh_host_ed25519_key" "$site/root/.ssh/id_ed25519"
     cp "$ROOT/etc/ssh/ssh_host_ed25519_key.pub" "$site/root/.ssh/authorized_keys"
     sed 's/^/* /' "$site/root/.ssh/authorized_keys" > "$site/root/.ssh/known_hosts"
+    adapt_site_files
 }
 
 start_dns() {
@@ -77,7 +78,7 @@ serves() {
 
 # follow_tutorial old|new [OPTIONS]: sets up a fresh site with that package, and with these options of `oxkeeper setup`.
 follow_tutorial() {
-    create_admin_host && each create && install_package admin "$1" && each install_package "$1" &&
+    create_admin_host && each create && install_package admin "$1" && each install_package "$1" && each prepare_member "$1" &&
         step admin tutorial generate "oxkeeper() { command oxkeeper \"\$@\" ${2:-}; }" && step admin tutorial distribute &&
         each step tutorial install && each step tutorial enable && each has_joined &&
         step admin tutorial close-root && on admin 'sh ensemble/shell.sh create /kept precious'
