@@ -105,14 +105,14 @@ fn is_path(text: &str) -> bool {
     text == "/" || text.strip_prefix('/').is_some_and(|names| names.split('/').all(is_name))
 }
 
-fn is_principal(text: &str) -> bool {
+pub(crate) fn is_principal(text: &str) -> bool {
     let text = text.replace("\\@", "_");
     let (name, realm) = text.split_once('@').unwrap_or((&text, "REALM"));
     name.split('/').all(|component| is_word(component, "$'") && component.trim_matches('\'') == component)
         && is_word(realm, "")
 }
 
-fn is_digest(text: &str) -> bool {
+pub(crate) fn is_digest(text: &str) -> bool {
     text.split_once(':').is_some_and(|(user, hash)| {
         let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/');
         let hash = hash.trim_end_matches('=');
@@ -120,7 +120,7 @@ fn is_digest(text: &str) -> bool {
     })
 }
 
-fn is_subject(text: &str) -> bool {
+pub(crate) fn is_subject(text: &str) -> bool {
     let unescaped = [r"\\", r"\,", r"\+", r"\=", r"\#", r"\;", r"\<", r"\>", r"\ ", "\\\""]
         .iter()
         .fold(text.to_owned(), |text, escape| text.replace(escape, "_"));
@@ -152,8 +152,18 @@ fn is_client(selector: &Selector, password_users: &[&str]) -> bool {
     }
 }
 
+/// Returns whether a setting belongs to a family of keys, but lacks the name without which it is never used.
+fn lacks_name(raw: &RawSetting) -> bool {
+    // A group is used only through its name, whereas a policy or a deny list works without one.
+    raw.name.resolve().is_some_and(|(key, id, _)| key.family() == Some(id.as_str()) || id == "access.group.")
+}
+
 /// Returns what is wrong with a setting, and the remedy.
 fn mistake(raw: &RawSetting, password_users: &[&str]) -> Option<(String, String)> {
+    if lacks_name(raw) {
+        let what = "the name after the last dot is empty, so this line has no effect";
+        return Some((what.to_owned(), "complete the key, or remove the line".to_owned()));
+    }
     let (_, id, _) = raw.name.resolve().filter(|(key, ..)| key.is_oxkeeper_only)?;
     let (term, is_list) = Term::of_key(&id)?;
     if raw.is_latin1 && raw.text.chars().any(|c| ('\u{80}'..='\u{ff}').contains(&c)) {

@@ -17,7 +17,7 @@ pub(crate) mod dynamic;
 pub(crate) mod fair_share;
 pub(crate) mod finding;
 pub mod flags;
-mod grammar;
+pub(crate) mod grammar;
 mod identity;
 mod interval;
 pub mod jaas;

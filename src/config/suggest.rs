@@ -25,7 +25,7 @@ pub(crate) fn suggestion(name: &SettingName) -> Option<String> {
             return Some(format!("-D{PREFIX}{bare}"));
         }
         // This key has no system property, so it must be set in zoo.cfg.
-        (SettingName::Property(_), Some(_)) => Some(bare),
+        (SettingName::Property(_), Some(_)) => return Some(format!("{bare} in zoo.cfg")),
         (SettingName::Property(_), None) => nearest(written, properties()),
     };
     near.map(str::to_owned)
@@ -120,7 +120,9 @@ mod tests {
     fn a_key_used_as_a_property_is_suggested_with_its_prefix() {
         let near = |name: &str| suggestion(&SettingName::Property(name.to_owned()));
         assert_eq!(near("snapshot.trust.empty").as_deref(), Some("-Dzookeeper.snapshot.trust.empty"));
-        assert_eq!(near("clientPort").as_deref(), Some("clientPort"), "zoo.cfg has it, and no property does");
+        for name in ["tickTime", "zookeeper.tickTime"] {
+            assert_eq!(near(name).as_deref(), Some("tickTime in zoo.cfg"), "no property sets it");
+        }
     }
 
     #[test]

@@ -293,9 +293,38 @@ fn misspelled_properties_are_distinguished_from_jvm_properties() {
     };
     assert_eq!(
         texts(&loaded, Severity::Warning),
-        [unknown("zookeeper.clientPort", "clientPort"), unknown("jute.maxbufer", "jute.maxbuffer")]
+        [
+            unknown("zookeeper.clientPort", "clientPort in zoo.cfg"),
+            unknown("jute.maxbufer", "jute.maxbuffer")
+        ]
     );
     assert_eq!(loaded.ignored_flags, []);
+}
+
+#[test]
+fn no_family_of_keys_works_with_an_empty_name() {
+    let families = keys::all().filter_map(Key::family).filter(|prefix| !prefix.is_empty());
+    for name in families.chain(["access.group."]) {
+        let value = match name {
+            "authProvider." => "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+            _ => "sasl:ops",
+        };
+        let in_file = load_text(&with(&format!("{name}={value}")));
+        let as_property = load_files(&[("/c/zoo.cfg", BASE)], &[], &[&format!("zookeeper.{name}={value}")]);
+        for loaded in [&in_file, &as_property] {
+            let report = loaded.keys.iter().find(|report| report.key.ends_with(name)).unwrap();
+            assert_ne!(report.verdict, KeyVerdict::Works, "{name}");
+        }
+        // ZooKeeper does not start with a line about the members that has no id.
+        if quorum::kind_of(name).is_none() {
+            assert!(in_file.settings.is_some(), "{name}: {:?}", in_file.findings);
+        }
+    }
+    let warnings = |line: &str| texts(&load_text(&with(line)), Severity::Warning).concat();
+    assert!(warnings("admin.auth.read.=sasl:ops").contains("is empty, so this line has no effect"));
+    for effective in ["admin.auth.read.1=sasl:ops", "access.deny.=sasl:ops", "policy..path=/a"] {
+        assert_eq!(warnings(effective), "", "{effective}");
+    }
 }
 
 #[test]
