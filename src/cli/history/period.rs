@@ -31,21 +31,25 @@ impl FromStr for TimeSpec {
         let exact = || parse_time(text).or_else(|| Some(text.parse::<Timestamp>().ok()?.as_millisecond()));
         let journal = || DateTime::strptime("%Y %b %d %H:%M:%S%.f", format!("{LEAP_YEAR} {text}")).ok();
         // The parsers of local times would accept a zone and ignore it, and take a bare number for an hour.
-        let has_only = |marks: &str| text.chars().all(|c| c.is_ascii_digit() || marks.contains(c));
-        let local = || text.parse().ok().filter(|_| has_only("-T :,."));
+        let has_only =
+            |text: &str, marks: &str| text.chars().all(|c| c.is_ascii_digit() || marks.contains(c));
+        let civil = |text: &str| text.parse::<DateTime>().ok().filter(|_| has_only(text, "-T :,."));
+        let utc = || TimeZone::UTC.to_timestamp(civil(text.strip_suffix("UTC")?.trim_end())?).ok();
         let padding = if text.find(':') == Some(1) { "0" } else { "" };
-        let time_of_day =
-            || format!("{padding}{text}").parse().ok().filter(|_| has_only(":,.") && text.contains(':'));
+        let time_of_day = || {
+            format!("{padding}{text}").parse().ok().filter(|_| has_only(text, ":,.") && text.contains(':'))
+        };
         parse_age_ms(text)
             .ok()
             .map(TimeSpec::AgeMs)
             .or_else(|| exact().map(TimeSpec::UnixMs))
-            .or_else(|| local().map(TimeSpec::Local))
+            .or_else(|| utc().map(|time| TimeSpec::UnixMs(time.as_millisecond())))
+            .or_else(|| civil(text).map(TimeSpec::Local))
             .or_else(|| journal().map(TimeSpec::WithoutYear))
             .or_else(|| time_of_day().map(TimeSpec::TimeOfDay))
             .ok_or(
                 "expected an age (90s, 30m, 2h, 7d), a local time (03:12, \"2026-11-20 03:12:00,123\", \"Nov 20 03:12:00\"), \
-                 or a time with an offset (2026-11-20T03:12:00Z, 2026-11-20T03:12:00+08:00)",
+                 or a time with an offset (2026-11-20T03:12:00Z, 2026-11-20T03:12:00+08:00, \"2026-11-20 03:12:00,123 UTC\")",
             )
     }
 }
@@ -107,6 +111,12 @@ mod tests {
             ("2026-07-01 20:12:01,123", "21:00", "2026-07-01T18:12:01.123Z", "2026-07-01T19:00:00Z"),
             ("Dec 31 20:12:01", "Jan 02 01:00:00.5", "2026-12-31T19:12:01Z", "2027-01-02T00:00:00.5Z"),
             ("2026-10-25 02:30", "2026-10-25T02:30", "2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"),
+            (
+                "2026-07-01 20:12:01,123 UTC",
+                "2026-07-01 21:00 UTC",
+                "2026-07-01T20:12:01.123Z",
+                "2026-07-01T21:00:00Z",
+            ),
             ("2027-01-01 08:00-05:00", "15m", "2027-01-01T13:00:00Z", "2027-01-02T02:00:00Z"),
         ] {
             let start_ms = since.parse::<TimeSpec>().unwrap().as_start(&now).ok();
@@ -117,8 +127,9 @@ mod tests {
 
     #[test]
     fn a_zone_is_never_ignored_and_an_impossible_time_is_refused() {
-        for text in ["", "10", "25:00", "03:00Z", "03:00-05:00", "2027-02-30 03:00", "2027-01-02 03:00[UTC]"]
-        {
+        let zones =
+            ["03:00Z", "03:00-05:00", "03:00 UTC", "2027-01-02 03:00[UTC]", "2027-01-02 03:00+08:00 UTC"];
+        for text in ["", "10", "25:00", "2027-02-30 03:00"].into_iter().chain(zones) {
             assert!(text.parse::<TimeSpec>().is_err(), "{text}");
         }
     }
