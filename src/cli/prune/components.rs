@@ -1,7 +1,7 @@
 //! Recognizes the znodes of YARN, HDFS, HBase, Hive and Kafka.
 //!
 //! These components write a persistent znode once and then rely on it for months: the state of a running
-//! application, a replication queue, a lock, the controller's epoch. Its age says nothing about its use.
+//! application, a replication queue, a lock, a mount point, the controller's epoch. Its age says nothing about its use.
 //!
 //! A wrong match only makes the operator name the children to delete, so the patterns are generous.
 
@@ -10,12 +10,13 @@ use crate::error::Code;
 use crate::types::path::{self, is_at_or_below};
 
 /// The first words of the components' usual top-level names, such as `/hbase-secure` or `/hiveserver2`.
-const TOP_LEVEL: [&str; 10] = [
+const TOP_LEVEL: [&str; 11] = [
     "rmstore",
     "yarn-leader-election",
     "confstore",
     "federationstore",
     "hadoop-ha",
+    "hdfs-federation",
     "hbase",
     "hive",
     "hivemetastore",
@@ -24,9 +25,10 @@ const TOP_LEVEL: [&str; 10] = [
 ];
 
 /// Parts of paths that identify a component under any root.
-const FRAGMENTS: [&str; 11] = [
+const FRAGMENTS: [&str; 12] = [
     "/ZKRMStateRoot/",
     "/ActiveBreadCrumb/",
+    "/MountTable/",
     "/hbaseid/",
     "/replication/peers/",
     "/replication/rs/",
@@ -38,8 +40,8 @@ const FRAGMENTS: [&str; 11] = [
     "/controller_epoch/",
 ];
 
-/// Children that mark their parent as the root of HBase or Kafka.
-const ROOT_MARKERS: [&str; 2] = ["hbaseid", "controller_epoch"];
+/// Children that mark their parent as the root of HBase, Kafka or the HDFS Routers.
+const ROOT_MARKERS: [&str; 3] = ["hbaseid", "controller_epoch", "MountTable"];
 
 /// The top-level znodes of a Kafka cluster without a chroot, which shares `/` with other applications.
 const KAFKA_TOP_LEVEL: [&str; 12] = [

@@ -284,9 +284,14 @@ fn the_complete_plan_can_be_edited_and_names_can_be_spared() {
 fn the_znodes_of_known_components_are_deleted_only_by_name() {
     let site = Site::start(&["/p", "/p/a", "/p/yarn", "/p/yarn/ZKRMStateRoot", "/p/yarn/ZKRMStateRoot/app"]);
     let others = "/p/hb /p/hb/hbaseid /p/hb/table /p/hb/table/t /hbase-secure /hbase-secure/x /controller_epoch \
-                  /config /config/topics /hive_zookeeper_namespace /hive_zookeeper_namespace/db";
+                  /config /config/topics /hive_zookeeper_namespace /hive_zookeeper_namespace/db \
+                  /hdfs-federation /hdfs-federation/MountTable /hdfs-federation/MountTable/data \
+                  /rbf /rbf/MountTable /rbf/MountTable/data /rbf/DisabledNameservice /rbf/DisabledNameservice/ns1";
     site.create(others.split(' ').map(str::to_owned));
-    for parent in ["/", "/p/yarn/ZKRMStateRoot", "/p/hb/table", "/hbase-secure", "/config"] {
+    let routers = ["/hdfs-federation/MountTable", "/rbf/MountTable", "/rbf/DisabledNameservice"];
+    for parent in
+        ["/", "/p/yarn/ZKRMStateRoot", "/p/hb/table", "/hbase-secure", "/config"].iter().chain(&routers)
+    {
         let output = site.run(&format!("prune {parent} --older-than 0s --apply --undo undo"), 1);
         assert!(output.contains("deleted 0 znodes") && output.contains("--only"), "{output}");
     }
