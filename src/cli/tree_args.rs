@@ -23,7 +23,7 @@ use crate::disk::Disk;
 use crate::error::Code;
 use crate::os::disk::RealDisk;
 use crate::txn::snapshot::SnapshotNode;
-use crate::types::path::is_at_or_below;
+use crate::types::path::{self, is_at_or_below};
 use crate::types::{Acl, Owner};
 use clap::Args;
 use std::path::PathBuf;
@@ -84,31 +84,36 @@ impl TreeArgs {
         Ok(connection.open(&connection.connect_string())?)
     }
 
-    /// Returns the ACL of one znode, or `None` if a running ensemble reports that the znode does not exist.
+    /// Returns the path and the ACL of a znode, or of its nearest ancestor if the znode does not exist.
     ///
     /// # Errors
     ///
-    /// Fails if the tree or the ACL cannot be read. For a data directory or an archive, a missing znode is
-    /// also an error.
-    pub(crate) fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, CommandError> {
+    /// Fails if the tree or that ACL cannot be read.
+    pub(crate) fn nearest_acl<'p>(
+        &self,
+        property: &[String],
+        znode: &'p str,
+    ) -> Result<Option<(&'p str, Vec<Acl>)>, CommandError> {
         if self.archive.is_some() || self.reads_directory() {
-            let mut found = None;
-            self.visit(property, path, &mut |seen| {
-                if seen.path == path {
-                    found = Some(seen.acl.to_vec());
+            let mut nearest: Option<(&str, Vec<Acl>)> = None;
+            self.visit(property, "/", &mut |seen| {
+                if is_at_or_below(znode, seen.path)
+                    && nearest.as_ref().is_none_or(|(found, _)| found.len() < seen.path.len())
+                {
+                    nearest = Some((&znode[..seen.path.len()], seen.acl.to_vec()));
                 }
                 Ok(())
             })?;
-            return Ok(found);
+            return Ok(nearest);
         }
         let session = self.session(property)?;
-        let answer = session.wait(session.client().get_acl(path));
+        let nearest =
+            with_ancestors(znode).find_map(|path| match session.wait(session.client().get_acl(path)) {
+                Err(ClientError::Refused { code: Code::NoNode, .. }) => None,
+                answer => Some(answer.map(|(acl, _)| (path, acl))),
+            });
         session.close();
-        match answer {
-            Ok((acl, _)) => Ok(Some(acl)),
-            Err(ClientError::Refused { code: Code::NoNode, .. }) => Ok(None),
-            Err(e) => Err(e.into()),
-        }
+        Ok(nearest.transpose()?)
     }
 
     /// Visits `top` and its descendants in no particular order. Returns the number of znodes that could not
@@ -146,6 +151,11 @@ impl TreeArgs {
         session.close();
         Ok(forbidden)
     }
+}
+
+/// Iterates over `znode` and its ancestors, up to the root.
+pub(crate) fn with_ancestors(znode: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(znode), |&child| Some(path::split(child)?.0))
 }
 
 /// Visits `top` and its descendants on a running server. Returns the number of znodes that could not be read

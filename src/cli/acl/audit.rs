@@ -4,17 +4,16 @@
 
 use super::plan::AclChange;
 use super::policies::{grants_of_any_user, is_protected};
+use super::principals::KnownPrincipals;
 use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
-use crate::cli::doctor::context::{DoctorContext, qualified};
+use crate::cli::doctor::context::DoctorContext;
 use crate::cli::error::CommandError;
 use crate::cli::output;
 use crate::cli::output::counted;
 use crate::cli::tree_args::TreeArgs;
-use crate::kerberos;
 use clap::Args;
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -36,7 +35,7 @@ pub(crate) struct AuditAclsArgs {
     #[arg(default_value = "/")]
     pub path: String,
     /// Report ACL entries for users that are not in this file; each line is a Kerberos principal (mapped by
-    /// the rules of --config), a user name, or an identity such as sasl:alice
+    /// the rules of --rules), a user name, or an identity such as sasl:alice
     #[arg(long, value_name = "FILE")]
     principals: Option<PathBuf>,
     /// Write a plan for "oxkeeper acl apply" that restricts the znodes that any client can change; requires
@@ -74,7 +73,7 @@ pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, Com
         loaded => loaded?,
     }
     let any_user = grants_of_any_user(&context.settings.access);
-    let known = args.principals.as_deref().map(|path| read_principals(path, &context));
+    let known = args.principals.as_deref().map(|path| KnownPrincipals::read(path, &context));
     let mut survey = AclSurvey::new(known.transpose()?);
     let mut plan = args.plan.as_deref().map(PlanFile::create).transpose()?;
     let mut planned = 0;
@@ -145,26 +144,6 @@ impl<'a> PlanFile<'a> {
     }
 }
 
-/// Reads the file given to `--principals`, skipping empty lines and comments. Returns each line, and the
-/// identity that the name rules of `context` map it to.
-fn read_principals(path: &Path, context: &DoctorContext) -> Result<BTreeSet<String>, CommandError> {
-    let text =
-        std::fs::read_to_string(path).map_err(|e| CommandError::named_file("cannot read", path, &e))?;
-    let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
-    let policy = kerberos::name_policy(&context.settings, &context.krb5)
-        .map_err(|e| CommandError::Usage(e.to_string()))?;
-    let mut known = BTreeSet::new();
-    for line in lines {
-        known.insert(line.to_owned());
-        // The scheme makes the mapped id match exactly. As a bare user name, it would also match the same
-        // name in any other realm. A line that the rules reject is still compared as it is written.
-        if let Ok(id) = policy.id_of(&qualified(line, context)) {
-            known.insert(format!("sasl:{id}"));
-        }
-    }
-    Ok(known)
-}
-
 fn print_json(totals: &SurveyTotals, forbidden: u64, planned: u64) -> std::io::Result<()> {
     let findings = totals.problems.iter().map(|(problem, found)| {
         let (name, meaning, remedy) = problem.text();
@@ -223,31 +202,7 @@ fn print_text(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::acl::survey::AclProblem;
-    use crate::types::{Acl, Id, perms};
-
-    #[test]
-    fn a_principal_is_known_by_its_mapped_id_or_by_its_identity() {
-        let dir = tempfile::tempdir().unwrap();
-        let krb5_conf = dir.path().join("krb5.conf");
-        std::fs::write(&krb5_conf, "[libdefaults]\ndefault_realm = EXAMPLE.COM\n").unwrap();
-        let mut context = DoctorContext::new(None, &[], Some(krb5_conf));
-        context.settings.auth.kerberos_remove_realm_from_principal = true;
-        let path = dir.path().join("principals");
-        std::fs::write(&path, "alice@EXAMPLE.COM\nsasl:bob\ndigest:carol\n").unwrap();
-        let known = read_principals(&path, &context).unwrap();
-        let is_orphan = |scheme: &str, id: &str| {
-            let mut survey = AclSurvey::new(Some(known.clone()));
-            survey.add("/a", &[Acl { perms: perms::ALL, id: Id::new(scheme, id) }]);
-            survey.finish().problems.contains_key(&AclProblem::Orphan)
-        };
-        assert!(!is_orphan("sasl", "alice"));
-        assert!(!is_orphan("sasl", "alice@EXAMPLE.COM"));
-        assert!(!is_orphan("sasl", "bob"));
-        assert!(!is_orphan("digest", "carol:c2VjcmV0"));
-        assert!(is_orphan("sasl", "alice@OTHER.COM"));
-        assert!(is_orphan("sasl", "carol"));
-    }
+    use crate::types::Acl;
 
     #[test]
     fn a_plan_that_cannot_be_written_is_named_and_removed() {

@@ -8,15 +8,16 @@ use super::text::{PERMISSIONS, display_acl};
 use crate::auth::policy::Verdict;
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::error::{CommandError, sanitize};
-use crate::cli::tree_args::TreeArgs;
-use crate::types::perms;
+use crate::cli::tree_args::{TreeArgs, with_ancestors};
+use crate::types::{path, perms};
 use clap::Args;
 use std::path::PathBuf;
 
 /// Explain whether a principal has a permission on a znode
 ///
 /// The create and delete permissions apply to a znode's children. To find out whether a znode can be deleted,
-/// check the delete permission on its parent.
+/// check the delete permission on its parent. For a znode that does not exist, the create permission is
+/// whether that znode can be created.
 ///
 /// Exits with status 0 if the permission is granted, 1 if it is denied, and 2 if the ACL cannot be read.
 #[derive(Debug, Clone, Args)]
@@ -42,6 +43,9 @@ pub(crate) struct CanArgs {
 /// Prints the decision on each requested permission. Returns `true` if all of them are granted.
 pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandError> {
     let wanted = parse_permission(&args.permission)?;
+    path::validate(&args.path).map_err(|e| {
+        CommandError::Usage(format!("{} is not a valid znode path: {e}", sanitize(&args.path)))
+    })?;
     let rules = args.rules.clone().or_else(|| args.tree.config());
     let here = DoctorContext::new(rules, property, None);
     here.require_rules()?;
@@ -49,9 +53,20 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     if let Some(principal) = &subject.principal {
         println!("{} maps to sasl:{}", sanitize(principal), sanitize(&subject.id.id));
     }
-    let Some(acl) = args.tree.acl_of(property, &args.path)? else {
+    let nearest = args.tree.nearest_acl(property, &args.path)?;
+    let Some((znode, acl)) = nearest.filter(|(znode, _)| *znode == args.path || wanted == perms::CREATE)
+    else {
         return Err(CommandError::Refused(format!("{} does not exist", sanitize(&args.path))));
     };
+    let missing: Vec<&str> = with_ancestors(&args.path).take_while(|path| *path != znode).collect();
+    if !missing.is_empty() {
+        let relation = if missing.len() == 1 { "parent" } else { "nearest existing ancestor" };
+        let path = sanitize(&args.path);
+        println!(
+            "{path} does not exist; to create it, the ACL of its {relation} {} applies",
+            sanitize(znode)
+        );
+    }
     let grants = policies::grants_of(&subject, &here);
     let access = Access::new(subject.id, &here);
     let mut asked: Vec<_> = PERMISSIONS.iter().filter(|permission| wanted & permission.bit != 0).collect();
@@ -59,7 +74,9 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     let mut all = true;
     for permission in asked {
         let verdict = access.explain(&acl, permission.bit);
-        let by_rules = policies::decide(&grants, &args.path, permission.bit);
+        // Unlike an ACL, a policy also applies to the creation of its own root.
+        let by_rules = missing.iter().map(|path| grants.check(path, permission.bit)).max();
+        let by_rules = by_rules.unwrap_or_else(|| policies::decide(&grants, znode, permission.bit));
         all &= verdict.is_granted() && !by_rules.is_refusal();
         let answer = if by_rules.is_refusal() { "no" } else { verdict.answer() };
         let reason = match by_rules {
@@ -69,14 +86,14 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
             }
             Verdict::Refused(rule) => format!("refused by {}; in the ACL: {verdict}", grants.rule_name(rule)),
         };
-        let hint = if permission.bit == perms::DELETE {
-            "; to delete this znode itself, check its parent"
-        } else {
-            ""
+        let hint = match permission.bit {
+            perms::DELETE => "; to delete this znode itself, check its parent",
+            perms::CREATE if missing.is_empty() => "; to create this znode itself, check its parent",
+            _ => "",
         };
         println!("{}: {answer} ({}{hint}): {reason}", permission.name, permission.allows);
     }
-    println!("the ACL of {} is {}", sanitize(&args.path), display_acl(&acl));
+    println!("the ACL of {} is {}", sanitize(znode), display_acl(&acl));
     if here.config.is_none() {
         println!("access policies were not checked; pass the server's zoo.cfg with --rules");
     }

@@ -12,6 +12,7 @@ mod audit;
 pub(in crate::cli) mod can;
 pub(in crate::cli) mod plan;
 mod policies;
+mod principals;
 mod proposal;
 mod report;
 pub(in crate::cli) mod survey;

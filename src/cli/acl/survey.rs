@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::grants_admin;
+use super::principals::{KnownPrincipals, Listing};
 use super::text::display_acl;
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::cli::error::sanitize;
@@ -31,6 +32,7 @@ pub(crate) enum AclProblem {
     UnknownScheme,
     BadId,
     Orphan,
+    UncheckedId,
     NoPermission,
     DuplicateIdentity,
 }
@@ -73,6 +75,11 @@ impl AclProblem {
                 "an entry is for a principal that is not listed in the --principals file",
                 "remove or rename the entry",
             ),
+            AclProblem::UncheckedId => (
+                "unchecked-id",
+                "an entry is for an id that is not in the --principals file, but the server may map a listed principal to it",
+                "pass the server's zoo.cfg with --rules",
+            ),
             AclProblem::NoPermission => {
                 ("no-permission", "an entry grants no permissions", "remove the entry")
             }
@@ -107,14 +114,14 @@ pub(crate) struct SurveyTotals {
 
 /// Collects the problems and identities in the ACLs that are added to it.
 pub(crate) struct AclSurvey {
-    known: Option<BTreeSet<String>>,
+    known: Option<KnownPrincipals>,
     totals: SurveyTotals,
 }
 
 impl AclSurvey {
     /// Creates an empty survey. If `known` principals are given, entries for any other principal are reported
     /// as orphans.
-    pub(crate) fn new(known: Option<BTreeSet<String>>) -> AclSurvey {
+    pub(crate) fn new(known: Option<KnownPrincipals>) -> AclSurvey {
         AclSurvey { known, totals: SurveyTotals::default() }
     }
 
@@ -193,23 +200,14 @@ impl AclSurvey {
             "world" => is_open.then_some(AclProblem::WorldWritable),
             "ip" if is_open => Some(AclProblem::EveryAddress),
             "digest" | "ip" | "sasl" | "x509" if !every_scheme().valid(scheme, id) => Some(AclProblem::BadId),
-            "sasl" | "x509" | "digest" if self.is_orphan(scheme, id) => Some(AclProblem::Orphan),
-            "digest" | "ip" | "sasl" | "x509" | "super" => None,
+            "sasl" | "x509" | "digest" => match self.known.as_ref()?.look_up(scheme, id) {
+                Listing::Listed => None,
+                Listing::Absent => Some(AclProblem::Orphan),
+                Listing::Unknown => Some(AclProblem::UncheckedId),
+            },
+            "ip" | "super" => None,
             _ => Some(AclProblem::UnknownScheme),
         }
-    }
-
-    /// Returns whether the id is missing from the known principals. A principal may be listed by its whole id,
-    /// by its first component (the user name), or as `scheme:id` (without the hash, for a digest).
-    fn is_orphan(&self, scheme: &str, id: &str) -> bool {
-        let Some(known) = &self.known else { return false };
-        let first = match scheme {
-            "sasl" => id.split(['/', '@']).next(),
-            "digest" => id.split(':').next(),
-            _ => None,
-        };
-        let with_scheme = Id::new(scheme, id).to_string();
-        ![Some(id), first, Some(with_scheme.as_str())].into_iter().flatten().any(|name| known.contains(name))
     }
 }
 
@@ -281,7 +279,7 @@ mod tests {
 
     #[test]
     fn each_problem_is_detected_and_a_good_acl_has_none() {
-        let known = ["hbase", "kafka/h@R"].map(str::to_owned).into();
+        let known = KnownPrincipals::of(&["hbase", "kafka/h@R"]);
         let survey = AclSurvey::new(Some(known));
         let of = |list: &[Acl]| survey.find_problems(list).into_iter().collect::<Vec<_>>();
         assert_eq!(of(&[acl("sasl", "hbase/h@R", 31), Acl::read_only()]), []);

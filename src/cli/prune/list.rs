@@ -1,29 +1,24 @@
 //! Text files that list children of a parent: the plan that `--plan` writes, and the lists that `--only` and
 //! `--spare` read.
 //!
-//! Each line has a name or a full path. Blank lines and lines that start with `#` are ignored. An entry in double
-//! quotes is a JSON string, which can hold a name that begins or ends with a space.
+//! Each [entry](super::list_file) is a name or a full path. Quotes can hold a name that begins or ends with a space.
 
 use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufWriter, Read as _, Write as _};
+use std::fs::OpenOptions;
+use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use super::list_file::read_list;
 use crate::cli::error::{CommandError, sanitize};
 use crate::client::{Blocking, ClientError, pipeline};
 use crate::error::Code;
 use crate::tool::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
 use crate::types::path;
 
-/// Maximum size of a list, in bytes. It has room for a plan with ten million paths.
-const LIST_BYTES: u64 = 1 << 30;
-
 /// The reason why a line does not name a child.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum EntryError {
-    #[error("is not a valid JSON string; close the quotes, and put one name on each line")]
-    Quotes,
     #[error("is not a valid znode name ({0}); put one name on each line, and save the file as UTF-8")]
     Invalid(String),
     #[error("is not a child of {0}; list only the names or the full paths of its children")]
@@ -38,25 +33,12 @@ pub(super) struct ChildList {
 
 impl ChildList {
     pub(super) fn read(file: &Path, parent: &str) -> Result<ChildList, CommandError> {
-        let refuse = |why: String| CommandError::Usage(format!("{}: {why}", file.display()));
-        let mut bytes = Vec::new();
-        File::open(file)
-            .and_then(|opened| opened.take(LIST_BYTES + 1).read_to_end(&mut bytes))
-            .map_err(|e| CommandError::named_file("cannot read", file, &e))?;
-        if bytes.len() as u64 > LIST_BYTES {
-            return Err(refuse("the list exceeds 1 GiB; check the name of the file".to_owned()));
-        }
-        let text = String::from_utf8(bytes)
-            .map_err(|_| refuse("this is not UTF-8 text; save the list as UTF-8".to_owned()))?;
         let mut paths = HashSet::new();
-        for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
-            let entry = line.trim_start_matches('\u{feff}').trim();
-            if !entry.is_empty() && !entry.starts_with('#') {
-                let child = parse_entry(entry, parent)
-                    .map_err(|why| refuse(format!("line {number}: {} {why}", sanitize(entry))))?;
-                paths.insert(child);
-            }
-        }
+        read_list(file, |entry| {
+            let child =
+                parse_entry(entry.text(), parent).map_err(|why| format!("{} {why}", sanitize(entry.text())));
+            child.map(|child| paths.extend([child]))
+        })?;
         Ok(ChildList { file: file.to_owned(), paths })
     }
 
@@ -104,14 +86,11 @@ impl ChildList {
 
 /// Returns the path of the child that an entry names.
 fn parse_entry(entry: &str, parent: &str) -> Result<String, EntryError> {
-    let mut child = if entry.starts_with('"') {
-        serde_json::from_str(entry).map_err(|_| EntryError::Quotes)?
-    } else {
+    let child = if entry.starts_with('/') {
         entry.to_owned()
+    } else {
+        format!("{}/{entry}", parent.trim_end_matches('/'))
     };
-    if !child.starts_with('/') {
-        child = format!("{}/{child}", parent.trim_end_matches('/'));
-    }
     path::validate(&child).map_err(|e| EntryError::Invalid(e.to_string()))?;
     if path::split(&child).is_none_or(|(above, _)| above != parent) {
         return Err(EntryError::NotAChild(sanitize(parent)));

@@ -5,6 +5,7 @@
 mod components;
 mod delete;
 mod list;
+pub(super) mod list_file;
 mod plan;
 mod report;
 mod restore;

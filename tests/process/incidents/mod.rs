@@ -1,5 +1,6 @@
 //! Tests the commands for common incidents against real servers.
 
+mod acl;
 mod exits;
 mod history;
 mod prune;
