@@ -52,6 +52,7 @@ pub(super) fn authenticator(
 ) -> Arc<dyn SaslClient> {
     let mut names = BTreeMap::new();
     let mut shared_name = None;
+    let mut local_name = None;
     if let Some(settings) = settings.filter(|_| config.service.wants_canonical())
         && let Some(own) = own_name.filter(|own| own.parse::<IpAddr>().is_err())
     {
@@ -61,6 +62,7 @@ pub(super) fn authenticator(
             InitiatorCredentials::TicketCache { .. } | InitiatorCredentials::Password { .. } => false,
         };
         shared_name = (has_aliases && is_server).then(|| own.clone());
+        local_name = Some(own.clone());
         let hosts = servers.iter().map(|server| &server.host);
         // Other server lines may have aliases even if this member's line has `0.0.0.0` or its full name.
         let unnamed = hosts.filter(|host| {
@@ -73,7 +75,12 @@ pub(super) fn authenticator(
             has_aliases || completes_host || host.parse::<IpAddr>().is_ok()
         }));
     }
-    Arc::new(FullNameAuthenticator { inner: ClientAuthenticator::new(config), names, shared_name })
+    Arc::new(FullNameAuthenticator {
+        inner: ClientAuthenticator::new(config),
+        names,
+        shared_name,
+        local_name,
+    })
 }
 
 struct FullNameAuthenticator {
@@ -83,11 +90,17 @@ struct FullNameAuthenticator {
     /// The local member's name, if the others may share its principal. The configuration does not say whether they do,
     /// but the KDC then has none for them.
     shared_name: Option<String>,
+    /// The host in the local server's principal. The configuration has no other name for a standalone server, or for a
+    /// member whose own line has `0.0.0.0`.
+    local_name: Option<String>,
 }
 
 impl SaslClient for FullNameAuthenticator {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String> {
         let host = self.names.get(&server.host).unwrap_or(&server.host).clone();
-        Ok(self.inner.begin_with_fallback(host, self.shared_name.clone()))
+        let is_unnamed =
+            server.host == "localhost" || server.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+        let fallback = if is_unnamed { &self.local_name } else { &self.shared_name };
+        Ok(self.inner.begin_with_fallback(host, fallback.clone()))
     }
 }

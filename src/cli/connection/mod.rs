@@ -42,6 +42,7 @@ pub(crate) use addresses::{Transport, identify, member_addresses};
 pub(crate) use credentials::is_shared;
 pub(crate) use full_names::is_local;
 pub(crate) use own_name::with_own_name;
+pub(crate) use profile::has_profile;
 pub(crate) use tls::TlsArgs;
 
 /// The heading of these options in `--help`.
@@ -111,7 +112,7 @@ impl ConnectionArgs {
 
     /// Returns whether `--server` or a profile says where to connect.
     pub(crate) fn names_servers(&self) -> bool {
-        self.server.is_some() || profile::path().is_some()
+        self.server.is_some() || has_profile()
     }
 
     /// Returns the `zoo.cfg` for a command that is about the whole ensemble, and was given none.
@@ -128,7 +129,7 @@ impl ConnectionArgs {
 
     /// Returns the installed `zoo.cfg` if `servers` are TLS ports of its members, and nothing else configures TLS.
     pub(crate) fn config_for_tls(&self, servers: &[HostPort], properties: &[String]) -> Option<PathBuf> {
-        if profile::path().is_some() || self.with_settings(None, properties).requested_tls().is_some() {
+        if has_profile() || self.with_settings(None, properties).requested_tls().is_some() {
             return None;
         }
         let file = member_config().filter(|_| !servers.is_empty())?;
@@ -203,17 +204,24 @@ impl ConnectionConfig {
         ConnectionConfig { server, tls, login, auth_file, settings: None }
     }
 
-    /// Returns the installed `zoo.cfg` if a session with `localhost:2181`, which is the default, cannot work without it.
+    /// Returns the installed `zoo.cfg` if a session with `localhost:2181`, which is the default, may not work without it.
     fn needed_config(&self) -> Option<PathBuf> {
         let file = installed_config()?;
-        let settings = read_settings(&file).ok()?;
-        // A member with another plaintext port may share its host with a second ensemble, which is only down for now.
-        let is_needed = match settings.client.client_port {
+        self.needs(&read_settings(&file).ok()?).then_some(file).inspect(|file| announce(file))
+    }
+
+    fn needs(&self, installed: &Settings) -> bool {
+        match installed.client.client_port {
             None => is_default_port_closed(),
-            Some(DEFAULT_PORT) => credentials::requires_sasl(&settings) && !self.has_credentials(),
+            // With `--auth-file` alone, the configuration would add the server's own identity to the user's.
+            Some(DEFAULT_PORT) if credentials::requires_sasl(installed) => {
+                self.auth_file.is_none() || self.has_sasl_credentials()
+            }
+            // Kerberos needs the member's name, because the KDC has no principal for `localhost`.
+            Some(DEFAULT_PORT) => self.has_credentials(),
+            // A member with another plaintext port may share its host with a second ensemble, which is only down for now.
             Some(_) => false,
-        };
-        is_needed.then_some(file).inspect(|file| announce(file))
+        }
     }
 
     /// Loads the `zoo.cfg` at `config` or else the profile, and selects the `krb5.conf` given by the property

@@ -19,6 +19,10 @@ pub(super) fn path() -> Option<PathBuf> {
     std::env::var_os(VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
+pub(crate) fn has_profile() -> bool {
+    path().is_some()
+}
+
 /// Reads the profile at `path`.
 pub(super) fn read(path: &Path) -> Result<ConnectionConfig, ClientError> {
     let wrong =
@@ -94,11 +98,11 @@ impl ConnectionConfig {
     }
 
     pub(super) fn has_credentials(&self) -> bool {
-        let login = &self.login;
-        login.kerberos
-            || [&login.keytab, &login.password_file, &self.auth_file].iter().any(|file| file.is_some())
-            || [&login.ccache, &login.principal, &login.user].iter().any(|name| name.is_some())
-            || login.property(properties::JAAS_CONFIG).is_some()
+        self.has_sasl_credentials() || self.auth_file.is_some()
+    }
+
+    pub(super) fn has_sasl_credentials(&self) -> bool {
+        self.login.has_credential_flags() || self.login.property(properties::JAAS_CONFIG).is_some()
     }
 }
 

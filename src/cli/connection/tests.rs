@@ -121,6 +121,20 @@ fn the_configuration_supplies_credentials_only_if_it_requires_them() {
 }
 
 #[test]
+fn credentials_select_the_installed_configuration_of_the_default_port() {
+    let mut installed = settings(THREE, Some(DEFAULT_PORT), None);
+    let needs = |options: &[&str], installed: &Settings| connection(options, installed).needs(installed);
+    assert!(!needs(&[], &installed));
+    for options in [&["--kerberos"][..], &["--keytab", "k", "--principal", "a"], &["--auth-file", "f"]] {
+        assert!(needs(options, &installed), "{options:?}");
+        assert!(!needs(options, &settings(THREE, Some(2182), None)), "{options:?}");
+    }
+    installed.auth.session_require_client_sasl_auth = true;
+    assert!(needs(&[], &installed) && needs(&["--kerberos"], &installed));
+    assert!(!needs(&["--auth-file", "f"], &installed), "the server's keytab must not be added");
+}
+
+#[test]
 fn silent_servers_time_out() {
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());

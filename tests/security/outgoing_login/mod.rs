@@ -8,6 +8,7 @@ mod caches;
 mod child;
 mod machine_account;
 mod shared_principal;
+mod unnamed_server;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
