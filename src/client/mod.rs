@@ -69,6 +69,7 @@ pub use multi::MultiOperation;
 pub(crate) use pipeline::pipeline;
 pub use reply::{OpResult, ReadResult};
 pub use sasl::ClientAuthenticator;
+pub(crate) use session::Queueing;
 pub use session::SessionState;
 pub(crate) use stream::{Connector, SaslClient, SaslSession, Tcp};
 pub use tls::{SECURE, TlsConnector};

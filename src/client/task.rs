@@ -13,7 +13,7 @@ use super::event::KeeperState;
 use super::handshake::{self, Established};
 use super::online::{self, ClientConnection};
 use super::session::{
-    ConnectionEnd, Control, Identity, SessionCommand, SessionState, SessionTask, random_below,
+    ConnectionEnd, Control, Identity, Queueing, SessionCommand, SessionState, SessionTask, random_below,
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -54,9 +54,10 @@ impl SessionTask {
                 break why;
             }
             self.state.send_replace(SessionState::Connecting);
-            // As in the Java client, queued requests fail instead of waiting for the next connection. Callers
-            // therefore do not hang while no server is available.
-            self.fail_queued(&request_error(&ending));
+            // Queued requests fail, so that callers do not hang while no server is available.
+            if self.queueing == Queueing::OneServer || self.has_every_server_failed() {
+                self.fail_queued(&request_error(&ending));
+            }
             if self.is_presumed_expired() {
                 break ClientError::SessionExpired;
             }
@@ -141,6 +142,11 @@ impl SessionTask {
                 ConnectionEnd::Lost(_) => Ok(()),
             },
         }
+    }
+
+    /// Returns whether the failure that has just occurred completes a round of the servers. `failures` does not include it yet.
+    fn has_every_server_failed(&self) -> bool {
+        self.failures as usize + 1 >= self.servers.len()
     }
 
     /// Returns whether no server has been heard from for so long (4/3 of the session timeout) that the client

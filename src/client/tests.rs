@@ -318,3 +318,34 @@ async fn the_handshake_and_requests_are_flushed() {
     let (_served, deleted) = tokio::join!(server, client);
     assert_eq!(deleted, Err(ClientError::Refused { code: Code::NoNode, path: "/b".into() }));
 }
+
+#[tokio::test]
+async fn a_request_can_wait_for_the_last_server_but_is_never_sent_twice() {
+    let bind = || TcpListener::bind("127.0.0.1:0");
+    let listeners = [bind().await.unwrap(), bind().await.unwrap(), bind().await.unwrap()];
+    let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
+    let mut config = ClientConfig::new(&addresses.join(",")).unwrap();
+    config.shuffle = false;
+    let (zk, _events) = Client::start_with(config, Queueing::AllServers);
+    let [first, second, third] = &listeners;
+    let names = |frame: Vec<u8>, path: &[u8]| frame.windows(path.len()).any(|part| part == path);
+
+    let (lost, ()) = tokio::join!(zk.delete("/sent", -1), async {
+        drop(ServerConnection::accept(first).await);
+        drop(ServerConnection::accept(second).await);
+        let (mut served, _) = ServerConnection::grant(third).await;
+        assert!(names(served.frame().await.unwrap(), b"/sent"));
+    });
+    assert!(matches!(lost, Err(ClientError::ConnectionLost(_))), "{lost:?}");
+
+    let (lost, ()) = tokio::join!(zk.delete("/next", -1), async {
+        drop(ServerConnection::accept(first).await);
+        let (mut served, _) = ServerConnection::grant(second).await;
+        assert!(names(served.frame().await.unwrap(), b"/next"));
+    });
+    assert!(lost.is_err());
+
+    drop(listeners);
+    let unsent = tokio::time::timeout(LIMIT, zk.delete("/unsent", -1)).await.unwrap();
+    assert!(matches!(unsent, Err(ClientError::ConnectionLost(_))), "{unsent:?}");
+}

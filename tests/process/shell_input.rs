@@ -9,7 +9,7 @@ use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
 
 use crate::support::dirs::Dir;
 use crate::support::wait::eventually;
-use crate::support::{Server, Spec, ox};
+use crate::support::{Server, Spec, ox, ports};
 
 fn succeeds(server: &Server, command: &[&str]) -> bool {
     ox::command(&["shell", "-server", &server.address()]).args(command).output().unwrap().status.success()
@@ -62,6 +62,25 @@ fn a_single_command_closes_its_session_unless_it_may_own_a_znode() {
     assert!(succeeds(&server, &["create", "-e", "/lock"]));
     assert!(succeeds(&server, &["stat", "/lock"]));
     eventually("one session remains", || server.ask("mntr").contains("zk_global_sessions\t1\n"));
+}
+
+#[test]
+fn with_a_profile_a_command_is_sent_to_the_server_that_is_up() {
+    let mut server = ox::start(&Spec::new()).unwrap();
+    let home = Dir::new("profile");
+    let servers = format!("127.0.0.1:{},127.0.0.1:{},{}", ports::free(), ports::free(), server.address());
+    let profile = home.write("profile", &format!("server={servers}\n"));
+    let run = |words: &[&str]| ox::command(words).env("OXKEEPER_PROFILE", &profile).output().unwrap();
+    // The servers are tried in a random order.
+    for number in 0..10 {
+        let done = run(&["shell", "create", "-s", "/n"]);
+        let created = format!("Created /n{number:010}");
+        assert!(String::from_utf8_lossy(&done.stderr).contains(&created), "{done:?}");
+    }
+    server.stop();
+    let done = run(&["shell", "ls", "/"]);
+    assert_eq!(done.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&done.stderr).contains("ConnectionLoss"), "{done:?}");
 }
 
 #[test]

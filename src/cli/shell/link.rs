@@ -7,7 +7,7 @@
 use super::answer::{ShellOutput, ShellPrinter};
 use crate::cli::output;
 use crate::client::{
-    Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent,
+    Blocking, Client, ClientConfig, ClientError, EventType, Events, Queueing, SessionState, WatchedEvent,
     wait_for_reply,
 };
 use std::future::Future;
@@ -68,8 +68,12 @@ pub(crate) struct ShellSession {
 
 impl ShellSession {
     /// Starts a session without waiting for it to be established.
-    pub(crate) fn start(config: ClientConfig, watching: EventPrinter) -> Result<ShellSession, ClientError> {
-        let (zk, events) = Blocking::start(config)?;
+    pub(crate) fn start(
+        config: ClientConfig,
+        queueing: Queueing,
+        watching: EventPrinter,
+    ) -> Result<ShellSession, ClientError> {
+        let (zk, events) = Blocking::start_with(config, queueing)?;
         let (flush, flushes) = mpsc::channel(1);
         zk.spawn(print_events(events, flushes, watching));
         Ok(ShellSession { zk, flush })

@@ -367,7 +367,7 @@ fn open_session(
     let config = startup.client(host).map_err(wrong)?;
     let identity = startup.connection().and_then(|connection| connection.identity()).map_err(wrong)?;
     let limit = config.timeout;
-    let link = ShellSession::start(config, watching.clone()).map_err(wrong)?;
+    let link = ShellSession::start(config, startup.queueing(), watching.clone()).map_err(wrong)?;
     if (startup.wait || identity.is_some())
         && let Err(e) = link.wait(link.client().wait_connected(limit))
     {

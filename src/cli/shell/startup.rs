@@ -3,10 +3,10 @@
 //! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Unlike
 //! `ZooKeeperMain`, it rejects unknown options: a misspelled `-server` would send a command to another server.
 
-use crate::cli::connection::{ConnectionConfig, TlsArgs};
+use crate::cli::connection::{ConnectionConfig, TlsArgs, has_profile};
 use crate::cli::error::sanitize;
 use crate::client::properties::SASL_ENABLED;
-use crate::client::{ClientConfig, ClientError, LoginOptions};
+use crate::client::{ClientConfig, ClientError, LoginOptions, Queueing};
 use crate::config::Secret;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
@@ -202,6 +202,11 @@ impl ShellOptions {
         let auth_file = self.auth_file.as_ref().map(PathBuf::from);
         ConnectionConfig::new(self.server.clone(), self.tls.clone(), login, auth_file)
             .load(self.config.as_ref().map(Path::new))
+    }
+
+    /// Returns how long a command waits for a connection. With only the options of `zkCli.sh`, it fails as early as there.
+    pub(crate) fn queueing(&self) -> Queueing {
+        if self.config.is_some() || has_profile() { Queueing::AllServers } else { Queueing::OneServer }
     }
 
     /// Builds the client configuration for the connect string `server`.
