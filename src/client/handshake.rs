@@ -21,7 +21,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Maximum number of rounds in the client's SASL exchange. If the server asks for more, the authentication
 /// fails.
-const CLIENT_SASL_ROUNDS: i32 = 32;
+pub(super) const CLIENT_SASL_ROUNDS: i32 = 32;
 
 /// The prefix of the reason in an `AuthFailed` error that SASL authentication caused. The shell uses it to
 /// distinguish this case from a rejected `addauth`.
@@ -142,23 +142,38 @@ async fn authenticate(
             SaslStep::Done => return Ok(()),
             SaslStep::Send(token) => token,
         };
-        let mut record = Vec::new();
-        let mut out = Vec::new();
-        Writer::new(&mut record).buffer(Some(&token));
-        // No other request is in flight, so the number of the round can serve as the xid.
-        wire::request(&mut out, round, OpCode::Sasl.number(), &record);
-        let lost = |e: std::io::Error| ClientError::ConnectionLost(format!("{server}: {e}"));
-        stream.write_all(&out).await.map_err(lost)?;
-        stream.flush().await.map_err(lost)?;
-        let reply = wire::parse_reply(read_frame(stream, input, config.max_buffer, server).await?)?;
-        if reply.header.err != 0 {
-            let code = Code::from_number(reply.header.err);
-            return Err(failed(format!(
-                "{server} rejected the authentication with {code:?}; see the server's log for the reason"
-            )));
-        }
-        let token = Reader::new(&reply.body).buffer()?.unwrap_or_default();
-        challenge = Some(Bytes::copy_from_slice(token));
+        let answer = send_token(stream, input, config.max_buffer, server, round, &token).await?;
+        challenge = Some(answer.map_err(|number| {
+            let code =
+                Code::from_number(number).map_or_else(|| number.to_string(), |code| format!("{code:?}"));
+            failed(format!(
+                "{server} rejected the authentication with {code}; see the server's log for the reason"
+            ))
+        })?);
     }
     Err(failed(format!("{server} did not complete the SASL exchange within the maximum number of rounds")))
+}
+
+/// Sends one SASL token, and returns the server's next token or the error number with which it refuses the client.
+pub(super) async fn send_token(
+    stream: &mut Box<dyn ByteStream>,
+    input: &mut BytesMut,
+    max_reply: usize,
+    server: &HostPort,
+    round: i32,
+    token: &[u8],
+) -> Result<Result<Bytes, i32>, ClientError> {
+    let mut record = Vec::new();
+    let mut out = Vec::new();
+    Writer::new(&mut record).buffer(Some(token));
+    // No other request is in flight, so the number of the round can serve as the xid.
+    wire::request(&mut out, round, OpCode::Sasl.number(), &record);
+    let lost = |e: std::io::Error| ClientError::ConnectionLost(format!("{server}: {e}"));
+    stream.write_all(&out).await.map_err(lost)?;
+    stream.flush().await.map_err(lost)?;
+    let reply = wire::parse_reply(read_frame(stream, input, max_reply, server).await?)?;
+    if reply.header.err != 0 {
+        return Ok(Err(reply.header.err));
+    }
+    Ok(Ok(Bytes::copy_from_slice(Reader::new(&reply.body).buffer()?.unwrap_or_default())))
 }

@@ -35,6 +35,7 @@ mod fourlw;
 mod handle;
 mod handshake;
 pub(crate) mod login;
+pub(crate) mod login_probe;
 mod multi;
 mod online;
 mod pipeline;

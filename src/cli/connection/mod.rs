@@ -87,6 +87,11 @@ pub(crate) struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
+    /// Returns the options of a command that has its own way to name servers and to authenticate.
+    pub(crate) fn of_tls(servers: &str, tls: &TlsArgs) -> ConnectionArgs {
+        ConnectionArgs { server: Some(servers.to_owned()), tls: tls.clone(), ..ConnectionArgs::default() }
+    }
+
     /// Returns whether `--server` ends with a chroot other than `/`.
     pub(crate) fn has_chroot(&self) -> bool {
         self.server.as_ref().is_some_and(|servers| servers.trim_end_matches('/').contains('/'))

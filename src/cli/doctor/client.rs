@@ -1,5 +1,5 @@
 //! `oxkeeper doctor client <connect string>`, which shows the service principal that each kind of client
-//! would request a ticket for, requests that ticket, and decrypts it if it has the keytab.
+//! would request a ticket for, requests that ticket, decrypts it if it has the keytab, and presents it to the server.
 //!
 //! The principal is derived in the same way as in the real clients. The Java client uses
 //! `SaslServerPrincipal`. The C client and kazoo use libkrb5's host-based service names.
@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::DoctorUsageError;
+use super::client_login::{LoginCheck, TicketOwner};
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::keytab_principal::KeytabPrincipal;
@@ -19,7 +20,7 @@ use super::report::{DoctorReport, Finding};
 use super::tickets::{self, DoctorTickets, LoginOutcome};
 use super::{kdcs, login_details};
 use crate::auth::reason::Reason;
-use crate::cli::connection::{identify, is_local, is_shared};
+use crate::cli::connection::{ConnectionArgs, TlsArgs, Transport, identify, is_local, is_shared};
 use crate::client::{ConnectString, HostPort};
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::kdc::{addresses, code};
@@ -31,23 +32,26 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of servers in a connect string to check.
 const MAX_SERVERS: usize = 9;
 
-/// Show which service principal the Java, C and kazoo clients would request a ticket for
+/// Test whether each server accepts the tickets that Java, C and kazoo clients request
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  oxkeeper doctor client zk1:2181,zk2:2181")]
+  oxkeeper doctor client zk1:2181,zk2:2181
+  oxkeeper doctor client zk1.example.com:2281 --tls-ca ca.pem")]
 pub(crate) struct ClientArgs {
     /// Connect string: host:port,host:port/chroot
     pub servers: String,
     /// Server keytab to compare the principals with [default: the keytab in the server's configuration]
     #[arg(long)]
     pub keytab: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 /// Checks each server in the connect string and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// Fails if the connect string is invalid.
+/// Fails if the connect string or the TLS options are invalid.
 pub(crate) fn run(
     args: &ClientArgs,
     properties: &[String],
@@ -55,17 +59,34 @@ pub(crate) fn run(
     report: &mut DoctorReport,
 ) -> Result<(), DoctorUsageError> {
     let servers = ConnectString::parse(&args.servers).map_err(|e| DoctorUsageError(e.to_string()))?.servers;
+    let options = ConnectionArgs::of_tls(&args.servers, &args.tls);
+    let connection = options.with_settings(here.config.is_some().then(|| here.settings.clone()), properties);
+    if options.requests_tls() {
+        connection.connector(Transport::Tls).map_err(|e| DoctorUsageError(e.to_string()))?;
+    }
     here.check_krb5_conf(report);
     let Some(realm) = here.krb5.default_realm() else { return Ok(()) };
     let keytab = args.keytab.clone().or_else(|| here.keytab());
     let held = keytab.as_ref().and_then(|file| super::keytab::open(file, report));
     let keytab = keytab.as_deref().zip(held.as_ref());
-    let tickets = granting_ticket(keytab, here, report);
+    let of_user = DoctorTickets::of_user();
+    let owner = if of_user.is_empty() { TicketOwner::Server } else { TicketOwner::User };
+    let login = LoginCheck { connection, owner };
+    let tickets = granting_ticket(of_user, keytab, here, report);
     let rule = java_service_rule(properties);
     for server in report.limit_items(&servers, MAX_SERVERS, "servers") {
         let owns_keytab = args.keytab.is_some() && servers.len() == 1 || is_this_server(server, here);
-        ServiceNameCheck { server, realm, keytab, owns_keytab, tickets: &tickets, rule: &rule, here }
-            .run(report);
+        ServiceNameCheck {
+            server,
+            realm,
+            keytab,
+            owns_keytab,
+            tickets: &tickets,
+            rule: &rule,
+            login: &login,
+            here,
+        }
+        .run(report);
     }
     Ok(())
 }
@@ -83,11 +104,11 @@ fn is_this_server(server: &HostPort, here: &DoctorContext) -> bool {
 
 /// Takes the user's ticket, or else authenticates with the first principal in the keytab that can.
 fn granting_ticket(
+    mut tickets: DoctorTickets,
     keytab: Option<(&Path, &Keytab)>,
     here: &DoctorContext,
     report: &mut DoctorReport,
 ) -> DoctorTickets {
-    let mut tickets = DoctorTickets::of_user();
     let Some((file, keytab)) = keytab else { return tickets };
     let mut failures = Vec::new();
     for name in keytab.principals() {
@@ -139,30 +160,23 @@ struct ServiceNameCheck<'a> {
     owns_keytab: bool,
     tickets: &'a DoctorTickets,
     rule: &'a ServiceRule,
+    login: &'a LoginCheck,
     here: &'a DoctorContext,
 }
 
 impl ServiceNameCheck<'_> {
     fn run(&self, report: &mut DoctorReport) {
         let HostPort { host, port } = self.server;
-        let found = addresses(host, *port, TIMEOUT);
-        let address = found.as_ref().ok().and_then(|all| all.first().copied());
-        match (&found, address) {
-            (Ok(_), Some(address)) => {
-                if let Err(why) = TcpStream::connect_timeout(&address, TIMEOUT) {
-                    report.add_finding(Finding::error(
-                        Doc::ServerUnreachable,
-                        format!("{}: {why}", self.server),
-                    ));
-                }
-            }
-            (found, _) => {
-                let why = found.as_ref().err().cloned().unwrap_or_default();
-                report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
-            }
+        let address =
+            addresses(host, *port, TIMEOUT).and_then(|all| all.first().copied().ok_or_else(String::new));
+        let connected = address.clone().and_then(|address| {
+            TcpStream::connect_timeout(&address, TIMEOUT).map(drop).map_err(|why| why.to_string())
+        });
+        if let Err(why) = &connected {
+            report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
         }
         // The Java client does a reverse lookup of the address, regardless of the settings in `krb5.conf`.
-        let java = address.and_then(|a| resolve_with_timeout(move || resolver::reverse_lookup(a)));
+        let java = address.ok().and_then(|a| resolve_with_timeout(move || resolver::reverse_lookup(a)));
         let realm_of = |host: &str| self.here.krb5.realm_of(host).unwrap_or(self.realm).to_owned();
         let java = self.rule.name(host, java.as_deref(), realm_of);
         let typed = host.clone();
@@ -171,13 +185,26 @@ impl ServiceNameCheck<'_> {
         let native = format!("zookeeper/{native}@{}", self.here.krb5.realm_of(&native).unwrap_or(self.realm));
         report.add_fact(format!("{} Java", self.server), &java);
         report.add_fact(format!("{} C, kazoo", self.server), &native);
-        for (clients, name) in [("Java", &java), ("C and kazoo", &native)] {
-            self.check_principal(clients, name, report);
-        }
+        let mut log_in = |name: &str| connected.is_ok() && self.log_in(name, report);
+        let has_java_answer = log_in(&java);
+        let has_native_answer = if native == java { has_java_answer } else { log_in(&native) };
+        self.check_principal("Java", &java, has_java_answer, report);
+        self.check_principal("C and kazoo", &native, has_native_answer, report);
     }
 
-    /// Adds a finding if the keytab or the KDC lacks the principal `name` that `clients` would request.
-    fn check_principal(&self, clients: &str, name: &str, report: &mut DoctorReport) {
+    /// Presents a ticket for `name` to the server, and returns whether it has answered. If there is no ticket,
+    /// [`Self::check_principal`] reports why.
+    fn log_in(&self, name: &str, report: &mut DoctorReport) -> bool {
+        if kdcs::are_down(self.here, tickets::realm_of(name)) {
+            return false;
+        }
+        let ticket = self.tickets.service_ticket(name).and_then(Result::ok);
+        ticket.is_some_and(|ticket| self.login.run(self.server, ticket, report))
+    }
+
+    /// Adds a finding if the keytab or the KDC lacks the principal `name` that `clients` would request. `has_answer` is
+    /// whether the server has judged such a ticket itself.
+    fn check_principal(&self, clients: &str, name: &str, has_answer: bool, report: &mut DoctorReport) {
         let realm = tickets::realm_of(name);
         // The server tries every key of its service, and Active Directory gives all names of an account the same keys.
         let service = name.split(['/', '@']).next().unwrap_or(name);
@@ -203,6 +230,7 @@ impl ServiceNameCheck<'_> {
                 self.report_wrong_service(clients, name, "is not in the keytab", report)
             }
             (Some(Ok(key)), Some(held)) => report.add_finding(held.undecryptable(key)),
+            (Some(Ok(_)), None) if has_answer => report.add_fact(label, "issued"),
             (Some(Ok(_)), None) => report.add_skipped(label, "issued; that server's keytab was not checked"),
             (Some(Err(error)), None) if error.kdc_code() == Some(code::SERVICE_UNKNOWN) => {
                 self.report_wrong_service(clients, name, &format!("the KDC does not know: {error}"), report);

@@ -113,6 +113,12 @@ codes! {
         "the ticket cannot be renewed: the maximum renewable lifetime of the principal or realm is 0, or \
          kinit did not request a renewable ticket",
         "kinit -r 7d <principal>";
+    CacheType "DOC_CACHE_TYPE"
+        "Java reads tickets only from a file, so a Java client with useTicketCache=true finds none",
+        "export KRB5CCNAME=FILE:/tmp/krb5cc_$(id -u), and run kinit again";
+    TicketRefused "DOC_TICKET_REFUSED"
+        "the server does not accept a ticket that the KDC has just issued, usually because its keytab is outdated",
+        "on that server's host, run oxkeeper doctor keytab, and search its log for reason=";
     JaasFile "DOC_JAAS_FILE"
         "the JAAS file cannot be read",
         "select the right file with -Djava.security.auth.login.config=<path>";
@@ -271,7 +277,7 @@ mod tests {
                 .unwrap();
         let table = manual.lines().skip_while(|line| !line.starts_with("| Message or symptom |"));
         let rows: Vec<&str> = table.skip(2).take_while(|line| line.starts_with('|')).collect();
-        assert_eq!(rows.len(), 24);
+        assert_eq!(rows.len(), 26);
         for row in rows {
             let column = row.split('|').nth(3).unwrap();
             for name in column.split('`').skip(1).step_by(2) {

@@ -59,6 +59,7 @@ fn check_ticket_cache(cache: Option<&str>, report: &mut DoctorReport) {
         None => "not renewable".to_owned(),
     };
     report.add_fact("ticket cache", format!("{named}: {principal}, valid for {left} s, {renewal}"));
+    report.add_findings(unreadable_for_java(cache, principal));
     if renewable.is_none() {
         let realm = principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let what = format!("the ticket of {principal} expires in {left} s and cannot be renewed beyond that");
@@ -70,6 +71,19 @@ fn check_ticket_cache(cache: Option<&str>, report: &mut DoctorReport) {
         );
         report.add_finding(Finding::warning(Doc::NotRenewable, what).with_remedy(remedy));
     }
+}
+
+/// Returns a warning if the ticket of `principal` is in a type of cache that Java lacks, such as `KEYRING` or `KCM`.
+fn unreadable_for_java(cache: Option<&str>, principal: &str) -> Option<Finding> {
+    let name = krb5_ffi::full_cache_name(cache).ok().filter(|name| !name.starts_with("FILE:"))?;
+    // Java ignores default_ccache_name in krb5.conf, so it may find a ticket in its own default file.
+    let java_default = format!("FILE:/tmp/krb5cc_{}", rustix::process::getuid().as_raw());
+    let has_other_ticket = cache.is_none()
+        && std::env::var_os("KRB5CCNAME").is_none()
+        && krb5_ffi::read_tgt(Some(&java_default))
+            .is_ok_and(|tgt| tgt.principal == principal && tgt.end > now());
+    let what = format!("the ticket of {principal} is in the cache {name}, which Java cannot read");
+    (!has_other_ticket).then(|| Finding::warning(Doc::CacheType, what))
 }
 
 /// Warns about environment variables and JVM flags that disable the Kerberos replay cache.

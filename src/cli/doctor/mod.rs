@@ -13,6 +13,7 @@
 mod acl;
 mod acl_audit;
 mod client;
+mod client_login;
 pub(in crate::cli) mod codes;
 pub(in crate::cli) mod context;
 mod enctypes;

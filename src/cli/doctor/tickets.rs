@@ -12,6 +12,7 @@ use super::kdc::now;
 use crate::kerberos::TicketKey;
 use crate::kerberos::keytab::KeytabEntry;
 use crate::kerberos::krb5_ffi::{self, KrbError, MemoryCache};
+use crate::kerberos::tickets::ServiceTicket;
 
 pub(super) enum LoginOutcome {
     /// The KDC may have issued the ticket to another name than the requested one.
@@ -68,17 +69,30 @@ impl DoctorTickets {
 
     /// Requests a ticket for `service`, and tries `keys` on it. Returns `None` without a ticket-granting ticket.
     pub(super) fn request(&self, service: &str, keys: &[KeytabEntry]) -> Option<Result<TicketKey, KrbError>> {
+        self.try_clients(service, |_, cache| TicketKey::request(cache, service, keys.iter()))
+    }
+
+    /// Requests a ticket that can be presented to `service`. Returns `None` without a ticket-granting ticket.
+    pub(super) fn service_ticket(&self, service: &str) -> Option<Result<ServiceTicket, KrbError>> {
+        self.try_clients(service, |client, cache| ServiceTicket::request(client, Some(cache.name()), service))
+    }
+
+    fn try_clients<T>(
+        &self,
+        service: &str,
+        request: impl Fn(&str, &MemoryCache) -> Result<T, KrbError>,
+    ) -> Option<Result<T, KrbError>> {
         // A ticket of the service's own realm does not depend on a trust. The KDC may refuse one client and serve
         // another, for example if only the latter has used pre-authentication.
         let local = self.granting.iter().rev().filter(|(client, _)| realm_of(client) == realm_of(service));
         let mut result = None;
-        for (_, cache) in local {
-            result = Some(TicketKey::request(cache, service, keys.iter()));
+        for (client, cache) in local {
+            result = Some(request(client, cache));
             if !matches!(&result, Some(Err(error)) if error.kdc_code().is_some()) {
                 break;
             }
         }
-        result.or_else(|| Some(TicketKey::request(&self.granting.first()?.1, service, keys.iter())))
+        result.or_else(|| self.granting.first().map(|(client, cache)| request(client, cache)))
     }
 }
 

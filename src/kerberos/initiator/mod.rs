@@ -137,13 +137,7 @@ impl Initiator {
         held: ServiceTicket,
         offer: Option<Box<dyn TicketOffer>>,
     ) -> Result<Conversation, AuthRefusal> {
-        let parameters = GssapiParameters {
-            credential: credential_of(&held.ticket)?,
-            service: TargetName::Principal(held.service),
-            mutual: self.config.mutual,
-        };
-        let session = start_session(ClientCallback::Gss(parameters), GSSAPI_NAME)?;
-        Ok(Conversation { session, finished: false, offer, _ticket: Some(held.ticket) })
+        Conversation::with_ticket(held, self.config.mutual, offer)
     }
 
     /// Returns the source of tickets, or `None` if the credentials are a password.
@@ -240,6 +234,21 @@ pub struct Conversation {
 }
 
 impl Conversation {
+    /// Starts an authentication with `held`. `mutual` is whether the server must also authenticate itself.
+    pub(crate) fn with_ticket(
+        held: ServiceTicket,
+        mutual: bool,
+        offer: Option<Box<dyn TicketOffer>>,
+    ) -> Result<Conversation, AuthRefusal> {
+        let parameters = GssapiParameters {
+            credential: credential_of(&held.ticket)?,
+            service: TargetName::Principal(held.service),
+            mutual,
+        };
+        let session = start_session(ClientCallback::Gss(parameters), GSSAPI_NAME)?;
+        Ok(Conversation { session, finished: false, offer, _ticket: Some(held.ticket) })
+    }
+
     /// Processes the server's next token. Pass `None` to start the exchange. May block on the KDC.
     ///
     /// # Errors

@@ -296,6 +296,16 @@ impl Krb5Context {
         unsafe { self.own(code, raw, close_cache) }
     }
 
+    /// Returns the type and name of `cache`, which must be a cache handle of this context.
+    fn cache_name(&self, cache: &Owned<'_>) -> Result<String, KrbError> {
+        let mut name = null_mut();
+        // SAFETY: The context is valid. Every caller passes a cache handle of this context, and the borrow keeps
+        // it open. `name` is a writable local.
+        let code = unsafe { krb5_cc_get_full_name(self.0, cache.raw, &mut name) };
+        // SAFETY: `code` and `name` come from the call above, which returns a plain string.
+        unsafe { self.take_string(code, name, krb5_free_string) }
+    }
+
     /// Returns the client principal of `cache`, which must be a cache handle of this context.
     fn cache_principal(&self, cache: &Owned<'_>) -> Result<Owned<'_>, KrbError> {
         let mut raw = null_mut();
@@ -320,14 +330,8 @@ impl Krb5Context {
         let code = unsafe { krb5_cc_new_unique(self.0, c"MEMORY".as_ptr(), null(), &mut raw) };
         // SAFETY: `code` and `raw` come from the call above, which returns a cache handle.
         let cache = unsafe { self.own(code, raw, close_cache) }?;
-        let mut name = null_mut();
-        // SAFETY: The context is valid, `cache` is the open handle created above, and `name` is a writable
-        // local.
-        let code = unsafe { krb5_cc_get_full_name(self.0, cache.raw, &mut name) };
         // From here on, an early return drops `kept` and thereby destroys the new cache.
-        //
-        // SAFETY: `code` and `name` come from the call above, which returns a plain string.
-        let kept = MemoryCache(unsafe { self.take_string(code, name, krb5_free_string) }?);
+        let kept = MemoryCache(self.cache_name(&cache)?);
         // SAFETY: The context is valid, and `cache` is the open handle created above. `owner.raw` is the
         // client principal of `creds`. It is valid, because all callers pass credentials that a successful
         // call has filled, and `creds` is borrowed for the whole function. libkrb5 copies it.
@@ -437,6 +441,13 @@ pub(crate) fn canonical_host(host: &str) -> Result<String, KrbError> {
     let principal = context.principal_name(&service)?;
     let name = principal.rsplit_once('@').map_or(principal.as_str(), |(name, _realm)| name);
     Ok(name.strip_prefix("host/").unwrap_or(name).to_owned())
+}
+
+/// Returns the name of a cache with its type, as in `FILE:/tmp/krb5cc_0`. `None` selects the default cache.
+pub(crate) fn full_cache_name(cache: Option<&str>) -> Result<String, KrbError> {
+    let context = Krb5Context::new()?;
+    let cache = context.open_cache(cache)?;
+    context.cache_name(&cache)
 }
 
 /// Reads the ticket-granting ticket from a cache. `None` selects the default cache.

@@ -69,19 +69,8 @@ impl ValidTicket {
 
     /// Uses this ticket-granting ticket to obtain a ticket for the principal `service`. May block on the KDC.
     pub(crate) fn service_ticket(&self, service: String) -> Result<ServiceTicket, AuthRefusal> {
-        let IssuedTicket { cache, ends, encoded } = krb5_ffi::service_ticket(self.cache(), &service)
-            .map_err(|e| failure(&e, &format!("requesting a ticket for {service}")))?;
-        let ticket = ValidTicket {
-            principal: self.principal.clone(),
-            ends,
-            cache: Some(cache.name().to_owned()),
-            _own: Some(Arc::new(cache)),
-        };
-        Ok(ServiceTicket {
-            service,
-            ticket,
-            key_version: token::ticket(&encoded).and_then(|sealed| sealed.kvno),
-        })
+        ServiceTicket::request(&self.principal, self.cache(), &service)
+            .map_err(|e| failure(&e, &format!("requesting a ticket for {service}")))
     }
 }
 
@@ -96,6 +85,23 @@ pub(crate) struct ServiceTicket {
 }
 
 impl ServiceTicket {
+    /// Obtains a ticket for `service` with the ticket-granting ticket of `client` in `granting`. May block on the KDC.
+    pub(crate) fn request(
+        client: &str,
+        granting: Option<&str>,
+        service: &str,
+    ) -> Result<ServiceTicket, KrbError> {
+        let IssuedTicket { cache, ends, encoded } = krb5_ffi::service_ticket(granting, service)?;
+        let ticket = ValidTicket {
+            principal: client.to_owned(),
+            ends,
+            cache: Some(cache.name().to_owned()),
+            _own: Some(Arc::new(cache)),
+        };
+        let key_version = token::ticket(&encoded).and_then(|sealed| sealed.kvno);
+        Ok(ServiceTicket { service: service.to_owned(), ticket, key_version })
+    }
+
     /// Returns when the ticket expires, in seconds since the Unix epoch.
     pub(crate) fn ends(&self) -> i64 {
         self.ticket.ends

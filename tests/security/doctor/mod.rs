@@ -11,6 +11,7 @@
 mod aliases;
 mod files;
 mod keys;
+mod logins;
 mod realm;
 mod replay;
 mod report;

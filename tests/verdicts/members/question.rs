@@ -33,10 +33,9 @@ pub const FULL_DISK: [BlindSpot; 2] = [
 pub const KDC: BlindSpot = (Question::Check, "the KDC (doctor");
 pub const OTHER_MEMBERS: BlindSpot = (Question::Check, "the other members (check");
 pub const OTHER_SETTINGS: BlindSpot = (Question::Check, "the other members may refuse it");
-pub const OTHER_KEYTABS: [BlindSpot; 3] = [
+pub const OTHER_KEYTABS: [BlindSpot; 2] = [
     (Question::DoctorKeytab, "only that member can test its keytab"),
     (Question::DoctorJaas, "only that member can test its keytab"),
-    (Question::DoctorClient, "keytab was not checked"),
 ];
 
 impl Question {
