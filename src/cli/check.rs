@@ -14,6 +14,7 @@
 
 mod addresses;
 mod admission;
+mod changes;
 mod draft;
 pub(crate) mod ensemble;
 pub(crate) mod garbled;
@@ -75,6 +76,7 @@ use crate::cli::systemd::host::memory_directive;
 #[command(after_help = "Examples:
   oxkeeper check --config /etc/oxkeeper/zoo.cfg
   oxkeeper check --config /etc/oxkeeper/zoo.cfg --against
+  oxkeeper check --config /etc/oxkeeper/zoo.cfg --changes-to draft
   oxkeeper check --config new.cfg --against zk1:2281,zk2:2281,zk3:2281 --adding 4")]
 #[command(mut_arg("arguments", |arg| arg.required_unless_present(clap::builder::Resettable::<clap::Id>::Reset)))]
 pub(crate) struct CheckArgs {
@@ -103,6 +105,13 @@ pub(crate) struct CheckArgs {
     /// that an ACL, a policy or superUser names
     #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "json", "directories", "rolling_to"])]
     ids_after: Option<PathBuf>,
+    /// Only show the settings that the new files in DIR change; exit with status 1 if they would turn away a client
+    /// that is connected to this host's server
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "directories", "rolling_to", "ids_after"])]
+    changes_to: Option<PathBuf>,
+    /// With --changes-to, the server's process id [default: the server that was started with the configuration]
+    #[arg(long, value_name = "PID", requires = "changes_to", value_parser = clap::value_parser!(i32).range(0..))]
+    pid: Option<i32>,
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
@@ -112,6 +121,9 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     }
     if let Some(root) = &args.ids_after {
         return identities::run(&args.service.request(&args.config), root);
+    }
+    if let Some(root) = &args.changes_to {
+        return changes::run(&args.service.request(&args.config), root, args.pid, args.json);
     }
     if args.directories {
         output::warn_if_redundant(

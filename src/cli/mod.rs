@@ -38,12 +38,14 @@ mod help;
 mod history;
 pub(crate) mod init;
 pub(crate) mod keys;
+mod local_server;
 pub(crate) mod logging;
 mod notices;
 pub mod progress;
 pub(crate) mod promote;
 mod prune;
 pub(crate) mod purge;
+mod redaction;
 #[cfg(test)]
 mod released;
 mod reload;

@@ -14,6 +14,7 @@ pub mod access;
 mod credentials;
 mod digest_algorithm;
 pub(crate) mod dynamic;
+pub(crate) mod effective;
 pub(crate) mod fair_share;
 pub(crate) mod finding;
 pub mod flags;

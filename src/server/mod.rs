@@ -55,7 +55,7 @@ use crate::tls::fips;
 pub(crate) use failure::ServerFailure;
 use lifecycle::memory::MemoryMonitor;
 use lifecycle::reload::ReloadedConfig;
-use lifecycle::reload_socket::{self, ReloadRequest};
+use lifecycle::reload_socket::{self, ReloadRequest, SocketRequest};
 use lifecycle::{start, stop};
 use lifecycle::{systemd, warnings};
 
@@ -81,7 +81,7 @@ pub(crate) fn run(
     let runtime = start::runtime().map_err(system)?;
     let inside = runtime.enter();
     let mut signals = Signals::new().map_err(system)?;
-    let reloads = reload_socket::listen();
+    let requests = reload_socket::listen();
     let (failed, failures) = mpsc::unbounded_channel();
     let mut starting = start::Starting::listen(settings, open_files, failed)?;
     telemetry::directories::watch(&starting.dirs, &starting.state, &starting.metrics).map_err(system)?;
@@ -119,7 +119,7 @@ pub(crate) fn run(
             return Err(failure);
         }
     };
-    let mut inputs = MainInputs { signals, reloads, failures };
+    let mut inputs = MainInputs { signals, requests, failures };
     let outcome = serve_until_shutdown(&runtime, &mut running, &mut inputs, &manager, again);
     drop(inside);
     shut_down(outcome, running, runtime, manager.notify.as_deref())
@@ -135,8 +135,13 @@ struct ServiceManager {
 /// What the main thread waits for.
 struct MainInputs {
     signals: Signals,
-    reloads: mpsc::Receiver<ReloadRequest>,
+    requests: mpsc::Receiver<SocketRequest>,
     failures: mpsc::UnboundedReceiver<ServerFailure>,
+}
+
+enum MainEvent {
+    Signal(SignalRequest),
+    Request(SocketRequest),
 }
 
 /// Serves clients, and carries out reloads, until a termination signal arrives or the server fails.
@@ -155,16 +160,22 @@ fn serve_until_shutdown(
         running.tasks.push(tokio::spawn(notice));
     }
     loop {
-        let asked = runtime.block_on(async {
+        let event = runtime.block_on(async {
             tokio::select! {
-                asked = inputs.signals.next() => Ok((asked, None)),
-                Some(request) = inputs.reloads.recv() => Ok((SignalRequest::Reload, Some(request))),
+                signal = inputs.signals.next() => Ok(MainEvent::Signal(signal)),
+                Some(request) = inputs.requests.recv() => Ok(MainEvent::Request(request)),
                 failure = inputs.failures.recv() => Err(failure),
             }
         });
-        match asked? {
-            (SignalRequest::Reload, request) => reload(running, manager, again, request),
-            (SignalRequest::Shutdown(signal), _) => return Ok(signal),
+        match event? {
+            MainEvent::Signal(SignalRequest::Shutdown(signal)) => return Ok(signal),
+            MainEvent::Signal(SignalRequest::Reload) => reload(running, manager, again, None),
+            MainEvent::Request(SocketRequest::Reload(request)) => {
+                reload(running, manager, again, Some(request))
+            }
+            MainEvent::Request(SocketRequest::Facts(request)) => {
+                request.answer(|query| lifecycle::client_facts::collect(&running.state, query));
+            }
         }
     }
 }

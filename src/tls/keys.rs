@@ -7,12 +7,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use rustls::{SignatureScheme, SupportedCipherSuite};
 
 use super::certificate::{Certificate, KeyUsage};
 use super::error::TlsError;
@@ -104,6 +104,11 @@ impl OwnKeys {
         let issuers = trusted.iter().filter_map(|der| Some(Certificate::read(der).ok()?.subject)).collect();
         let request = Request { purpose, host: None, issuers };
         self.keys.iter().min_by_key(|key| request.suitability(key))
+    }
+
+    /// Returns whether a handshake with `suite` can be signed with one of the keys.
+    pub(super) fn can_sign_for(&self, suite: &SupportedCipherSuite) -> bool {
+        self.keys.iter().any(|key| suite.usable_for_signature_algorithm(key.key.algorithm()))
     }
 
     /// Returns the most suitable key that can sign with one of `schemes`, whose order breaks ties. Even an

@@ -77,6 +77,13 @@ impl Material {
         Ok(material)
     }
 
+    /// Returns whether any enabled suite of an enabled version fits one of the keys. In TLS 1.2, a suite needs a key
+    /// of one type.
+    pub(crate) fn has_usable_suite(&self) -> bool {
+        let mut suites = self.engine.provider.cipher_suites.iter();
+        suites.any(|suite| self.engine.versions.contains(&suite.version()) && self.keys.can_sign_for(suite))
+    }
+
     pub(crate) fn notice_texts(&self) -> Vec<String> {
         self.notices.iter().map(ToString::to_string).collect()
     }

@@ -30,6 +30,7 @@ mod images;
 mod index;
 #[cfg(test)]
 mod java_tests;
+mod largest;
 mod link;
 mod load;
 #[cfg(test)]
@@ -55,6 +56,7 @@ pub(crate) use apply::{NodeChange, TxnResult, delete_cost};
 pub(crate) use children::ChildNames;
 pub(crate) use expiry::ExpiryScan;
 pub(crate) use footprint::znode_bytes;
+pub(crate) use largest::LargestDataScan;
 pub(crate) use link::Spawn;
 pub(crate) use load::{LoadError, TreeBuilder};
 pub(crate) use node::NodeId;
@@ -326,6 +328,18 @@ impl Tree {
     ) -> impl Iterator<Item = NodeView<'_>> {
         let own = self.owners.ephemerals_from((session, first.0)).take_while(move |(of, _)| *of == session);
         own.map(|(_, id)| NodeView::new(self, id))
+    }
+
+    /// Returns the paths of at most `most` of those nodes, and the ID at which the next batch begins.
+    pub(crate) fn ephemeral_batch(
+        &self,
+        session: i64,
+        first: NodeId,
+        most: usize,
+    ) -> (Vec<String>, Option<NodeId>) {
+        let mut nodes = self.ephemeral_nodes_from(session, first);
+        let paths = nodes.by_ref().take(most).map(|node| node.path()).collect();
+        (paths, nodes.next().map(|node| node.id()))
     }
 
     /// Returns the number of ephemeral nodes that a session owns.

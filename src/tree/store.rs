@@ -137,6 +137,15 @@ impl NodeStore {
         Some(&self.payload(node)[node.name_len()..])
     }
 
+    /// Returns the size of the data of the node with any allocated ID, or `None` if that is not in the tree.
+    pub(super) fn attached_data_len(&self, id: u32) -> Option<usize> {
+        let node = self.nodes.get(id)?;
+        let len = node.data_len()?;
+        // A snapshot may still hold a detached node, even after its parent has been released.
+        self.nodes.get(node.parent)?;
+        (id == ROOT || self.children(node.parent).get(node.position as usize) == Some(&id)).then_some(len)
+    }
+
     /// Like [`NodeStore::data`], but the result stays valid when the node changes. Large data is not copied.
     pub(super) fn shared_data(&self, id: u32) -> Option<Bytes> {
         let node = &self.nodes[id];

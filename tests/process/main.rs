@@ -28,6 +28,7 @@ mod lifecycle;
 mod locale;
 mod long_requests;
 mod metrics;
+mod plans;
 mod platform;
 mod readiness;
 mod reload;

@@ -9,7 +9,7 @@ use crate::cli::configuration::OnDisk;
 use crate::cli::exit::ExitStatus;
 use crate::cli::output;
 use crate::cli::service::paths;
-use crate::config::{ConfigFileReader, Invocation, LoadRequest, Secret, Settings, jaas, load};
+use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Secret, Settings, jaas, load};
 use crate::net::peering::auth::PeerAuthError;
 
 /// The options by which Sun's and IBM's login modules name a keytab.
@@ -72,9 +72,17 @@ impl Draft {
 
     /// Returns the new settings, with a note if the draft has no zoo.cfg. Fails if they use none of its files.
     pub(super) fn load(&self, request: &LoadRequest) -> Result<(Settings, Vec<EnsembleFinding>), DraftError> {
-        let loaded = load(request, self);
+        self.accept(request, &load(request, self))
+    }
+
+    /// Like [`Draft::load`], for a configuration that has been loaded from this draft.
+    pub(super) fn accept(
+        &self,
+        request: &LoadRequest,
+        loaded: &LoadedConfig,
+    ) -> Result<(Settings, Vec<EnsembleFinding>), DraftError> {
         let errors: Vec<String> = loaded.findings.errors().map(ToString::to_string).collect();
-        let new = loaded.settings.ok_or_else(|| DraftError::Config(errors.join("; ")))?;
+        let new = loaded.settings.clone().ok_or_else(|| DraftError::Config(errors.join("; ")))?;
         let mut notes = Vec::new();
         if let Invocation::File(file) = &request.invocation
             && self.replacement(file).is_none()
@@ -110,7 +118,7 @@ impl Draft {
     }
 
     /// Returns the new version of `path`, which may be a link to the file that is replaced.
-    fn replacement(&self, path: &Path) -> Option<&Path> {
+    pub(super) fn replacement(&self, path: &Path) -> Option<&Path> {
         let found = self.files.iter().find(|(target, _)| target == path || OnDisk.is_same(target, path));
         found.map(|(_, new)| new.as_path())
     }
@@ -125,13 +133,14 @@ impl Draft {
         self.files.iter().any(|(target, _)| target.file_name() == path.file_name())
     }
 
-    /// Makes `settings` name the new versions of the files that connections between members need.
+    /// Makes `settings` name the new versions of the files that connections of members and clients need.
     pub(super) fn redirect(&self, settings: &mut Settings) {
-        let tls = &mut settings.tls.quorum;
-        let stores = [&mut tls.key_store, &mut tls.trust_store];
-        let paths =
-            stores.into_iter().flat_map(|store| store.location.iter_mut().chain(&mut store.password_path));
-        for path in paths.chain(&mut tls.crl_path).chain(&mut settings.auth.krb5_conf) {
+        let paths = [&mut settings.tls.quorum, &mut settings.tls.client].into_iter().flat_map(|tls| {
+            let stores = [&mut tls.key_store, &mut tls.trust_store].into_iter();
+            let paths = stores.flat_map(|store| store.location.iter_mut().chain(&mut store.password_path));
+            paths.chain(&mut tls.crl_path)
+        });
+        for path in paths.chain(&mut settings.auth.krb5_conf) {
             if let Some(new) = self.replacement(path) {
                 new.clone_into(path);
             }

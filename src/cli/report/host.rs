@@ -4,72 +4,17 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use jiff::Timestamp;
 
 use super::bundle::Bundle;
-use crate::cli::configuration::OnDisk;
-use crate::config::{ConfigFileReader as _, LoadRequest, load};
+use crate::cli::local_server::{ServerProcess, system_file};
 use crate::os::clock;
 use crate::types::version::LONG_VERSION;
 
 /// Maximum number of files that a report lists for one directory, which may never have been purged.
 const REPORT_LISTED_FILES: usize = 10_000;
-
-/// Reads a file of the operating system. Which of them exist depends on its version.
-fn system_file(path: impl AsRef<Path>) -> String {
-    fs::read(path)
-        .map_or_else(|error| error.to_string(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// A running `oxkeeper serve`.
-pub(super) struct ServerProcess {
-    /// Its directory in `/proc`.
-    directory: PathBuf,
-    words: Vec<String>,
-}
-
-impl ServerProcess {
-    /// Finds the server that was started with `config`. Its command line selects files for the report, so only
-    /// processes of root, of the current user and of the owner of the data are considered.
-    pub(super) fn find(config: &Path) -> Option<ServerProcess> {
-        let directories = load(&LoadRequest::file(config), &OnDisk).directories;
-        let owner = directories.and_then(|(data, _)| data.join("version-2").metadata().ok());
-        let trusted = [0, rustix::process::getuid().as_raw(), owner.map_or(0, |metadata| metadata.uid())];
-        fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
-            let directory = entry.path();
-            let status = system_file(directory.join("status"));
-            let uids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
-            let uid: u32 = uids.split_whitespace().next()?.parse().ok()?;
-            let command = trusted.contains(&uid).then(|| system_file(directory.join("cmdline")))?;
-            let process =
-                ServerProcess { directory, words: command.split('\0').map(str::to_owned).collect() };
-            process.serves(config).then_some(process)
-        })
-    }
-
-    fn serves(&self, config: &Path) -> bool {
-        let mut files =
-            self.words.iter().map(|word| self.file("cwd").join(word.trim_start_matches("--config=")));
-        self.words.get(1).is_some_and(|word| word == "serve")
-            && files.any(|file| OnDisk.is_same(&file, config))
-    }
-
-    pub(super) fn file(&self, name: &str) -> PathBuf {
-        self.directory.join(name)
-    }
-
-    pub(super) fn words(&self) -> &[String] {
-        &self.words
-    }
-
-    /// Returns the values of the `-D` options.
-    pub(super) fn properties(&self) -> Vec<String> {
-        let command = self.words.join("\0").replace("\0-D\0", "\0-D");
-        command.split('\0').filter_map(|word| word.strip_prefix("-D")).map(str::to_owned).collect()
-    }
-}
 
 /// Returns the environments of this process and of the server. They are searched for secrets, not reported.
 pub(super) fn environments(process: Option<&ServerProcess>) -> String {

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::bundle::Bundle;
-use super::host::ServerProcess;
-use super::redact::read_text;
 use crate::cli::configuration::unquote;
+use crate::cli::local_server::ServerProcess;
+use crate::cli::redaction::redactor::read_text;
 use crate::config::properties::parse_properties;
 use crate::config::shell::parse_assignments;
 

@@ -11,8 +11,6 @@ mod bundle;
 mod host;
 mod live;
 mod logs;
-mod redact;
-mod settings;
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -26,15 +24,16 @@ use super::configuration::default_config;
 use super::connection::{ConnectionArgs, HEADING};
 use super::error::CommandError;
 use super::exit::ExitStatus;
+use super::local_server::ServerProcess;
 use super::output::{self, counted};
+use super::redaction::redactor::Redactor;
+use super::redaction::settings;
 use super::service::{Assessment, ServiceArgs};
 use super::status::parse_member;
 use super::status::survey::SurveyOptions;
 use crate::client::HostPort;
 use crate::config::Settings;
 use bundle::Bundle;
-use host::ServerProcess;
-use redact::Redactor;
 
 /// How much of each log `oxkeeper report` includes by default, in MiB. Compressed, this fits into an email.
 const REPORT_LOG_MIB: u64 = 16;

@@ -40,13 +40,9 @@ pub(crate) fn survey_idle_clients(shared: &Shared, wall_ms: i64) {
 fn survey_ephemerals(shared: &Shared, conn: &Conn) {
     let mut next = Some(NodeId::default());
     while let Some(first) = next {
-        let store = shared.store();
-        let mut nodes = store.tree.ephemeral_nodes_from(conn.session_id().0, first);
-        let paths: Vec<String> =
-            nodes.by_ref().take(WATCHES_LISTED_AT_ONCE).map(|node| node.path()).collect();
-        next = nodes.next().map(|node| node.id());
-        drop(nodes);
-        drop(store);
+        let (paths, rest) =
+            shared.store().tree.ephemeral_batch(conn.session_id().0, first, WATCHES_LISTED_AT_ONCE);
+        next = rest;
         for path in paths {
             conn.with_grants(shared, |grants| grants.record_ephemeral(&path, conn.peer.ip()));
         }

@@ -2,6 +2,7 @@
 //! startup, startup warnings, watching the memory, and systemd integration.
 
 pub(crate) mod audit;
+pub(crate) mod client_facts;
 pub(crate) mod credentials;
 mod drain;
 mod jaas_file;

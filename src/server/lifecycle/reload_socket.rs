@@ -1,4 +1,5 @@
-//! The socket through which `oxkeeper reload` asks a server to reload, and receives the verdict.
+//! The socket through which `oxkeeper reload` asks a server to reload, and receives the verdict. Commands on the
+//! same host also ask for [facts about the clients](super::client_facts) through it.
 //!
 //! Its name is derived from the server's process id, so that the command needs nothing from a configuration that
 //! may be broken. The name is abstract: it needs no writable directory, and disappears with the process.
@@ -17,8 +18,15 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
+use super::client_facts::{ClientFacts, FactsQuery};
+
 const REQUEST_BYTES: usize = 7;
-const MAX_REPLY_BYTES: u64 = 16 << 20;
+/// This request is followed by a [`FactsQuery`], and by the end of the stream.
+const FACTS_REQUEST: [u8; REQUEST_BYTES] = *b"client\n";
+/// A query lists the paths of two configurations.
+const MAX_QUERY_BYTES: u64 = 16 << 20;
+/// Leaves room for the longest list of sessions, even if much of it has to be escaped.
+const MAX_REPLY_BYTES: u64 = 256 << 20;
 /// The pause after a failed `accept`, which usually means that there are no file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -57,13 +65,48 @@ pub(crate) struct ReloadRequest {
     pub reply: oneshot::Sender<ReloadVerdict>,
 }
 
+/// A request for facts about the clients.
+pub(crate) struct FactsRequest {
+    query: FactsQuery,
+    reply: oneshot::Sender<Vec<u8>>,
+}
+
+impl FactsRequest {
+    /// Encodes the reply on the caller's thread, because a long one would delay the clients of a connection thread.
+    pub(crate) fn answer(self, collect: impl FnOnce(&FactsQuery) -> ClientFacts) {
+        let encoded = serde_json::to_vec(&collect(&self.query)).expect("the facts have no map");
+        // The command may have given up waiting.
+        let _ = self.reply.send(encoded);
+    }
+}
+
+pub(crate) enum SocketRequest {
+    Reload(ReloadRequest),
+    Facts(FactsRequest),
+}
+
+/// Why there are no facts about a server's clients.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FactsError {
+    #[error("no running server was found")]
+    NotRunning,
+    #[error("only root and the server's user can ask the server")]
+    NotPermitted,
+    #[error("the server does not report its clients, which needs release 0.7.0")]
+    Unsupported,
+    #[error("the server has not answered within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("the server gave no valid answer: {0}")]
+    Connection(#[from] io::Error),
+}
+
 /// A leading NUL makes the name abstract.
 fn address(pid: i32) -> String {
     format!("\0oxkeeper-reload-{pid}")
 }
 
 /// Accepts requests until the runtime ends. Without the socket there are none, and the command sends SIGHUP instead.
-pub(crate) fn listen() -> mpsc::Receiver<ReloadRequest> {
+pub(crate) fn listen() -> mpsc::Receiver<SocketRequest> {
     let (requests, received) = mpsc::channel(1);
     match UnixListener::bind(address(rustix::process::getpid().as_raw_nonzero().get())) {
         Ok(listener) => drop(tokio::spawn(accept(listener, requests))),
@@ -72,7 +115,7 @@ pub(crate) fn listen() -> mpsc::Receiver<ReloadRequest> {
     received
 }
 
-async fn accept(listener: UnixListener, requests: mpsc::Sender<ReloadRequest>) {
+async fn accept(listener: UnixListener, requests: mpsc::Sender<SocketRequest>) {
     let owners = [0, rustix::process::geteuid().as_raw()];
     loop {
         match listener.accept().await {
@@ -85,12 +128,20 @@ async fn accept(listener: UnixListener, requests: mpsc::Sender<ReloadRequest>) {
     }
 }
 
-async fn answer(mut stream: UnixStream, requests: mpsc::Sender<ReloadRequest>) -> Option<()> {
+async fn answer(mut stream: UnixStream, requests: mpsc::Sender<SocketRequest>) -> Option<()> {
     let mut request = [0; REQUEST_BYTES];
     stream.read_exact(&mut request).await.ok()?;
+    if request == FACTS_REQUEST {
+        let mut query = Vec::new();
+        (&mut stream).take(MAX_QUERY_BYTES).read_to_end(&mut query).await.ok()?;
+        let query = serde_json::from_slice(&query).ok()?;
+        let (reply, facts) = oneshot::channel();
+        requests.send(SocketRequest::Facts(FactsRequest { query, reply })).await.ok()?;
+        return stream.write_all(&facts.await.ok()?).await.ok();
+    }
     let mode = [ReloadMode::Normal, ReloadMode::Forced].into_iter().find(|mode| mode.request() == request)?;
     let (reply, verdict) = oneshot::channel();
-    requests.send(ReloadRequest { mode, reply }).await.ok()?;
+    requests.send(SocketRequest::Reload(ReloadRequest { mode, reply })).await.ok()?;
     stream.write_all(&serde_json::to_vec(&verdict.await.ok()?).ok()?).await.ok()
 }
 
@@ -106,11 +157,34 @@ pub(crate) async fn request(pid: i32, mode: ReloadMode) -> io::Result<Option<Rel
 }
 
 async fn exchange(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
-    let connected = UnixStream::connect(address(pid)).await.ok();
-    let is_server = |stream: &UnixStream| stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(pid));
-    let Some(mut stream) = connected.filter(is_server) else { return Ok(None) };
-    stream.write_all(&mode.request()).await?;
+    let Some(stream) = connect(pid).await else { return Ok(None) };
+    Ok(Some(serde_json::from_slice(&round_trip(stream, &mode.request()).await?)?))
+}
+
+/// Asks the server with this process id about its clients. This changes nothing.
+pub(crate) async fn facts(pid: i32, query: &FactsQuery) -> Result<ClientFacts, FactsError> {
+    let stream = connect(pid).await.ok_or(FactsError::Unsupported)?;
+    let query = serde_json::to_vec(query).expect("the query has no map");
+    // An earlier release closes the connection, which is a reset if it has not read the whole request.
+    match round_trip(stream, &[&FACTS_REQUEST[..], &query].concat()).await {
+        Ok(reply) if reply.is_empty() => Err(FactsError::Unsupported),
+        Ok(reply) => Ok(serde_json::from_slice(&reply).map_err(io::Error::from)?),
+        Err(why) if matches!(why.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
+            Err(FactsError::Unsupported)
+        }
+        Err(why) => Err(why.into()),
+    }
+}
+
+async fn connect(pid: i32) -> Option<UnixStream> {
+    let stream = UnixStream::connect(address(pid)).await.ok()?;
+    stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(pid)).then_some(stream)
+}
+
+async fn round_trip(mut stream: UnixStream, request: &[u8]) -> io::Result<Vec<u8>> {
+    stream.write_all(request).await?;
+    stream.shutdown().await?;
     let mut reply = Vec::new();
     stream.take(MAX_REPLY_BYTES).read_to_end(&mut reply).await?;
-    Ok(Some(serde_json::from_slice(&reply)?))
+    Ok(reply)
 }

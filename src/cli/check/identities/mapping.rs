@@ -76,7 +76,11 @@ impl<'a> IdMapping<'a> {
         )
     }
 
-    fn id_of(&self, mechanism: Mechanism, name: &str) -> Option<String> {
+    pub(in crate::cli::check) fn providers(&self) -> &Providers {
+        &self.providers
+    }
+
+    pub(in crate::cli::check) fn id_of(&self, mechanism: Mechanism, name: &str) -> Option<String> {
         let can_authenticate = match mechanism {
             Mechanism::Gssapi => self.settings.accepts_kerberos(),
             Mechanism::DigestMd5 => self.settings.password_users().contains(&name),

@@ -73,7 +73,7 @@ fn unchecked(why: &str) -> EnsembleFinding {
     EnsembleFinding::unchecked(format!("whether clients keep their ids: {why}"))
 }
 
-fn mapping_of(settings: &Settings) -> Option<IdMapping<'_>> {
+pub(super) fn mapping_of(settings: &Settings) -> Option<IdMapping<'_>> {
     let conf =
         settings.auth.krb5_conf.clone().map_or_else(Krb5Conf::of_process, |file| Krb5Conf::read(&[file]));
     IdMapping::new(settings, &conf)

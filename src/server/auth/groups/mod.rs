@@ -340,7 +340,7 @@ impl SystemGroups {
 }
 
 /// Returns the groups that the settings name but do not define.
-fn named_groups(settings: &Settings) -> BTreeSet<String> {
+pub(crate) fn named_groups(settings: &Settings) -> BTreeSet<String> {
     let access = &settings.access;
     let entries = access.policies.iter().flat_map(|policy| &policy.entries).map(|(selector, _)| selector);
     let lists = access.groups.values().chain(access.denied.values()).flatten();

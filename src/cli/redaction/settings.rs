@@ -1,15 +1,15 @@
-//! Describes a configuration for a report, and registers its secrets with the redactor.
+//! Describes a configuration for a report or a plan, and registers its secrets with the redactor.
 //!
 //! This is stricter than `oxkeeper check`, whose output stays on the host. A typing error can turn a password
 //! into an unknown key, an invalid value or the tail of another value, so all of those are withheld.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::redact::{MASK, Redactor, read_text, secret_values};
+use super::redactor::{MASK, Redactor, read_text, secret_values};
 use crate::config::LoadedConfig;
 use crate::config::finding::{Finding, clip};
-use crate::config::jaas::Jaas;
+use crate::config::jaas::{Jaas, LoginModule};
 use crate::config::keys::{self, ConfigValueKind, Key};
 use crate::config::properties::parse_properties;
 use crate::config::report::{KeyReport, KeyVerdict};
@@ -34,20 +34,35 @@ const PUBLIC_OPTIONS: [&str; 14] = [
     "username",
 ];
 
-pub(super) fn describe(loaded: &LoadedConfig, checked_as: &str, redactor: &mut Redactor) -> String {
+/// Registers the secrets in the files of `loaded`. Returns the keys whose values span several lines.
+pub(crate) fn learn_files(
+    loaded: &LoadedConfig,
+    locate: impl Fn(&Path) -> PathBuf,
+    redactor: &mut Redactor,
+) -> BTreeSet<String> {
     let files: BTreeSet<&str> =
         loaded.keys.iter().filter(|key| key.line.is_some()).map(|key| key.source.as_str()).collect();
     let mut continued = BTreeSet::new();
     for file in files {
-        redactor.learn_config_file(Path::new(file));
-        let entries = parse_properties(read_text(Path::new(file)).as_bytes()).unwrap_or_default();
+        let file = locate(Path::new(file));
+        redactor.learn_config_file(&file);
+        let entries = parse_properties(read_text(&file).as_bytes()).unwrap_or_default();
         continued
             .extend(entries.into_iter().filter(|entry| entry.last_line > entry.line).map(|entry| entry.key));
     }
+    continued
+}
+
+pub(crate) fn describe(loaded: &LoadedConfig, checked_as: &str, redactor: &mut Redactor) -> String {
+    let continued = learn_files(loaded, Path::to_owned, redactor);
     let mut lines = vec![format!("Checked as {checked_as}.\n\nSettings:")];
     for setting in &loaded.keys {
         let line = setting.line.map(|line| format!(":{line}")).unwrap_or_default();
-        let text = describe_setting(setting, continued.contains(&setting.key), redactor);
+        let text = match shown_part(setting, continued.contains(&setting.key), redactor) {
+            ShownPart::UnknownKey => format!("{MASK}={MASK}"),
+            ShownPart::Whole(key) => format!("{}={}", setting.key, key.masked(setting.written().reveal())),
+            ShownPart::Beginning(head) => format!("{}={head}{MASK}", setting.key),
+        };
         lines.push(format!("{}{line}: {text}{}", setting.source, describe_verdict(&setting.verdict)));
     }
     if let Some(jaas) = &loaded.jaas {
@@ -63,7 +78,17 @@ fn table_entry(name: &str) -> Option<&'static Key> {
     SettingName::Key(name.to_owned()).resolve().map(|(key, ..)| key).or_else(|| keys::by_property(name))
 }
 
-fn describe_setting(setting: &KeyReport, is_continued: bool, redactor: &mut Redactor) -> String {
+/// How much of a setting's value may be shown.
+pub(crate) enum ShownPart {
+    UnknownKey,
+    /// All of it, apart from the hashes that [`Key::masked`] removes.
+    Whole(&'static Key),
+    /// Only this text, which may be empty.
+    Beginning(String),
+}
+
+/// Decides how much of a value may be shown, and registers the rest with the redactor.
+pub(crate) fn shown_part(setting: &KeyReport, is_continued: bool, redactor: &mut Redactor) -> ShownPart {
     let value = setting.written().reveal();
     if setting.is_secret && value.parse::<bool>().is_err() {
         redactor.learn(value);
@@ -73,12 +98,12 @@ fn describe_setting(setting: &KeyReport, is_continued: bool, redactor: &mut Reda
         if !Path::new(value).exists() {
             redactor.suspect(value);
         }
-        return format!("{MASK}={MASK}");
+        return ShownPart::UnknownKey;
     };
     if key.kind == ConfigValueKind::Secret {
         redactor.suspect(value);
         redactor.suspect(value.rsplit(':').next().unwrap_or_default());
-        return format!("{}={MASK}", setting.key);
+        return ShownPart::Beginning(String::new());
     }
     learn_named_file(key, Path::new(value), redactor);
     let head = before_comment(value);
@@ -95,7 +120,11 @@ fn describe_setting(setting: &KeyReport, is_continued: bool, redactor: &mut Reda
     for identity in value.split(',').filter(|item| item.to_ascii_lowercase().contains("digest:")) {
         redactor.suspect(identity.splitn(3, ':').nth(2).unwrap_or_default());
     }
-    format!("{}={}{}", setting.key, key.masked(shown), if withheld.is_empty() { "" } else { MASK })
+    if withheld.is_empty() {
+        ShownPart::Whole(key)
+    } else {
+        ShownPart::Beginning(key.masked(shown).into_owned())
+    }
 }
 
 /// Returns `value` up to a `#`, or up to white space that does not separate the items of a list.
@@ -164,22 +193,31 @@ fn describe_jaas(jaas: &Jaas, redactor: &mut Redactor) -> Vec<String> {
     for section in &jaas.sections {
         for module in &section.modules {
             lines.push(format!("{}: {} {:?}", section.name, module.class, module.flag));
-            for (_, password) in module.digest_users().chain(module.digest_login()) {
-                redactor.learn(password.reveal());
-            }
-            for (name, value) in &module.options {
-                if PUBLIC_OPTIONS.contains(&name.to_ascii_lowercase().as_str()) {
-                    lines.push(format!("    {name}={}", before_comment(value.reveal())));
-                } else {
-                    redactor.suspect(value.reveal());
-                    // The rest of an unquoted password can be read as the name of another option.
-                    let is_known = name.starts_with("user_") || name.eq_ignore_ascii_case("password");
-                    lines.push(format!("    {}={MASK}", if is_known { name.as_str() } else { MASK }));
-                }
-            }
+            lines.extend(
+                shown_options(module, redactor).iter().map(|(name, value)| format!("    {name}={value}")),
+            );
         }
     }
     lines
+}
+
+/// Returns the name and the value of each option as they may be shown, and registers the others with the redactor.
+pub(crate) fn shown_options<'a>(module: &'a LoginModule, redactor: &mut Redactor) -> Vec<(&'a str, &'a str)> {
+    for (_, password) in module.digest_users().chain(module.digest_login()) {
+        redactor.learn(password.reveal());
+    }
+    let mut shown = Vec::new();
+    for (name, value) in &module.options {
+        if PUBLIC_OPTIONS.contains(&name.to_ascii_lowercase().as_str()) {
+            shown.push((name.as_str(), before_comment(value.reveal())));
+        } else {
+            redactor.suspect(value.reveal());
+            // The rest of an unquoted password can be read as the name of another option.
+            let is_known = name.starts_with("user_") || name.eq_ignore_ascii_case("password");
+            shown.push((if is_known { name.as_str() } else { MASK }, MASK));
+        }
+    }
+    shown
 }
 
 fn describe_finding(finding: &Finding) -> String {

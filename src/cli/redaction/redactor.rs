@@ -14,7 +14,7 @@ use crate::config::properties::decode_text;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::types::text::escape_lines;
 
-pub(super) const MASK: &str = "***";
+pub(crate) const MASK: &str = "***";
 /// Text below this length occurs by chance inside of other words.
 const DISTINCTIVE_LENGTH: usize = 6;
 /// The endings of names whose values are secret.
@@ -53,21 +53,21 @@ const AUDIT_MARKERS: [&str; 4] = ["INFO  audit: ", "ERROR audit: ", "\"target\":
 const CONFIG_ENDINGS: [&str; 5] = [".cfg", ".conf", ".env", ".sh", ".next"];
 
 #[derive(Default)]
-pub(super) struct Redactor {
+pub(crate) struct Redactor {
     secrets: BTreeSet<String>,
     /// The names of the configuration files, in lower case.
     config_names: BTreeSet<String>,
 }
 
 /// Returns the text of a small regular file, or nothing if it cannot be read.
-pub(super) fn read_text(path: &Path) -> String {
+pub(crate) fn read_text(path: &Path) -> String {
     let read = || decode_text(&OnDisk.read(path, CONFIG_MAX_BYTES).ok()??).ok();
     path.is_file().then(read).flatten().unwrap_or_default()
 }
 
 impl Redactor {
     /// Registers a secret, including the forms in which text and JSON logs would escape it.
-    pub(super) fn learn(&mut self, secret: &str) {
+    pub(crate) fn learn(&mut self, secret: &str) {
         for line in secret.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let json = line.replace('\\', "\\\\").replace('"', "\\\"");
             self.secrets.extend([line.to_owned(), line.escape_debug().to_string(), json]);
@@ -75,7 +75,7 @@ impl Redactor {
     }
 
     /// Registers text that may be a secret, unless it is too common to be masked everywhere, like `true`.
-    pub(super) fn suspect(&mut self, text: &str) {
+    pub(crate) fn suspect(&mut self, text: &str) {
         if text.len() >= DISTINCTIVE_LENGTH {
             self.learn(text);
         }
@@ -83,7 +83,7 @@ impl Redactor {
 
     /// Registers the values that `text` assigns to secret names. This needs no valid syntax, so it also covers
     /// comments and files that cannot be parsed.
-    pub(super) fn learn_assignments(&mut self, text: &str) {
+    pub(crate) fn learn_assignments(&mut self, text: &str) {
         for line in text.split(['\n', '\0']) {
             for start in secret_values(line) {
                 let rest = line[start..].trim_start();
@@ -96,19 +96,19 @@ impl Redactor {
         }
     }
 
-    pub(super) fn learn_config_file(&mut self, path: &Path) {
+    pub(crate) fn learn_config_file(&mut self, path: &Path) {
         self.config_names.extend(path.file_name().map(|name| name.to_string_lossy().to_ascii_lowercase()));
         self.learn_assignments(&read_text(path));
     }
 
     /// Masks the known secrets, and text that has the form of a hash or a key.
-    pub(super) fn line(&self, line: &str) -> String {
+    pub(crate) fn line(&self, line: &str) -> String {
         self.mask(line, None)
     }
 
     /// Like [`Redactor::line`], but also withholds audit records, and cuts the line where a secret of unknown value
     /// may begin.
-    pub(super) fn log_line(&self, line: &str) -> String {
+    pub(crate) fn log_line(&self, line: &str) -> String {
         if AUDIT_MARKERS.iter().any(|marker| line.contains(*marker)) {
             return "(audit record)".to_owned();
         }
@@ -158,7 +158,7 @@ fn is_word(line: &str, range: &Range<usize>) -> bool {
 }
 
 /// Returns the offsets at which the values of secret names begin, as in `password=` and JAAS's `user_bob=`.
-pub(super) fn secret_values(line: &str) -> Vec<usize> {
+pub(crate) fn secret_values(line: &str) -> Vec<usize> {
     let lower = line.to_ascii_lowercase();
     let starts = lower.match_indices(['=', ':']).filter_map(|(at, sign)| {
         let before = lower[..at].trim_end_matches([' ', '\t', '"', '\'', '\\']);
