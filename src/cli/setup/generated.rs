@@ -1,7 +1,7 @@
 //! Brings derived files up to date without discarding an operator's edits.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
@@ -9,8 +9,14 @@ use super::directory::{CHECKSUMS, Directory, File};
 use super::error::SetupError;
 use super::plan::{MRS_PORT, PEER_PORTS, TLS_PORT};
 use super::report::Warnings;
+use super::withheld::Baseline;
+
+/// For each edited `zoo.cfg`, the keys whose change it lacks.
+pub(super) type WithheldKeys = BTreeMap<PathBuf, Vec<String>>;
 
 /// The checksum of each derived file as it was last generated. A file with another checksum has been edited.
+///
+/// Each `zoo.cfg` has a second entry for its [`Baseline`]. Earlier releases drop it, so it cannot become outdated.
 #[derive(Default)]
 pub(super) struct Checksums(BTreeMap<PathBuf, String>);
 
@@ -40,8 +46,11 @@ impl Checksums {
         directory: &mut Directory,
         files: Vec<File>,
         warnings: &mut Warnings,
-    ) -> Result<(), SetupError> {
-        self.0.retain(|path, _| files.iter().any(|file| file.path == *path));
+    ) -> Result<WithheldKeys, SetupError> {
+        let mut withheld = WithheldKeys::new();
+        self.0.retain(|path, _| {
+            files.iter().any(|file| file.path == *path || baseline_of(&file.path) == *path)
+        });
         for file in files {
             let recorded = self.0.get(&file.path);
             let wanted = checksum(&file.content);
@@ -55,7 +64,10 @@ impl Checksums {
                     directory.put(File::public(file.path.with_extension("sh.old"), script.to_vec()));
                 }
                 Some(_) if recorded == Some(&wanted) && !is_config => continue,
-                Some(_) => {
+                Some(edited) => {
+                    if is_config {
+                        withheld.insert(file.path.clone(), self.withheld_keys(&file, &edited));
+                    }
                     let advice =
                         if is_config { "move your settings to site.cfg" } else { "save your changes" };
                     warnings.push(format!(
@@ -66,13 +78,35 @@ impl Checksums {
                     continue;
                 }
             }
+            if is_config {
+                self.0.insert(baseline_of(&file.path), Baseline::of(&file.content).to_text());
+            }
             self.0.insert(file.path.clone(), wanted);
             directory.put(file);
         }
         let text = serde_json::to_string_pretty(&self.0).expect("the paths are ASCII");
         directory.put(File::private(CHECKSUMS, text + "\n"));
-        Ok(())
+        Ok(withheld)
     }
+
+    fn withheld_keys(&mut self, generated: &File, edited: &[u8]) -> Vec<String> {
+        let entry = baseline_of(&generated.path);
+        let mut baseline = match self.0.get(&entry) {
+            Some(text) => Baseline::parse(text),
+            None if self.0.get(&generated.path) == Some(&checksum(&generated.content)) => {
+                Baseline::of(&generated.content)
+            }
+            // The file was edited under an earlier release, so any generated setting that it lacks may be a change.
+            None => Baseline::default(),
+        };
+        let keys = baseline.advance(&generated.content, edited);
+        self.0.insert(entry, baseline.to_text());
+        keys
+    }
+}
+
+fn baseline_of(config: &Path) -> PathBuf {
+    config.join("settings")
 }
 
 fn checksum(content: &[u8]) -> String {

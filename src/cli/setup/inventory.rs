@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::adopted::config::server_address;
 use super::directory::{Directory, File};
 use super::error::SetupError;
+use super::generated::WithheldKeys;
 use super::layout::InstallLayout;
 use super::plan::{Member, Rotation, SetupPlan};
 use super::session_secret;
@@ -23,6 +24,7 @@ pub(super) fn update(
     directory: &mut Directory,
     plan: &SetupPlan,
     members: &[Member],
+    withheld: &WithheldKeys,
 ) -> Result<(), SetupError> {
     let mut hosts = Map::new();
     for member in members {
@@ -39,6 +41,9 @@ pub(super) fn update(
         if let Some(site) = &plan.adopted {
             own["oxkeeper_config"] = json!(site.installation(&member.host)?.config.path);
             own["oxkeeper_server"] = json!(server_address(directory, member)?);
+        }
+        if let Some(keys) = withheld.get(&member.folder().join("zoo.cfg")).filter(|keys| !keys.is_empty()) {
+            own["oxkeeper_withheld"] = json!(keys);
         }
         hosts.insert(member.host.to_string(), own);
     }

@@ -29,6 +29,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod withheld;
 
 use std::path::Path;
 
@@ -94,8 +95,8 @@ fn execute(args: &SetupArgs, warnings: &mut Warnings) -> Result<String, SetupErr
         Some(site) => site.review(&directory, &members, &files, warnings)?,
         None => site_check::check(&directory, &members, &files, warnings)?,
     }
-    checksums.update(&mut directory, files, warnings)?;
-    inventory::update(&mut directory, &plan, &members)?;
+    let withheld = checksums.update(&mut directory, files, warnings)?;
+    inventory::update(&mut directory, &plan, &members, &withheld)?;
     directory.put_plan(&plan);
 
     let secret_rotation = session_secret::progress(&directory)?;
