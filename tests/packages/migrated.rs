@@ -126,3 +126,8 @@ fn the_playbooks_log_in_where_kerberos_is_optional() {
 fn the_plan_refuses_a_wrong_key_and_lost_ids() {
     assert_passes("new_files", "can_install");
 }
+
+#[test]
+fn the_installer_records_the_origin_of_each_file() {
+    assert_passes("file_origins", "can_install");
+}

@@ -100,6 +100,43 @@ optional_login() {
     accepts 'closing_warning=.*no longer offers' as_playbook verify_login
 }
 
+# install_plan ID [OPTION...]: runs the installer as the playbook does.
+install_plan() { oxkeeper setup --out ensemble && echo "$1" > "$FOLDER/.plan" && touch "$FOLDER/.earlier-zoo.cfg" && installer "${@:2}"; }
+has_origins() { install_plan next --dry-run > said && [ "$(sed -n 's/^origin: //p' said)" = "$1" ]; }
+
+file_origins() {
+    write_directory
+    install_plan adoption --adopt
+    echo snapCount=1000 >> ensemble/site.cfg
+    has_origins ''
+    install_plan first
+    has_origins 'zoo.cfg first had'
+    cp "$FOLDER/zoo.cfg" first.cfg
+    sed -i s/snapCount=1000/snapCount=2000/ ensemble/site.cfg
+    has_origins 'zoo.cfg first replaces'
+    cp first.cfg "$FOLDER/.earlier-zoo.cfg"
+    has_origins 'zoo.cfg first had'
+    rm "$FOLDER/.earlier-zoo.cfg"
+    install_plan failed --save saved
+    has_origins 'zoo.cfg failed had'
+    installer --undo saved
+    has_origins 'zoo.cfg first replaces'
+    install_plan second
+    sed -i s/:2888:/:2889:/ ensemble/site.cfg
+    accepts "changed: $CONFIG" install_plan members
+    has_origins 'zoo.cfg second had'
+    configure maxCnxns=70
+    install_plan force --force
+    has_origins 'zoo.cfg second had'
+    echo maxCnxns=70 | tee -a "$CONFIG" >> ensemble/site.cfg
+    accepts 'origin: zoo.cfg carried-over had' install_plan carried-over --adopt
+    echo maxCnxns=80 >> ensemble/site.cfg
+    oxkeeper setup --out ensemble
+    rm "$FOLDER/.plan"
+    installer
+    has_origins ''
+}
+
 plan_new_files() { oxkeeper setup --out ensemble && as_playbook 'run_installer --dry-run && test_keytab && test_ids && echo "$keytab_change"'; }
 
 new_files() {

@@ -26,6 +26,7 @@ start_unit() { # start_unit UNIT EVENT
         [ -e "$file" ] || continue
         while read -r line; do [[ $line != *PathExists=!* || ! -e ${line#*!} ]] || return 1; done < "$file"
     done
+    [ ! -p "$ROOT/slow-start" ] || read -rt 120 line <> "$ROOT/slow-start"
     if [ "$1" = oxkeeper ] && [ -e "$ROOT/fails-once" ]; then
         rm -f "$ROOT/fails-once" "$ROOT/active/oxkeeper"
         return 1
@@ -83,6 +84,16 @@ two_others_serve() {
     [ $count -ge 2 ]
 }
 
+# The findings come from $ROOT/findings.
+compare_configs() { # compare_configs OLD NEW
+    local changes findings
+    [ ! -e "$ROOT/cannot-compare" ] || { echo "$2 is invalid" >&2; return 2; }
+    changes=$(grep -vxFf "$1" "$2" | sed -nE '/^server/d; s/^([^#].*)=(.*)/{"key": "\1", "summary": "-> \2"}/p' | paste -sd, -)
+    findings=$(cat "$ROOT/findings" 2> /dev/null)
+    echo "{\"changes\": [$changes], \"findings\": [$findings]}"
+    [[ $findings != *refusal* ]]
+}
+
 oxkeeper() {
     case $* in
         restore\ * | backup\ * | 'check --json '* | --version) command oxkeeper "$@" ;;
@@ -90,6 +101,8 @@ oxkeeper() {
         'status --json '* | 'status --ensemble '*) ensemble_status ;;
         'status --safe-to-stop '*) two_others_serve ;;
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
+        'check --help') [ -e "$ROOT/is-old" ] || echo --changes-to ;;
+        check\ *\ --changes-to\ *) compare_configs "$2" "$4$2" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
         shell\ *' sync /') echo 'Sync is OK' ;;
         doctor\ keytab\ *' --principal zookeeper/outdated') event login && echo 'error    DOC_KEYTAB_STALE  Preauthentication failed' ;;
@@ -98,22 +111,40 @@ oxkeeper() {
     esac
 }
 
-# sh install.sh OPTION...: only a change of zoo.cfg needs a restart.
+is_replaced() { # is_replaced NAME [NEW_NAME]
+    local old new
+    read -rd '' old < "$ROOT/etc/oxkeeper/$1"
+    read -rd '' new < "$FILES/${2:-$1}"
+    [ "$old" != "$new" ]
+}
+
+print_origin() {
+    local state=had origin=$ROOT/etc/oxkeeper/$1.origin
+    [ -s "$origin" ] || return 0
+    ! is_replaced "$1" || { [ "$1" = zoo.cfg ] && ! is_replaced zoo.cfg .earlier-zoo.cfg; } || state=replaces
+    echo "origin: $1 $(< "$origin") $state"
+}
+
+# sh install.sh OPTION...: only a change of zoo.cfg needs a restart. tests/packages/playbook_checks.sh tests the real origins.
 sh() {
-    local name old new installed=$ROOT/etc/oxkeeper
+    local name names=(zoo.cfg ca.pem server.crt session.secret) installed=$ROOT/etc/oxkeeper
     case $2 in
         --dry-run)
-            for name in zoo.cfg ca.pem server.crt session.secret; do
-                read -rd '' old < "$installed/$name"
-                read -rd '' new < "$FILES/$name"
-                [ "$old" != "$new" ] || continue
+            for name in "${names[@]}"; do
+                print_origin "$name"
+                is_replaced "$name" || continue
                 echo "would change: $installed/$name"
-                [ $name != zoo.cfg ] || echo 'Restart needed'
+                [ "$name" != zoo.cfg ] || echo 'Restart needed'
             done
             ;;
-        --save) { [ -d "$3" ] || cp -r "$installed" "$3"; } && cp "$FILES"/* "$installed" && sync ;;
-        --undo) cp "$3"/* "$installed" ;;
-        --adopt | --draft) ;;
+        --save)
+            [ -d "$3" ] || cp -r "$installed" "$3" || return 1
+            for name in "${names[@]}"; do ! is_replaced "$name" || cp "$FILES/.plan" "$installed/$name.origin"; done
+            cp "$FILES"/* "$installed" && sync
+            ;;
+        --undo) rm -f "$installed"/*.origin && cp "$3"/* "$installed" ;;
+        --draft) install -D "$FILES/zoo.cfg" "$3$installed/zoo.cfg" ;;
+        --adopt) ;;
         *) unexpected sh "$@" ;;
     esac
 }

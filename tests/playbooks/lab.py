@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from oxkeeper_control import ensemble
+from oxkeeper_control import ensemble, waiting
 from oxkeeper_control.directory import Directory
 from oxkeeper_control.procedures import run_procedure
 from oxkeeper_control.site import Failure, Output, Unreachable
@@ -71,7 +71,7 @@ class Host:
         return Output(result.returncode, result.stdout.decode(), result.stderr.decode())
 
     def run_bundle(self, bundle):
-        folder = Path(tempfile.mkdtemp(dir=self.root / "run"))
+        folder = Path(tempfile.mkdtemp(prefix="oxkeeper-action.", dir=self.root / "run"))
         for script in SCRIPTS:
             os.link(self.root / "scripts" / script.name, folder / script.name)
         (folder / "bundle").write_text(re.sub("(?m)^export .*", lambda line: self.relocate(line[0]), bundle))
@@ -128,6 +128,7 @@ class Lab(unittest.TestCase):
         # The bundles leave the scripts out, because each host has a copy with its own paths.
         for patch in (
             mock.patch.object(ensemble, "FILES", self.path),
+            mock.patch.object(waiting, "ASKING_INTERVAL_SECONDS", 3600),
             mock.patch.dict(os.environ, PATH=f"{self.path}:{os.environ['PATH']}"),
         ):
             patch.start()
@@ -166,8 +167,10 @@ class Lab(unittest.TestCase):
         self.interrupt(None, name, **options)
 
     def refuses(self, pattern, name, **options):
-        with self.assertRaisesRegex(Failure, pattern):
+        """Returns the message."""
+        with self.assertRaisesRegex(Failure, pattern) as caught:
             self.play(name, **options)
+        return str(caught.exception).replace(DOMAIN, "")
 
     def events(self):
         """Returns what has happened to the servers since the last call."""

@@ -10,7 +10,7 @@ class Settings(Lab):
 
     def test_the_order_is_down_then_follower_then_leader(self):
         self.zk3.remove("active/oxkeeper")
-        self.shows_plan("zk3: plan: start (zoo.cfg)\nzk1, zk2: plan: restart (zoo.cfg)", "apply")
+        self.shows_plan("zk3: plan: start (zoo.cfg)\n    snapCount    -> 50000\nzk1, zk2: plan: restart (zoo.cfg)", "apply")
         self.assertTrue(self.play("apply"))
         self.assertEqual(self.events(), "restart zk3, restart zk1, restart zk2")
         self.assertFalse(self.play("apply"))

@@ -22,6 +22,10 @@ class Upgrade(Lab):
         self.refuses("was put back", "upgrade", package=self.package)
         self.assertEqual(self.each("version"), ["1", "1", "1"])
 
+    def test_the_plan_names_a_downgrade(self):
+        self.zk3.write("version", "10")
+        self.shows_plan("zk3: plan: downgrade: replace 10 with 2", "upgrade", package=self.package)
+
     def test_observers_restart_first(self):
         self.zk3.write("role", "observer")
         self.shows_plan("zk3, zk1, zk2: plan: restart", "upgrade")

@@ -1,7 +1,10 @@
 ---
 # ansible-playbook -i HOST,HOST,HOST oxkeeper.ensemble.migrate [-e oxkeeper_package=FILE | -e oxkeeper_to=zookeeper]
 - name: Replace ZooKeeper, or go back to it
-  hosts: localhost
+  # With a limit, Ansible would skip this play, and report success.
+  hosts: >-
+    {{ 'localhost' if ansible_limit is not defined else undef(hint=
+    'The playbook needs all members, so omit --limit.') }}
   gather_facts: false
   tasks:
     - name: Plan the change, and make it on one member at a time

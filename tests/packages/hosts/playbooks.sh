@@ -61,7 +61,7 @@ shows_a_plan() {
 restarts_leader_last() {
     local last
     last=$(leader) && play "$@" && [ "$(grep -c 'done: ' "$work/played")" = 3 ] &&
-        grep '^zk' "$work/played" | tail -n 1 | grep "$last" && [ "$(wc -l < "$work/played")" -le 25 ]
+        grep '^zk' "$work/played" | tail -n 1 | grep "$last" && [ "$(grep -vc ': waiting for ' "$work/played")" -le 25 ]
 }
 
 change_key() { # change_key ktadd|ktremove [WHICH]

@@ -8,6 +8,7 @@ import shlex
 import sys
 import tempfile
 import textwrap
+import threading
 from base64 import b64encode
 from pathlib import Path
 from typing import Any
@@ -38,7 +39,8 @@ class ActionModule(ActionBase):
     def run(self, tmp: None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         self._variables = task_vars or {}
-        self._remotes: dict[str, ActionModule] = {}
+        self._remotes: dict[tuple[str, bool], ActionModule] = {}
+        self._thread = threading.get_ident()
         self.is_dry_run = bool(self._task.check_mode)
         self.has_changed = False
         try:
@@ -49,7 +51,7 @@ class ActionModule(ActionBase):
             summary = textwrap.shorten(str(failure), 200)
             return {"changed": self.has_changed, "failed": True, "msg": summary}
         finally:
-            for remote in self._remotes.values():
+            for remote in list(self._remotes.values()):
                 remote._connection.close()
         return {"changed": self.has_changed}
 
@@ -74,10 +76,12 @@ class ActionModule(ActionBase):
         return isinstance(value, (str, int)) and "{" not in str(value)
 
     def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
+        # A connection object runs one command at a time, and another thread asks what that command is waiting for.
+        key = (host, threading.get_ident() == self._thread)
         try:
-            if host not in self._remotes:
-                self._remotes[host] = self._connect(host)
-            remote = self._remotes[host]
+            if key not in self._remotes:
+                self._remotes[key] = self._connect(host)
+            remote = self._remotes[key]
             remote._play_context.no_log = prints_secrets
             # `sudo -i` and csh would change a command that has newlines or variables.
             command = "/bin/sh -c " + shlex.quote(f'eval "`echo {b64encode(script.encode()).decode()} | base64 --decode`"')

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from .directory import Directory, run_locally
 from .ensemble import Ensemble
+from .installations import parse_origins
 from .membership import Server
 from .site import Failure, Site
 
@@ -80,8 +81,10 @@ def create(ensemble: Ensemble, work: Path) -> Path:
     # The directory names the members as their server lines do, which the site's inventory need not.
     names = {name: hosts[own["oxkeeper_id"]] for name, own in directory.hosts.items()}
     save_connections(ensemble.site, directory.path, names)
+    files = directory.files_of(list(names), directory.installations.new_id())
     for name, host in names.items():
-        ensemble.call("adopt", host, files=directory.files_of(name))
+        # A directory that replaces a lost one takes over the origins of the installed files.
+        directory.installations.catch_up(parse_origins(name, ensemble.call("adopt", host, files=files[name]).all("origin")))
     return directory.path
 
 

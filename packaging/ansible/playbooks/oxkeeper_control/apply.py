@@ -5,9 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from .directory import Directory, run_locally
-from .ensemble import FILES, Ensemble, Reply
+from .ensemble import FILES, Ensemble
 from .membership import Server, plan_steps, survives_restart
+from .reply import Reply
 from .site import Failure, is_true
+from .waiting import announce_wait
 
 
 def view_of(reply: Reply) -> set[Server]:
@@ -65,6 +67,8 @@ class Apply:
         survey = self._ensemble.survey
         if self._changes_members() and len(survey) < len(self._wanted):
             raise Failure("A change of the membership must reach all remaining members, so omit oxkeeper_skip.")
+        if self._site.option("oxkeeper_only") and (not self._views or self._changes_members() or self._former):
+            raise Failure("Starting an ensemble or changing its members involves all members, so omit oxkeeper_only.")
         if self._changes_members() and any(reply.has("has_groups") for reply in survey):
             raise Failure("The playbook cannot change the members of an ensemble with groups. Follow members.md.")
         if not self._views and any(server.host in self._former for reply in survey for server in view_of(reply)):
@@ -120,7 +124,8 @@ class Apply:
             inputs = {**self._inputs(servers), "ALLOW_OUTAGE": needs_outage, "CHANGES_MEMBERS": self._changes_members()}
             order = self._ensemble.plan(self._ensemble.members + [reply.host for reply in leaving], inputs)
             if self._directory.state["reconfig"] and self._changes_members() and not self._site.is_dry_run:
-                run_locally("bash", FILES / "reconfigure.sh", self._directory.path, *map(str, sorted(servers)))
+                with announce_wait(self._site, "localhost", "the ensemble to accept the new members"):
+                    run_locally("bash", FILES / "reconfigure.sh", self._directory.path, *map(str, sorted(servers)))
             self._ensemble.change(order, inputs)
 
     def _retire(self, reachable: list[str]) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from shlex import join, quote
 
 from .directory import run_locally
-from .ensemble import attribute
+from .reply import attribute
 from .site import Failure, Site
 
 # An archive passes through the control node's memory in chunks of about this size.

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import os
 import re
-import textwrap
 from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from shlex import quote
 
 from .directory import Directory
-from .site import Failure, Site, is_true
+from .plan import MemberPlan, Plan
+from .reply import Reply, attribute, attribute_each
+from .site import Failure, Output, Site, Unreachable, is_true, listed_in
+from .waiting import announce_wait
 
 FILES = Path(__file__).resolve().parent.parent / "files"
 # The scripts and the member's files travel with each call, so that no copy of a key outlasts it.
@@ -24,26 +25,13 @@ cat > "$folder/bundle" && bash "$folder/bundle"
 rm -rf "$folder"
 """
 RESULT = re.compile(r"oxkeeper-result:(\d+):([\w+/=]*):([\w+/=]*):")
-
-
-@dataclass
-class Reply:
-    host: str
-    fields: list[str]
-    message: str
-
-    def all(self, key: str) -> list[str]:
-        return [field.removeprefix(f"{key}=") for field in self.fields if field.startswith(f"{key}=")]
-
-    def get(self, key: str) -> str:
-        return "".join(self.all(key)[:1])
-
-    def has(self, key: str) -> bool:
-        return self.get(key) == "true"
-
-
-def attribute(hosts: str, message: str) -> str:
-    return f"{hosts}:\n{textwrap.indent(message, '    ')}" if "\n" in message else f"{hosts}: {message}"
+# The actions that install the files of the latest plan.
+INSTALLING = ("renew", "change", "start")
+LOST_CONNECTION = (
+    "The run was interrupted, or has lost its connection. The member completes a change that it has begun. "
+    "Run the playbook again to continue."
+)
+READ_ONLY = "The setup directory is read-only, so an older copy of it could undo this change without being refused."
 
 
 def bundle(action: str, inputs: dict[str, object], own_files: dict[str, bytes]) -> bytes:
@@ -74,7 +62,12 @@ class Ensemble:
         self.survey: list[Reply] = []
         # The members that at least one running member does not list yet.
         self.newcomers: set[str] = set()
+        # The members that need a change, but that oxkeeper_only leaves out.
+        self.postponed: list[str] = []
         self._directory = directory
+        # The ID of the latest plan, and the files that it has tested. Another run or an editor may change the directory.
+        self._plan_id = ""
+        self._planned_files: dict[str, dict[str, bytes]] = {}
         self._claimed: list[str] = []
         # The members of the latest plan that serve with an outdated keytab or certificate.
         self._renewing: list[str] = []
@@ -114,11 +107,13 @@ class Ensemble:
         self, action: str, host: str, inputs: dict[str, object] | None = None, files: dict[str, bytes] | None = None
     ) -> Reply:
         self._exit_if_orphaned()
-        if self._directory and action in ("plan", "renew", "change", "start"):
-            files = self._directory.files_of(host)
         data = bundle(action, {**self._inputs_of(host), **(inputs or {})}, files or {})
         is_secret = action == "describe"
-        output = self.site.execute(host, UNPACK, data, prints_secrets=is_secret)
+        try:
+            with announce_wait(self.site, host, f'the step "{action}" to finish', lambda: self._ask_what_is_awaited(host)):
+                output = self.site.execute(host, UNPACK, data, prints_secrets=is_secret)
+        except Unreachable as failure:
+            raise Unreachable(f"{failure}\n{LOST_CONNECTION}" if action in INSTALLING else str(failure)) from None
         result = RESULT.search(output.stdout)
         if not result:
             text = output.stderr if is_secret else output.stdout + output.stderr
@@ -129,25 +124,40 @@ class Ensemble:
         self.site.has_changed |= reply.has("changed")
         self._rejected += reply.all("rejected_principal")
         for warning in reply.all("closing_warning"):
-            self._closing_warnings.setdefault(warning, set()).add(host)
+            self._warn_at_end(host, warning)
         if result[1] != "0":
             raise Failure(attribute(host, message or f"The action {action} failed."))
         return reply
+
+    def _ask_what_is_awaited(self, host: str) -> str:
+        output = self.site.execute(host, f"sed -n 's/^/awaited:/p' /run/oxkeeper-action.*/waiting-{self._playbook}", b"")
+        return "".join(re.findall(r"awaited:(.*)", output.stdout)[:1]).strip()
 
     def call_each(self, action: str, hosts: Iterable[str], inputs: dict[str, object] | None = None) -> list[Reply]:
         """Stops at the first failure, because the next member could repeat a login that the KDC has rejected."""
         replies = []
         try:
             for host in hosts:
-                replies.append(self.call(action, host, inputs))
+                replies.append(self.call(action, host, inputs, self._begin_installation(host) if action in INSTALLING else None))
         finally:
             self.show(replies)
         return replies
 
+    def _begin_installation(self, host: str) -> dict[str, bytes]:
+        """Returns the member's files. The directory records the plan first, so that it knows it after an interruption too."""
+        if self._directory and self._plan_id:
+            self._directory.installations.record(self._plan_id)
+        elif self._directory:
+            self._warn_at_end(host, READ_ONLY)
+        return self._planned_files.get(host, {})
+
     def show(self, replies: list[Reply]) -> None:
         """Prints each message once, with the hosts that sent it."""
-        for message in dict.fromkeys(reply.message for reply in replies if reply.message):
-            self.site.say(attribute(", ".join(reply.host for reply in replies if reply.message == message), message))
+        for line in attribute_each((reply.host, reply.message) for reply in replies):
+            self.site.say(line)
+
+    def _warn_at_end(self, host: str, warning: str) -> None:
+        self._closing_warnings.setdefault(warning, set()).add(host)
 
     def show_closing_warnings(self) -> None:
         for warning, hosts in self._closing_warnings.items():
@@ -166,23 +176,47 @@ class Ensemble:
     def copy_package(self, hosts: Iterable[str]) -> None:
         """The plan needs the package's version, so this also runs with --check. `release` deletes the copy."""
         package = self.site.option("oxkeeper_package")
+        content = Path(package).read_bytes() if package else b""
         for host in hosts if package else []:
-            output = self.site.execute(host, f"cat > {self._inputs['PACKAGE']}", Path(package).read_bytes())
+            output = self._send(host, f"cat > {self._inputs['PACKAGE']}", content, "the package")
             if output.status != 0:
                 raise Failure(f"{host}: The package could not be copied: {output.stdout}{output.stderr}")
 
     def append(self, host: str, path: str, data: bytes) -> None:
         self._exit_if_orphaned()
-        output = self.site.execute(host, f"umask 077; cat >> {quote(path)}", data)
+        output = self._send(host, f"umask 077; cat >> {quote(path)}", data, path)
         if output.status != 0:
             raise Failure(f"{host}: {path} could not be written: {output.stdout}{output.stderr}")
 
+    def _send(self, host: str, script: str, data: bytes, subject: str) -> Output:
+        with announce_wait(self.site, host, f"{subject} to be copied"):
+            return self.site.execute(host, script, data)
+
     def plan(self, hosts: list[str], inputs: dict[str, object] | None = None) -> list[str]:
-        """Shows the plan, and returns the members that need a change, in their order."""
-        replies = sorted((self.call("plan", host, inputs) for host in hosts), key=lambda reply: reply.get("rank"))
+        """Shows the plan, and returns the members that need a change, in their order. Fails if the plan is refused."""
+        if self._directory:
+            self._plan_id = self._directory.installations.new_id()
+            self._planned_files = self._directory.files_of(hosts, self._plan_id)
+        members = sorted((self._plan_member(host, inputs) for host in hosts), key=lambda member: member.reply.get("rank"))
+        replies = [member.reply for member in members]
         self.show(replies)
-        self._renewing = [reply.host for reply in replies if reply.has("renews")]
-        return [reply.host for reply in replies if reply.get("need") != "nothing"]
+        plan = Plan(self.site, members)
+        plan.show()
+        if self._directory:
+            plan.refuse_unsafe(self._directory.installations)
+        chosen = listed_in(self.site, "oxkeeper_only") or hosts
+        self._renewing = [reply.host for reply in replies if reply.has("renews") and reply.host in chosen]
+        order = [reply.host for reply in replies if reply.get("need") != "nothing"]
+        self.postponed = [host for host in order if host not in chosen]
+        return [host for host in order if host in chosen]
+
+    def _plan_member(self, host: str, inputs: dict[str, object] | None) -> MemberPlan:
+        member = MemberPlan(self.call("plan", host, inputs, self._planned_files.get(host)))
+        if self._directory:
+            self._directory.installations.catch_up(member.origins)
+        for text in member.findings("not_checked"):
+            self._warn_at_end(host, text if "not checked" in text else f"not checked: {text}")
+        return member
 
     def change(self, order: list[str], inputs: dict[str, object] | None = None) -> None:
         if self.site.is_dry_run:

@@ -6,8 +6,9 @@ import json
 from pathlib import Path
 
 from .adopt import adopt, warn_of_unsupported_hosts
-from .ensemble import Ensemble, Reply
+from .ensemble import Ensemble
 from .membership import Server
+from .reply import Reply
 from .site import Failure, is_true
 
 

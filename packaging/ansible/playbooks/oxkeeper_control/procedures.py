@@ -14,7 +14,7 @@ from .ensemble import Ensemble
 from .migrate import migrate
 from .restore import MANUAL_STEPS, Restore
 from .rotate import Rotation
-from .site import Failure, Site, Unreachable
+from .site import Failure, Site, Unreachable, listed_in
 
 NO_MEMBERS = "No members were found. Pass -i ensemble/inventory, or an inventory with the group oxkeeper."
 RESTORE_NEEDS_ALL = f"A restore must reach all members. If one cannot be brought back or replaced, {MANUAL_STEPS}."
@@ -36,8 +36,10 @@ def run_procedure(name: str, site: Site) -> None:
 
 def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
     directory = open_directory(site, cleanup) if name in ("apply", "rotate") else None
-    skipped = site.option("oxkeeper_skip", "").split(",")
+    skipped = listed_in(site, "oxkeeper_skip")
     members = [host for host in (directory.hosts if directory else listed_hosts(site)) if host not in skipped]
+    if unknown := [host for host in listed_in(site, "oxkeeper_only") if host not in members]:
+        raise Failure(f"oxkeeper_only names {', '.join(unknown)}, but the members are {', '.join(members)}.")
     ensemble = Ensemble(site, "apply" if directory else name, members, directory)
     cleanup.callback(ensemble.show_closing_warnings)
     cleanup.callback(ensemble.release)
@@ -47,10 +49,11 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
         if name == "restore":
             raise Failure(f"{failure}\n{RESTORE_NEEDS_ALL}") from None
         raise
-    if directory and name == "apply":
-        Apply(ensemble, directory).run()
-    elif directory:
-        Rotation(ensemble, directory).run()
+    if directory:
+        # This follows the claim, so that a second run is refused before it writes to the directory.
+        directory.setup()
+        (Apply if name == "apply" else Rotation)(ensemble, directory).run()
+        directory.refuse_withheld_changes(members)
     elif name == "restore":
         Restore(ensemble).run()
     elif name == "migrate":
@@ -58,20 +61,21 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
     else:
         ensemble.copy_package(members)
         ensemble.change(ensemble.plan(members))
+    if ensemble.postponed:
+        site.say(f"oxkeeper_only leaves out {', '.join(ensemble.postponed)}. To change them too, repeat the command without it.")
 
 
 def check_options(name: str, site: Site) -> None:
     package = site.option("oxkeeper_package")
-    if name == "restore" and (site.option("oxkeeper_skip") or site.option("ansible_limit")):
+    if name == "restore" and (site.option("oxkeeper_skip") or site.option("oxkeeper_only")):
         raise Failure(RESTORE_NEEDS_ALL)
-    if site.option("ansible_limit") is not None:
-        raise Failure("The playbook needs all members. To leave out one that is down, use -e oxkeeper_skip=HOST.")
     if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):
         raise Failure("oxkeeper_package must name a deb or RPM file on this host.")
     if name == "rotate" and site.option("oxkeeper_rotate") not in ("ca", "secret"):
         raise Failure("Pass -e oxkeeper_rotate=ca or -e oxkeeper_rotate=secret.")
-    if name in ("rotate", "migrate") and site.option("oxkeeper_skip"):
-        raise Failure("This procedure must reach all members, so omit oxkeeper_skip.")
+    for option in ("oxkeeper_skip", "oxkeeper_only"):
+        if name in ("rotate", "migrate") and site.option(option):
+            raise Failure(f"This procedure must reach all members, so omit {option}.")
     if site.option("oxkeeper_to", "oxkeeper") not in ("oxkeeper", "zookeeper"):
         raise Failure("oxkeeper_to must be oxkeeper or zookeeper.")
     if not str(site.option("oxkeeper_timeout", 0)).isdecimal():
@@ -121,5 +125,6 @@ def open_directory(site: Site, cleanup: ExitStack) -> Directory:
         shutil.copytree(path, copy, ignore=shutil.ignore_patterns(".*"), dirs_exist_ok=True)
         path = Path(copy)
     directory = Directory(site, path)
-    directory.setup()
+    if not directory.lists_members():
+        directory.setup()
     return directory

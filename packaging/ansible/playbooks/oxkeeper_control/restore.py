@@ -16,9 +16,10 @@ from contextlib import suppress
 from enum import Enum
 
 from .archive import Archive
-from .ensemble import Ensemble, Reply
+from .ensemble import Ensemble
 from .membership import Server
 from .migrate import require_same_servers
+from .reply import Reply
 from .site import Failure, Site, is_true
 
 MANUAL_STEPS = 'follow "Restore an ensemble by hand" in recovery.md'

@@ -33,8 +33,16 @@ class Site(Protocol):
         """Returns whether the inventory has this variable without a template or encryption."""
 
     def execute(self, host: str, script: str, data: bytes, *, prints_secrets: bool = False) -> Output:
-        """Runs a shell script with `data` as its input. Raises `Unreachable` if the host cannot be reached."""
+        """Runs a shell script with `data` as its input. Raises `Unreachable` if the host cannot be reached.
+
+        Several threads may call this at the same time.
+        """
 
 
 def is_true(value: object) -> bool:
     return str(value).lower() in ("true", "yes", "on", "1")
+
+
+def listed_in(site: Site, option: str) -> list[str]:
+    """Returns the hosts of an option that separates them by commas."""
+    return [host for host in str(site.option(option) or "").split(",") if host]

@@ -25,6 +25,7 @@ certificates='{{certificates}}'
 mrs='{{mrs}}'
 reconfig='{{reconfig}}'
 # The checksum of each file as this script last installed it. A file with another checksum was edited on this host.
+# NAME.origin has the ID of the playbook's plan that installed the file, and the file's `version`.
 records=$conf/.installed
 # The lines of zoo.cfg that the server rewrites after a reconfig.
 membership='^[[:space:]]*(server\.[0-9]|group\.|weight\.|peerType|dynamicConfigFile)'
@@ -70,6 +71,14 @@ checksum() {
         */zoo.cfg) grep -aEv "$ignored" "$1" | LC_ALL=C sort ;;
         *) cat "$1" ;;
     esac | sha256sum
+}
+
+# version FILE: a checksum that a change of the members leaves as it is.
+version() {
+    case $1 in
+        */zoo.cfg | .earlier-zoo.cfg) grep -aEv "^(#|\$)|$membership" "$1" | LC_ALL=C sort ;;
+        *) cat "$1" ;;
+    esac | sha256sum | cut -d' ' -f1
 }
 
 is_same() {
@@ -314,8 +323,40 @@ restore() {
 
 # Unlike other new files, a drop-in takes effect although no restored setting names it.
 remove_drop_in() { [ "${3#site-}" != public ] || { rm -f "$2" "$records/$1" && systemctl daemon-reload; }; }
-undo_creation() { [ ! -e "$undo/$1.created" ] || remove_drop_in "$@"; }
-record() { [ ! -e "$new/$1" ] || checksum "$new/$1" > "$records/$1"; }
+undo_creation() { [ ! -e "$undo/$1.created" ] || { rm -f "$records/$1.origin" && remove_drop_in "$@"; }; }
+keeps_version() { [ -e "$old/$1" ] && [ "$(version "$new/$1")" = "$(version "$old/$1")" ]; }
+
+# is_last_version NAME: whether the new file is the one that was last installed. Edits on this host do not count.
+is_last_version() {
+    if [ -e "$records/$1.origin" ]; then
+        grep -q " $(version "$new/$1")\$" "$records/$1.origin"
+    elif [ -e "$records/$1" ] && ! { [ -e "$old/$1" ] && is_recorded "$1"; }; then
+        [ "$(checksum "$new/$1")" = "$(cat "$records/$1")" ]
+    else
+        keeps_version "$1"
+    fi
+}
+
+record() {
+    [ -e "$new/$1" ] || return 0
+    if ! is_last_version "$1"; then
+        rm -f "$records/$1.origin"
+        [ ! -s .plan ] || echo "$(cat .plan) $(version "$new/$1")" > "$records/$1.origin"
+    fi
+    checksum "$new/$1" > "$records/$1"
+}
+
+# The playbook adds the files .plan and .earlier-zoo.cfg, and recognizes an older copy of the setup directory by these lines.
+print_origin() {
+    [ -e .plan ] && [ -e "$new/$1" ] && [ -s "$records/$1.origin" ] || return 0
+    read -r plan last_version < "$records/$1.origin"
+    if is_last_version "$1" || { [ "$1" = zoo.cfg ] && [ "$(version .earlier-zoo.cfg)" = "$last_version" ]; }; then
+        echo "origin: $1 $plan had"
+    elif [ -e "$old/$1" ] && ! keeps_version "$1"; then
+        echo "origin: $1 $plan replaces"
+    fi
+}
+
 adopt() { [ ! -e "$old/$1" ] || [ "$(checksum "$new/$1")" != "$(checksum "$old/$1")" ] || record "$1"; }
 
 create_records() {
@@ -328,12 +369,14 @@ create_records() {
 restore_record() {
     [ -e "$new/$1" ] || return 0
     if [ -e "$undo/$1.record" ]; then cp "$undo/$1.record" "$records/$1"; else rm -f "$records/$1"; fi
+    if [ -e "$undo/$1.origin" ]; then cp "$undo/$1.origin" "$records"; else rm -f "$records/$1.origin"; fi
 }
 
 save() {
     [ ! -e "$new/$1" ] || [ -e "$old/$1" ] || touch "$save/$1.created"
     if [ ! -e "$new/$1" ] || [ ! -e "$old/$1" ] || [ -e "$save/$1" ] || is_same "$new/$1" "$old/$1"; then return 0; fi
     [ ! -e "$records/$1" ] || cp "$records/$1" "$save/$1.record"
+    [ ! -e "$records/$1.origin" ] || cp "$records/$1.origin" "$save"
     dd if="$old/$1" of="$save/saving" conv=fsync status=none
     mv "$save/saving" "$save/$1"
 }
@@ -555,6 +598,7 @@ each_file stage
 if $adopting; then
     create_records
     each_file adopt
+    each_file print_origin
     exit 0
 fi
 if $installed; then each_file protect_rotation; each_file protect_renewal; fi
@@ -591,6 +635,7 @@ if $linked && [ "$scope" = all ]; then
     put_link "$data/conf/zoo.cfg" "$conf/zoo.cfg" public
 fi
 if $dry_run; then
+    each_file print_origin
     [ ! -e "$changes" ] || cat "$changes"
     report_changes
     exit 0

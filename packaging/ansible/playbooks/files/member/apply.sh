@@ -41,6 +41,7 @@ set_servers() {
 installer() {
     local options=("$@")
     ! $FORCE || options+=(--force)
+    waiting_for install.sh
     # The playbook has no counterpart of that option.
     { sh "$FILES/install.sh" "${options[@]}" 2>&1 >&3 | sed '/^To install only certificates/d' >&2; } 3>&1
 }
@@ -59,6 +60,7 @@ is_timer_wrong() {
 set_timer() {
     is_timer_wrong || return 0
     if [ "$BACKUPS" = true ]; then
+        waiting_for "the first backup"
         quietly systemctl start oxkeeper-backup.service && quietly systemctl enable $TIMER && systemctl start $TIMER
     else
         quietly systemctl disable $TIMER && systemctl stop $TIMER
@@ -137,10 +139,13 @@ plan() {
     grep -aE '^(kept|warning): ' "$folder/installed" >&2
     test_keytab
     test_ids
+    compare_with_clients
+    reply_ports
     if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
     names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
     # An edit on this host that has been carried over to the setup directory must not block the next change.
     if [ "$need" = nothing ] && [ -d "$FILES" ] && ! $DRY_RUN; then run_installer --adopt || exit 1; fi
+    sed -n 's/^origin: /origin=/p' "$folder/installed"
     ! would_boot_zookeeper || say "plan: keep $ZOOKEEPER_UNIT.service from starting"
     reply_plan "$need" "$need${names:+ (${names//$'\n'/, })}"
 }
@@ -225,6 +230,7 @@ renew() {
     reload_first --credentials
     # A later failure must not bring the outdated files back. The member is still verified in its turn.
     [ -n "$interrupted" ] || rm -rf "$PENDING/files" "$PENDING/need"
+    waiting_for "the server to accept its renewed credentials"
     if retry "$GUARD_SECONDS" has_current_credentials; then
         say "reloaded the renewed credentials"
     else
@@ -317,6 +323,7 @@ retire() {
 # Succeeds once all members have been in sync, without a session on the old secret, for QUIET_SECONDS.
 await_sessions() {
     local deadline=$((SECONDS + QUIET_SECONDS + TIMEOUT)) since=$SECONDS
+    waiting_for "$QUIET_SECONDS s in which all members are in sync, and no session depends on the old secret"
     while [ $((SECONDS - since)) -le "$QUIET_SECONDS" ]; do
         with_login oxkeeper status --json --config "$CONFIG" > "$folder/status" 2>&1
         if grep -qE 'old_session_secret|"in_sync": false' "$folder/status" || ! grep -q '"in_sync"' "$folder/status"; then

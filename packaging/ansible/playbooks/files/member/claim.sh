@@ -17,7 +17,9 @@ lock() {
     mkdir -p "$CLAIMS"
     exec 9> "$CLAIMS/lock"
     # An action can wait for a restart, for its verification, and for both again after a failure.
+    waiting_for "an earlier run to finish its change of this member"
     flock -w $((TIMEOUT * 5)) 9 || fail "An earlier run is still changing this member. Run the playbook again later."
+    waiting_for ''
 }
 
 refuse_other_run() {
@@ -59,6 +61,7 @@ claim() {
 survey() {
     local hosts lines
     lines=$(server_lines) || exit 1
+    waiting_for "the server to report whether it serves"
     # A short election must not look like an ensemble that is down.
     [ "$PROCEDURE" = restore ] || ! has oxkeeper || ! is_running || retry 15 is_serving
     reply serving "$(is_serving && echo true || echo false)"

@@ -54,7 +54,7 @@ has_same_tree() {
 verify_tree() {
     if ! can_adopt; then
         say "warning: The installed release cannot compare the members' trees."
-    elif ! retry_login "$GUARD_SECONDS" has_same_tree; then
+    elif waiting_for "the members to report the same tree" && ! retry_login "$GUARD_SECONDS" has_same_tree; then
         say "The tree of $HOST differs from that of the others. See damaged-members.md." \
             "$(sort -un "$folder/trees" | awk '{ print "member " $1 " has " $2 " znodes" }')"
         return 1

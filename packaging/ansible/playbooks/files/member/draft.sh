@@ -127,7 +127,7 @@ discard_previous_keytab() {
     local file
     has_same_contents "$rotated_keytab" "${rotated_keytab#"$DRAFT_ROOT"}" || return 0
     for file in "$FILES"/*; do
-        ! has_same_contents "$file" "$rotated_keytab" || rm -f "$PENDING/files/${file##*/}"{,.record}
+        ! has_same_contents "$file" "$rotated_keytab" || rm -f "$PENDING/files/${file##*/}"{,.record,.origin}
     done
     touch "$folder/keytab-kept"
 }
@@ -142,6 +142,7 @@ test_ids() {
             warn_at_end "$unchecked, which needs release 0.6.0 on the members and its install.sh."
         return 0
     fi
+    waiting_for "the comparison of the clients' ids"
     report=$(oxkeeper check "$CONFIG" --ids-after "$DRAFT_ROOT" 2>&1)
     status=$?
     grep -a '^not checked: ' <<< "$report" | reply_list closing_warning
@@ -150,4 +151,30 @@ test_ids() {
         1) refuse_lockout "$(sed '/^not checked: /d; s/^DIFFERS //' <<< "$report")" ;;
         *) warn_at_end "$unchecked: ${report//$'\n'/ }" ;;
     esac
+}
+
+# Passes on the changed settings, and what they would do to the connected clients. A new member has neither.
+compare_with_clients() {
+    local pid unchecked="It was not checked which settings change, and whether the connected clients can stay"
+    grep -q '^would change' "$folder/installed" && has_server_lines || return 0
+    if [[ $(oxkeeper check --help) != *--changes-to* ]] || ! write_draft; then
+        warn_at_end "$unchecked, which needs release 0.7.0 on the members and its install.sh."
+        return 0
+    fi
+    waiting_for "the comparison with the connected clients"
+    pid=$(unit_property oxkeeper MainPID)
+    oxkeeper check "$CONFIG" --changes-to "$DRAFT_ROOT" --pid "${pid:-0}" --json > "$folder/comparison" 2> "$folder/output"
+    case $? in
+        0 | 1) reply comparison "$(base64 -w 0 "$folder/comparison")" ;;
+        *) warn_at_end "$unchecked: $(sed "s|$DRAFT_ROOT||g" "$folder/output" | paste -sd' ' -)" ;;
+    esac
+}
+
+ports_in() { echo "$(value_in "$1" clientPort),$(value_in "$1" secureClientPort)"; } # ports_in SETTINGS
+
+# The client ports matter for the verification while a member has to find the others without a port in their server lines.
+reply_ports() {
+    grep -q '^Restart needed' "$folder/installed" && [[ $SERVERS = *' '* && $SERVERS != *';'* ]] && is_serving && write_draft || return 0
+    reply ports "$(ports_in "$(read_settings)")"
+    reply new_ports "$(ports_in "$(CONFIG=$DRAFT_ROOT$CONFIG read_settings)")"
 }

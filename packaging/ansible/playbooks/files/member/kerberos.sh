@@ -70,6 +70,7 @@ try_key() {
     key_problem="the KDC has rejected the key of $principal"
     ! is_rejected || return 0
     [ -e "$keytab" ] || { key_problem="$keytab was not found"; return 0; }
+    waiting_for "the KDC to test the key of $principal"
     # shellcheck disable=SC2086 # the flags have no spaces
     KRB5_CONFIG=$krb5_conf timeout 120 oxkeeper doctor keytab "$keytab" --principal "$principal" $realm_flags > "$report" 2>&1
     key_problem=$(sed -nE '/ DOC_FILE_OPEN /d; /^(error|warning) /{s/^[a-z]+ +[A-Z0-9_]+ +//p; q}' "$report")
@@ -86,6 +87,7 @@ try_key() {
 key_errors() { grep -E "^error +($WRONG_KEY) " "$folder/doctor"; }
 
 log_in() {
+    waiting_for "the server to accept a Kerberos login"
     # shellcheck disable=SC2086 # the flags have no spaces
     KRB5_CONFIG=$krb5_conf timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" $realm_flags \
         --server "$(own_address < "$folder/status")" --keytab "$keytab" --principal "$principal" --server-principal "$principal" sync / \

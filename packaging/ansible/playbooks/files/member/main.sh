@@ -41,7 +41,7 @@ reply_plan() {
     [ "$1" != hand-over ] || rank=0
     reply need "$1"
     reply rank "$rank"
-    [ "$1" = nothing ] || say "plan: $2"
+    reply plan "$2"
     [ "$1" = nothing ] || ! $DRY_RUN || reply changed true
 }
 

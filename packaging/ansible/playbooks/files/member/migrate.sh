@@ -157,6 +157,7 @@ change() {
     if [ -d "$PENDING" ]; then
         say "continuing an interrupted change"
     elif [ "$MIGRATE_TO" = oxkeeper ]; then
+        waiting_for "the readiness report to pass (at most $GUARD_SECONDS s)"
         retry_login "$GUARD_SECONDS" is_ready || fail "$(cat "$folder/report")" "$HOST was not replaced."
         save_zookeeper || exit 1
     else
@@ -186,4 +187,4 @@ describe() {
     oxkeeper setup --describe "$CONFIG" --out "$folder/description" >&2 && reply description "$(cat "$folder/description/member.json")"
 }
 
-adopt() { sh "$FILES/install.sh" --adopt >&2; }
+adopt() { sh "$FILES/install.sh" --adopt | sed -n 's/^origin: /origin=/p'; }

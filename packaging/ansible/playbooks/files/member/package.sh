@@ -26,6 +26,7 @@ require_package() {
 is_package_installed() { [ "$(package_version)" = "$(installed_version)" ]; }
 
 install_package() {
+    waiting_for "the package manager"
     case $PACKAGE in
         *.deb)
             DEBIAN_FRONTEND=noninteractive quietly apt-get install -y --allow-downgrades --no-remove \
@@ -49,6 +50,7 @@ can_adopt() { [[ $(oxkeeper setup --describe 2>&1) != *'unexpected argument'* ]]
 save_package() (
     local root=$PENDING/root script
     [ ! -e "$PENDING/previous" ] || return 0
+    waiting_for "the installed package to be saved"
     umask 022
     if [[ $PACKAGE = *.deb ]]; then
         rm -rf "$root" && mkdir -p "$root/DEBIAN" || return 1

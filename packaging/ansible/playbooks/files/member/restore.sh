@@ -88,6 +88,7 @@ plan() {
 clear_archive() { mkdir -p "${ARCHIVE%/*}" && rm -f "$ARCHIVE" && reply archive "$ARCHIVE"; }
 
 pin() {
+    waiting_for "the verification of the archive"
     flush "$ARCHIVE" "${ARCHIVE%/*}" "$STATE" "${STATE%/*}" &&
         oxkeeper restore --from "$ARCHIVE" --at "$ZXID" --data-dir /nonexistent --dry-run --json > "$folder/report" || exit 1
     [ "$(json_field zxid) $(json_field digest)" = "$ZXID $DIGEST" ] || fail "The backup changed while it was copied. Try again."
@@ -139,6 +140,7 @@ stage() {
     find_folders
     if [ "$(phase)" = stopped ]; then
         [ "$(epoch_in "$snapshots")" -lt "$EPOCH" ] || fail "This member has used epoch $EPOCH already. Abandon this restore."
+        waiting_for "the restored data to be written"
         stage_folders --from "$ARCHIVE" --at "$(recorded zxid)" --epoch $((EPOCH - 1)) --json > "$folder/report" || exit 1
         json_field not_verified | sed 's/^/warning: The tree is not verified: /' >&2
         record phase=staged "epoch=$EPOCH" "digest=$(json_field digest)"

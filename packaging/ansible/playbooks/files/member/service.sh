@@ -37,6 +37,9 @@ with_login() {
 retry_login() { retry "$1" succeeds_or_is_rejected "${@:2}" && [ ! -s "$REJECTED_LOGIN" ]; }
 succeeds_or_is_rejected() { "$@" || [ -s "$REJECTED_LOGIN" ]; }
 
+# waiting_for TEXT: the playbook prints the latest text while an action takes long.
+waiting_for() { printf '%s\n' "$1" > "$folder/waiting-${RUN:+${RUN#* }}"; }
+
 # retry SECONDS COMMAND...
 retry() {
     local deadline=$((SECONDS + $1))
@@ -139,6 +142,7 @@ is_safe_to_stop() {
 may_stop() {
     local guard=is_safe_to_stop
     ! ${ALLOW_OUTAGE:-false} || guard=can_rejoin
+    waiting_for "the other members, until it is safe to stop this one (at most $GUARD_SECONDS s)"
     ! is_running || retry_login $GUARD_SECONDS $guard || { cat "$folder/verdict" >&2; return 1; }
 }
 
@@ -202,25 +206,32 @@ is_promoted_first() {
 
 # A reload also reports a mistake in the host's krb5.conf, which no playbook changes.
 is_in_sync() {
+    local problems
     own_status > "$folder/status"
     grep -q '"in_sync": true' "$folder/status" || is_promoted_first || return 1
-    [ ! -e "$PENDING/problems" ] ||
-        ! problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -qvxFf "$PENDING/problems"
+    [ -e "$PENDING/problems" ] || return 0
+    problems=$(problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -vxFf "$PENDING/problems" | tr -d '();')
+    [ -n "$problems" ] || return 0
+    waiting_for "the end of a new problem: ${problems//$'\n'/, } (at most $TIMEOUT s)"
+    return 1
 }
 
 # Succeeds if the member is in sync, has no new problem, and accepts a client.
 verify_service() {
+    waiting_for "the server to join the ensemble (at most $TIMEOUT s)"
     retry "$TIMEOUT" has_stopped_or_serves
     if ! is_running || ! is_serving; then
         say "$HOST is not serving. The end of its log:"
         show_log
         return 1
     fi
+    waiting_for "the server to get in sync (at most $TIMEOUT s)"
     if ! retry_login "$TIMEOUT" is_in_sync; then
         say "$HOST is not in sync, or has a new problem:"
         with_login oxkeeper status --ensemble --config "$CONFIG" >&2
         return 1
     fi
+    waiting_for "the server to accept a client"
     accepts_client "$(own_address < "$folder/status")" || { say "A client cannot authenticate at $HOST."; return 1; }
 }
 
@@ -228,6 +239,7 @@ verify() { verify_service && verify_login; }
 
 # The unit has no time limit for its start.
 restart() {
+    waiting_for "the server to restart (at most $TIMEOUT s)"
     quietly timeout "$TIMEOUT" systemctl restart "$UNIT" && return
     show_log
     return 1
@@ -236,6 +248,7 @@ restart() {
 # Version 0.2.0 only receives a signal, and does not wait for the result.
 reload() {
     local begun=$SECONDS
+    waiting_for "the server to reload its files"
     if ! systemctl reload oxkeeper 2> "$folder/output"; then
         # systemctl does not print the reason, which reaches the journal a moment later.
         sleep 1

@@ -23,12 +23,20 @@ find_need() {
     fi
 }
 
+describe_replacement() {
+    local old new verb=replace
+    old=$(installed_version | grep . || oxkeeper --version | head -n 1)
+    new=$(package_version)
+    [[ $old != [0-9]* ]] || [ "$(printf '%s\n' "$old" "$new" | sort -V | tail -n 1)" = "$new" ] || verb='downgrade: replace'
+    echo "$verb $old with $new, and restart"
+}
+
 plan() {
     local need
     find_need
     if [ "$need" = install ]; then
         [[ $PACKAGE = *.deb ]] || has tar || fail "Install tar, which saves the previous package in case the new one fails."
-        reply_plan install "replace $(installed_version | grep . || oxkeeper --version | head -n 1) with $(package_version), and restart"
+        reply_plan install "$(describe_replacement)"
     else
         [ "$need" = nothing ] || accepts_configuration || fail "$HOST would not start again, so no member was restarted."
         reply_plan "$need" restart

@@ -146,6 +146,7 @@ stop_zookeeper() {
     ! has_zookeeper_unit || suspend_zookeeper_unit || return 1
     for pid in $(zookeeper_processes); do
         kill "$pid"
+        waiting_for "ZooKeeper to stop (at most $TIMEOUT s)"
         retry "$TIMEOUT" has_ended "$pid" || { say "ZooKeeper's process $pid does not stop."; return 1; }
     done
     # `zkServer.sh stop` would kill whichever process gets that ID next.
