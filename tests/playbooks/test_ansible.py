@@ -33,8 +33,8 @@ class Playbooks(Lab):
     def test_each_playbook_refuses_a_limit(self):
         limit = ["--limit", "zk1.example.com"]
         for playbook in PLAYBOOKS.glob("*.yml"):
-            self.assertIn("omit --limit", self.failure_of(playbook, options=limit, status=4))
-        self.assertIn("oxkeeper_only=HOST", self.failure_of(PLAYBOOKS / "upgrade.yml", "/dev/null", limit, 4))
+            self.assertIn("omit --limit", self.failure_of(playbook, options=limit))
+        self.assertIn("Omit --limit", self.failure_of(PLAYBOOKS / "upgrade.yml", "/dev/null", limit, 4))
 
     def test_a_missing_inventory_is_named(self):
         self.assertIn("other/inventory does not exist", self.failure_of(PLAYBOOKS / "apply.yml", "other/inventory"))

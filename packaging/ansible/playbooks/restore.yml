@@ -1,10 +1,8 @@
 ---
 # ansible-playbook -i ensemble/inventory oxkeeper.ensemble.restore -e oxkeeper_backup=HOST:DIRECTORY
 - name: Restore the whole ensemble from a backup
-  # With a limit, Ansible would skip this play, and report success.
-  hosts: >-
-    {{ 'localhost' if ansible_limit is not defined else undef(hint=
-    'The playbook needs all members, so omit --limit.') }}
+  # A limit excludes localhost, so Ansible would report success. The task must run somewhere in order to refuse the limit.
+  hosts: "{{ 'localhost' if ansible_limit is not defined else 'all' if groups.all else undef(hint='Omit --limit.') }}"
   gather_facts: false
   tasks:
     - name: Plan the restore, and carry it out if it is confirmed

@@ -1,11 +1,8 @@
 ---
 # ansible-playbook -i ensemble/inventory oxkeeper.ensemble.upgrade [-e oxkeeper_package=FILE]
 - name: Install a package, or restart the members
-  # With a limit, Ansible would skip this play, and report success.
-  hosts: >-
-    {{ 'localhost' if ansible_limit is not defined else undef(hint=
-    'The playbook needs all members, so omit --limit.
-    To try a change on one member first, use -e oxkeeper_only=HOST. To leave out one that is down, use -e oxkeeper_skip=HOST.') }}
+  # A limit excludes localhost, so Ansible would report success. The task must run somewhere in order to refuse the limit.
+  hosts: "{{ 'localhost' if ansible_limit is not defined else 'all' if groups.all else undef(hint='Omit --limit.') }}"
   gather_facts: false
   tasks:
     - name: Plan the change, and make it on one member at a time

@@ -17,6 +17,10 @@ from .rotate import Rotation
 from .site import Failure, Site, Unreachable, listed_in
 
 NO_MEMBERS = "No members were found. Pass -i ensemble/inventory, or an inventory with the group oxkeeper."
+NO_LIMIT = "The playbook needs all members, so omit --limit."
+INSTEAD_OF_LIMIT = (
+    "To try a change on one member first, use -e oxkeeper_only=HOST. To leave out one that is down, use -e oxkeeper_skip=HOST."
+)
 RESTORE_NEEDS_ALL = f"A restore must reach all members. If one cannot be brought back or replaced, {MANUAL_STEPS}."
 
 
@@ -67,6 +71,8 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
 
 def check_options(name: str, site: Site) -> None:
     package = site.option("oxkeeper_package")
+    if site.option("ansible_limit") is not None:
+        raise Failure(f"{NO_LIMIT} {INSTEAD_OF_LIMIT}" if name in ("apply", "upgrade") else NO_LIMIT)
     if name == "restore" and (site.option("oxkeeper_skip") or site.option("oxkeeper_only")):
         raise Failure(RESTORE_NEEDS_ALL)
     if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):
