@@ -49,7 +49,7 @@ pub enum Reason {
     SaslEnded,
     /// A SASL token exceeds the size limit.
     SaslTooLong,
-    /// The server was too busy to process the token.
+    /// The server could not process the token at the moment, usually because it was too busy.
     SaslBusy,
     /// The user is unknown or the password is wrong. The two cases are not distinguished.
     DigestRefused,
@@ -273,8 +273,8 @@ impl Reason {
             ),
             Reason::SaslBusy => (
                 "SASL_BUSY",
-                "too many clients are authenticating at the same time",
-                "the client will retry automatically; use the audit log to find where the attempts come from",
+                "the server cannot process the authentication at the moment",
+                "the client will retry automatically; if a queue is full, use the audit log to find where the attempts come from",
             ),
             Reason::DigestRefused => (
                 "DIGEST_REFUSED",

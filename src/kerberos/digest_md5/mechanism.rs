@@ -59,13 +59,16 @@ impl Named for DigestMd5Name {
 
 fn nonce() -> Result<[u8; NONCE_BYTES], SessionError> {
     let mut nonce = [0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(|e| {
-        Broken(AuthRefusal::new(
-            Reason::SaslBusy,
-            format!("cannot get random bytes from the operating system: {e}"),
-        ))
-    })?;
+    getrandom::fill(&mut nonce).map_err(|e| Broken(without_random_bytes(e)))?;
     Ok(nonce)
+}
+
+fn without_random_bytes(error: getrandom::Error) -> AuthRefusal {
+    let detail = format!(
+        "cannot get random bytes from the operating system: {error}; allow the process to call getrandom and \
+         to read /dev/urandom"
+    );
+    AuthRefusal::new(Reason::SaslBusy, detail)
 }
 
 impl MechanismSide for DigestServer {
@@ -113,5 +116,16 @@ impl MechanismSide for DigestClient {
             }
             ClientStep::Done => Ok(State::Finished(MessageSent::No)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_random_bytes_is_not_blamed_on_the_clients() {
+        let AuthRefusal { reason, detail, .. } = without_random_bytes(getrandom::Error::UNSUPPORTED);
+        assert!(detail.contains("random bytes") && !reason.cause().contains("clients"), "{}", reason.cause());
     }
 }
