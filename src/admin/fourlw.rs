@@ -198,6 +198,10 @@ fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
     problems.extend(source.headroom().map(|headroom| format!("{headroom}\n")));
     problems
         .extend(source.leases_without_fast_failover().map(|on| format!("{}{on}\n", problem::LEASES_LABEL)));
+    let turned_away = source.turned_away();
+    if !turned_away.is_empty() {
+        problems += &format!("{turned_away}\n");
+    }
     if let Some(fingerprints) = source.secret_fingerprints() {
         let words: Vec<String> =
             fingerprints.iter().map(|fingerprint| format!("{fingerprint:08x}")).collect();

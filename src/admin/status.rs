@@ -9,8 +9,10 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
 use crate::metrics::{BufferSizes, Gauges, Metrics, ServerStats};
+use crate::os::clock;
 use crate::types::headroom::Headroom;
 use crate::types::problem::ProblemKind;
+use crate::types::turned_away::RecentCounts;
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The values that `srvr` and `stat` print.
@@ -278,6 +280,10 @@ pub(crate) trait StatusSource {
     }
     /// Returns what this member could take over from another one, for `hlth`.
     fn headroom(&self) -> Option<Headroom>;
+    /// Returns the recent refusals of clients, for `hlth`.
+    fn turned_away(&self) -> RecentCounts {
+        self.metrics().turned_away.recent(clock::mono())
+    }
     /// Returns the configuration, for `conf`.
     fn conf(&self) -> ConfStatus;
     /// Returns the sizes of the data directories, for `dirs`.

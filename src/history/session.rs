@@ -138,7 +138,10 @@ impl SessionRecord {
     /// Returns the [`Self::end_reason`] as text, with the server's own reason if it has closed the connection.
     pub(super) fn explain_end(&self) -> Option<String> {
         Some(match (self.end_reason()?, self.connections.last().map(|last| &last.state)) {
-            (reason @ EndReason::DroppedByServer, Some(LinkState::DroppedByServer { why, .. })) => {
+            (
+                reason @ (EndReason::DroppedByServer | EndReason::Refused),
+                Some(LinkState::DroppedByServer { why, .. }),
+            ) => {
                 format!("{reason}: {why}")
             }
             (reason, _) => reason.to_string(),

@@ -24,8 +24,10 @@ use super::logins;
 use super::oxkeeper;
 use super::table::Metrics;
 use super::tls;
+use super::turned_away;
 use crate::os::clock;
 use crate::types::text::escape_key;
+use crate::types::turned_away::Cause;
 
 /// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
 pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;
@@ -94,6 +96,7 @@ pub(super) fn families_since(
     }
     all.push(decision_family(metrics));
     all.extend(login_families(metrics));
+    all.extend(turned_away_families(metrics));
     all.extend(tls_families(metrics));
     all.extend(metrics.own.all().into_iter().map(own_family));
     all.retain(|family| !family.get_metric().is_empty());
@@ -109,6 +112,26 @@ fn decision_family(metrics: &Metrics) -> MetricFamily {
         sample
     });
     family(decisions::NAME, MetricType::COUNTER, samples.collect())
+}
+
+fn turned_away_families(metrics: &Metrics) -> [MetricFamily; 2] {
+    let record = &metrics.turned_away;
+    let sample = |cause: Cause| Metric::from_label(vec![label("cause", cause.name())]);
+    let totals = Cause::ALL.map(|cause| {
+        let mut sample = sample(cause);
+        sample.set_counter(counter_value(record.total(cause) as f64));
+        sample
+    });
+    let addresses = Cause::ALL.map(|cause| {
+        let mut sample = sample(cause);
+        let addresses = record.addresses(cause, clock::mono()).len();
+        sample.set_gauge(gauge(addresses as f64, None).get_gauge().clone());
+        sample
+    });
+    [
+        family(turned_away::TOTAL, MetricType::COUNTER, totals.into()),
+        family(turned_away::ADDRESSES, MetricType::GAUGE, addresses.into()),
+    ]
 }
 
 /// Builds the families of Oxkeeper's authentication metrics.

@@ -29,6 +29,7 @@
 //! | [`decisions`] | requests by operation and outcome |
 //! | [`logins`] | successful and refused authentications |
 //! | [`tls`] | refused TLS handshakes and certificate reloads |
+//! | [`turned_away`] | the clients that were refused for a reason that the operator can remedy |
 //! | [`stages`] | the time that requests spend in each processing stage |
 //! | [`slow`] | slow requests |
 //! | [`top`] | the busiest clients and path prefixes |
@@ -68,6 +69,7 @@ pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod tls;
 pub(crate) mod top;
+pub(crate) mod turned_away;
 pub(crate) mod window;
 
 pub(crate) use gauges::{Gauges, Value};

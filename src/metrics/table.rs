@@ -28,6 +28,7 @@ use super::stats::ServerStats;
 use super::steps::Steps;
 use super::tls::TlsCounts;
 use super::top::RecentTraffic;
+use super::turned_away::TurnedAway;
 use crate::types::backup::LastBackup;
 
 /// The name, type and description of one of ZooKeeper's metrics.
@@ -85,6 +86,8 @@ macro_rules! metrics {
             pub tls: TlsCounts,
             /// Counters and gauges without labels that only Oxkeeper has.
             pub own: OxkeeperMetrics,
+            /// The clients that were turned away.
+            pub(crate) turned_away: TurnedAway,
             /// The result of the scheduled backups.
             pub(crate) last_backup: Mutex<LastBackup>,
             /// The time that requests spend in each processing stage.
@@ -133,6 +136,7 @@ macro_rules! metrics {
                     logins: LoginCounts::default(),
                     tls: TlsCounts::default(),
                     own: OxkeeperMetrics::default(),
+                    turned_away: TurnedAway::default(),
                     last_backup: Mutex::default(),
                     stages: Stages::default(),
                     steps: Steps::default(),

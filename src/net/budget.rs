@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use super::CloseReason;
+
 /// Counts the bytes of the large requests that the server is currently processing.
 #[derive(Debug)]
 pub(crate) struct LargeBudget {
@@ -25,6 +27,11 @@ impl LargeBudget {
     /// [`LargeBudget::reserve`] can still fail.
     pub(crate) fn has_room(&self, length: usize) -> bool {
         length <= self.threshold || self.reserved.load(Ordering::Relaxed).saturating_add(length) <= self.limit
+    }
+
+    /// Returns the reason to close a connection whose request of `length` bytes does not fit.
+    pub(crate) fn refusal(&self, length: usize) -> CloseReason {
+        CloseReason::LargeRequests { length, limit: self.limit }
     }
 
     /// Reserves room for a request of `length` bytes, or returns `None` if the budget is exhausted. A request

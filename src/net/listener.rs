@@ -150,7 +150,10 @@ fn admit<V: Service>(
                 _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), registration))),
             }
         }
-        Err(full) => refuse(stream, &full),
+        Err(full) => {
+            front.service.refused(peer, full);
+            refuse(stream, &full);
+        }
     }
 }
 

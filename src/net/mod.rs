@@ -56,12 +56,11 @@ pub(crate) use connection::Connection;
 pub(crate) use connection::ConnectionLimits;
 pub(crate) use input::InputBudget;
 pub(crate) use listener::{ListenAddress, accept_loop, bind, bind_error, sweep_loop};
-#[cfg(test)]
-pub(crate) use registry::ConnectionLimitReached;
-pub(crate) use registry::Registry;
+pub(crate) use registry::{ConnectionLimitReached, Registry};
 pub(crate) use secure::{ListenerContext, PortSecurity};
 pub(crate) use service::{
-    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus, Service, WordAnswer,
+    ClientEndpoint, CloseReason, ExceededRule, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus,
+    Service, Severity, WordAnswer,
 };
 pub(crate) use throttle::{BlueThrottle, ConnectKind};
 pub(crate) use unread::OutputBudget;

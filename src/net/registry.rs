@@ -61,7 +61,11 @@ impl std::fmt::Display for ConnectionLimitReached {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             ConnectionLimitReached::PerAddress(max) => {
-                write!(f, "too many connections from this address, maxClientCnxns is {max}")
+                write!(
+                    f,
+                    "too many connections from this address, maxClientCnxns is {max}; oxkeeper status \
+                     --ensemble, as root on this host, shows who holds them"
+                )
             }
             ConnectionLimitReached::Total(max) => write!(f, "too many connections, maxCnxns is {max}"),
         }

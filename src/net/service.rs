@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::{InputBudget, OutputBudget, TaskWaker};
+use super::{ConnectionLimitReached, InputBudget, OutputBudget, TaskWaker};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
+use crate::limits::OUTGOING_HARD;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
 
@@ -97,6 +98,49 @@ pub(crate) struct OutputStatus {
     pub has_more_chunks: bool,
 }
 
+/// How much of an oversized request is kept. That is enough for the paths of several parts of a multi.
+const OVERSIZED_HEAD_BYTES: usize = 4096;
+
+/// A request that is larger than `jute.maxbuffer`.
+pub(crate) struct OversizedRequest {
+    length: i32,
+    limit: usize,
+    /// The beginning of the body, as far as it had arrived. It may contain secrets.
+    pub head: Vec<u8>,
+}
+
+impl OversizedRequest {
+    pub(crate) fn new(length: i32, limit: usize, arrived: &[u8]) -> Box<OversizedRequest> {
+        let head = arrived[..arrived.len().min(OVERSIZED_HEAD_BYTES)].to_vec();
+        Box::new(OversizedRequest { length, limit, head })
+    }
+}
+
+impl fmt::Debug for OversizedRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OversizedRequest").field("length", &self.length).finish_non_exhaustive()
+    }
+}
+
+/// The name of a `limit.<name>` rule, and the value that a client has exceeded.
+#[derive(Debug)]
+pub(crate) struct ExceededRule {
+    pub name: String,
+    pub allowance: u64,
+}
+
+/// How much attention the close of a connection deserves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Severity {
+    /// The client wanted the close, or it is reported elsewhere.
+    Routine,
+    /// The close is normal, and often happens to many clients at once.
+    Background,
+    Notice,
+    /// A client misbehaves, or a limit is exceeded.
+    Warning,
+}
+
 /// The reason why a client connection was closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
@@ -109,39 +153,59 @@ pub(crate) enum CloseReason {
     /// A four-letter word was answered.
     #[error("four-letter word answered")]
     Word,
-    /// A frame's length is negative or above `jute.maxbuffer`.
+    /// A frame's length is negative, or that of the first frame is above `jute.maxbuffer`.
     #[error(
-        "frame length {length} is outside 0..{limit}: either this is not a ZooKeeper client, or \
-         the request is larger than jute.maxbuffer"
+        "frame length {length} is outside 0..{limit} (jute.maxbuffer): this is probably not a ZooKeeper \
+         client, or it uses TLS on a plaintext port"
     )]
     FrameLength {
         length: i32,
         /// `jute.maxbuffer`.
         limit: usize,
     },
-    /// A frame is not a valid request. The text describes the problem.
-    #[error("malformed frame: {0}")]
-    Malformed(&'static str),
+    /// A frame after the connect request is longer than `jute.maxbuffer`.
+    #[error(
+        "a request of {} bytes is larger than jute.maxbuffer, which is {}; store less, or raise that setting, \
+         on the clients first",
+        .0.length,
+        .0.limit
+    )]
+    RequestTooLarge(Box<OversizedRequest>),
+    /// A frame is malformed, or cannot be served for another reason. The text describes the problem.
+    #[error("request rejected: {0}")]
+    Rejected(&'static str),
     /// The large requests of all clients together would exceed `largeRequestMaxBytes`.
-    #[error("large requests exceed largeRequestMaxBytes")]
-    LargeRequests,
+    #[error(
+        "a request of {length} bytes does not fit beside the other large requests; largeRequestMaxBytes is {limit}"
+    )]
+    LargeRequests { length: usize, limit: usize },
     /// The connection throttle refused the connect request.
-    #[error("refused by the connection throttle (connection_throttle_*)")]
-    Throttled,
-    /// A `limit.<name>.sessions` rule refused the connect request.
-    #[error("the client has reached its limit on sessions (limit.<name>.sessions)")]
-    SessionLimit,
+    #[error("refused by the connection throttle; {used} of {tokens} connection_throttle_tokens are used up")]
+    Throttled { used: u64, tokens: u64 },
+    /// The client has more connections than a `limit.<name>.sessions` rule allows.
+    #[error("its client has too many connections, limit.{}.sessions is {}", .0.name, .0.allowance)]
+    SessionLimit(Box<ExceededRule>),
+    /// The client restores far more watches than a `limit.<name>.watches` rule allows.
+    #[error("its client restores too many watches, limit.{}.watches is {}", .0.name, .0.allowance)]
+    RestoredWatches(Box<ExceededRule>),
+    #[error("too many audit records are waiting to be written; check the disk that holds audit.file")]
+    AuditBacklog,
+    #[error("its client causes more audit records than audit.whenFlooded=throttle allows")]
+    AuditFlood,
+    /// The client has not authenticated as required. The refusal is reported separately.
+    #[error("{}", .0.cause())]
+    Unauthenticated(Reason),
     /// The server is not serving requests, either not yet or no longer.
     #[error("the server is not serving requests")]
     NotServing,
     /// The connection was idle for longer than its session timeout or, if it has no session, the sessionless
     /// timeout.
-    #[error("idle for too long")]
+    #[error("idle for longer than its session timeout or, without a session, nio.sessionlessCnxnTimeout")]
     Idle,
-    /// The client is not reading, and more than [`crate::limits::OUTGOING_HARD`] bytes of output are waiting.
+    /// The client is not reading, and more than [`OUTGOING_HARD`] bytes of output are waiting.
     #[error(
         "the client is not reading: {unsent} bytes of replies and watch events are waiting \
-         to be sent"
+         to be sent, and the limit is {OUTGOING_HARD}"
     )]
     SlowReader {
         /// The number of bytes waiting to be sent.
@@ -171,19 +235,32 @@ pub(crate) enum CloseReason {
 }
 
 impl CloseReason {
-    /// Returns whether the reason points to a misbehaving client or an exceeded limit. Such closes are logged
-    /// as warnings. [`CloseReason::SessionLimit`] is not included, because the rule logs its own rate-limited
-    /// warning.
-    pub(crate) fn is_suspicious(&self) -> bool {
-        matches!(
-            self,
+    #[inline]
+    pub(crate) fn severity(&self) -> Severity {
+        match self {
+            CloseReason::PeerClosed
+            | CloseReason::Answered
+            | CloseReason::Word
+            | CloseReason::Replaced
+            | CloseReason::Handshake(_)
+            | CloseReason::Unauthenticated(_)
+            | CloseReason::Shutdown
+            | CloseReason::Io(_) => Severity::Routine,
+            CloseReason::NotServing | CloseReason::Idle => Severity::Background,
+            // A rule logs its own warning.
+            CloseReason::SessionLimit(_) | CloseReason::RestoredWatches(_) | CloseReason::Ended(_) => {
+                Severity::Notice
+            }
             CloseReason::FrameLength { .. }
-                | CloseReason::Malformed(_)
-                | CloseReason::LargeRequests
-                | CloseReason::Throttled
-                | CloseReason::UnreadOutput
-                | CloseReason::SlowReader { .. }
-        )
+            | CloseReason::RequestTooLarge(_)
+            | CloseReason::Rejected(_)
+            | CloseReason::LargeRequests { .. }
+            | CloseReason::Throttled { .. }
+            | CloseReason::AuditBacklog
+            | CloseReason::AuditFlood
+            | CloseReason::UnreadOutput
+            | CloseReason::SlowReader { .. } => Severity::Warning,
+        }
     }
 
     /// Returns whether a graceful shutdown of the socket is worth attempting. Returns false if the socket has
@@ -332,7 +409,10 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// sends nothing.
     fn is_busy(&self, client: &Self::Client) -> bool;
 
-    /// Reports that the connection has closed.
+    /// Reports that a connection was reset because of a limit, before [`Service::open`].
+    fn refused(&self, _peer: ClientEndpoint, _limit: ConnectionLimitReached) {}
+
+    /// Reports that the connection has closed. The service logs the reason, unless that is routine.
     fn closed(&self, client: &Arc<Self::Client>, why: &CloseReason);
 
     /// Records an event in the metrics.

@@ -237,7 +237,8 @@ async fn lengths_outside_the_limit_close_without_a_reply() {
         let mut rig = TestConnection::connected(1000).await;
         rig.client_stream.write_all(&length.to_be_bytes()).await.expect("written");
         let (rest, why) = rig.end().await;
-        assert!(rest.is_empty() && why.starts_with(&format!("frame length {length} ")), "{why}");
+        assert!(rest.is_empty() && why.contains(&format!(" {length} ")), "{why}");
+        assert_eq!(why.contains("larger than jute.maxbuffer"), length > 0, "{why}");
     }
 }
 
@@ -245,7 +246,7 @@ async fn lengths_outside_the_limit_close_without_a_reply() {
 async fn garbage_as_a_connect_request_closes() {
     let mut rig = TestConnection::over(Echo::default(), 1000, None);
     rig.client_stream.write_all(&frame(b"short")).await.expect("written");
-    assert!(rig.end().await.1.starts_with("malformed frame"));
+    assert!(rig.end().await.1.starts_with("request rejected"));
 }
 
 #[tokio::test]
@@ -302,7 +303,7 @@ async fn bytes_after_a_split_word_are_discarded() {
 async fn a_word_after_the_connect_request_is_a_length() {
     let mut rig = TestConnection::connected(100).await;
     rig.client_stream.write_all(b"ruok").await.expect("written");
-    assert!(rig.end().await.1.starts_with("frame length"));
+    assert!(rig.end().await.1.contains("larger than jute.maxbuffer"));
 }
 
 #[tokio::test]
@@ -373,7 +374,7 @@ async fn a_large_request_beyond_the_budget_closes_at_its_length() {
     assert_eq!(rig.reply().await.len(), 100);
     rig.client_stream.write_all(&501u32.to_be_bytes()).await.expect("written");
     let service = Arc::clone(&rig.service);
-    assert_eq!(rig.end().await.1, CloseReason::LargeRequests.to_string());
+    assert!(rig.end().await.1.contains("largeRequestMaxBytes is "));
     assert_eq!(service.events.lock()[..], [NetEvent::LargeRejected]);
 }
 

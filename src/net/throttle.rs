@@ -70,6 +70,11 @@ impl BlueThrottle {
         self.capacity - self.tokens
     }
 
+    /// Returns `connection_throttle_tokens`.
+    pub(crate) fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
     /// Returns the current probability of a random refusal, from 0 to 1.
     pub(crate) fn drop_chance(&self) -> f64 {
         self.drop_chance

@@ -1,6 +1,6 @@
 //! The state that the node lends to its components while it handles one input or runs one step.
 
-use super::conn::Conn;
+use super::conn::{Conn, ConnPhase};
 use super::input::StorageState;
 use super::observe::Event;
 use super::propose::proposer::Proposer;
@@ -43,6 +43,11 @@ impl Context<'_> {
     /// closed, because it must not receive later replies when this one is missing.
     pub(crate) fn abandon(&mut self, source: TxnSource) {
         if let Some(conn) = source.into_conn() {
+            // The end of a role has reported the connections that it closed.
+            if conn.phase() != ConnPhase::Closed {
+                self.shared
+                    .note(&Event::Dropped { conn: &conn, why: "this server cannot complete its request" });
+            }
             conn.close_after_flush();
             self.finish_request(&conn);
         }

@@ -57,6 +57,7 @@ mod read;
 mod recovery;
 mod refusal;
 mod request;
+mod request_head;
 mod role;
 mod session;
 mod shared;
@@ -80,7 +81,7 @@ pub(crate) use conn::accept::accept_connect;
 pub(crate) use conn::accept::expected_reply;
 pub(crate) use conn::login::{
     SaslProgress, close_if_denied, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal,
-    sasl_token_refusal, without_sasl,
+    sasl_token_refusal, stop_serving, without_sasl,
 };
 pub(crate) use conn::survey::survey_idle_clients;
 pub(crate) use conn::{AfterSend, ConnPhase};
@@ -97,6 +98,7 @@ pub use observe::{Event, NoopObserver, Observe, SessionEvent};
 pub use read::listing::prepare;
 pub(crate) use recovery::{DigestDifference, Rebuild, RebuildError};
 pub(crate) use request::Request;
+pub(crate) use request_head::describe_request;
 pub(crate) use role::{ApplyLag, LagLevel, LearnerLink, ToLeader};
 pub use shared::Shared;
 pub(crate) use snapshot::SnapshotTask;

@@ -29,7 +29,10 @@ pub(crate) enum ConnectDecision {
     Admitted {
         deficit: u64,
     },
-    Throttled,
+    Throttled {
+        deficit: u64,
+        capacity: u64,
+    },
 }
 
 /// The limits on the load that clients can put on the server.
@@ -108,7 +111,7 @@ impl AdmissionControl {
         if throttle.admit(kind, now.mono, entropy::fraction()) {
             ConnectDecision::Admitted { deficit: throttle.deficit() }
         } else {
-            ConnectDecision::Throttled
+            ConnectDecision::Throttled { deficit: throttle.deficit(), capacity: throttle.capacity() }
         }
     }
 

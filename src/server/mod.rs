@@ -174,7 +174,7 @@ fn serve_until_shutdown(
                 reload(running, manager, again, Some(request))
             }
             MainEvent::Request(SocketRequest::Facts(request)) => {
-                request.answer(|query| lifecycle::client_facts::collect(&running.state, query));
+                request.answer(|query| lifecycle::client_facts::collect(running.reloader.monitor(), query));
             }
         }
     }

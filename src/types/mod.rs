@@ -31,6 +31,7 @@ pub(crate) mod stages;
 pub(crate) mod stat;
 pub(crate) mod text;
 pub(crate) mod time;
+pub(crate) mod turned_away;
 pub(crate) mod usage;
 pub(crate) mod version;
 pub(crate) mod zxid;

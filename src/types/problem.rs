@@ -205,7 +205,7 @@ kinds! {
         "free up space; writes fail once the disk is full";
     ZnodeNearLimit "znode_near_limit" Warning Advisory Restartable
         "a znode or a list of children has reached 80 % of jute.maxbuffer",
-        "the Usage page lists the largest znodes";
+        "oxkeeper du --local, or the Usage page, lists the largest znodes";
     SiteLagging "site_lagging" Warning Advisory Restartable
         "this member is behind the active site",
         "check the network between the sites and the secondSite.bandwidth setting";

@@ -15,8 +15,9 @@ pub enum SessionEnd {
     Expired,
     #[error("ended by an operator")]
     ByOperator,
-    /// The client failed a required authentication.
-    #[error("authentication failed")]
+    /// The client failed a required authentication, is denied, or has exceeded its limit on sessions. Earlier
+    /// releases read these records, so the three cases cannot have variants of their own.
+    #[error("its client was refused")]
     Unauthenticated,
     #[error("closed by its client")]
     ByClient,

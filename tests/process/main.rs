@@ -38,4 +38,5 @@ mod shell;
 mod shell_input;
 #[path = "../support/mod.rs"]
 mod support;
+mod turned_away;
 mod tutorial;

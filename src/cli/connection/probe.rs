@@ -10,7 +10,8 @@
 //! * Text received from a server is escaped and truncated.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, ErrorKind, Read as _};
+use std::net::{TcpStream, ToSocketAddrs as _};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -24,11 +25,24 @@ use crate::config::{ConfigLocation, Findings};
 use crate::error::Code;
 use crate::types::Zxid;
 
+/// The errors of a connection that the server has accepted and then closed.
+pub(crate) const CLOSED: [ErrorKind; 3] =
+    [ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof, ErrorKind::BrokenPipe];
+
+/// How long a silent connection is watched. A server that refuses it does so as soon as it has accepted it.
+const REFUSAL_WAIT: Duration = Duration::from_millis(300);
+
 /// The reason why a server did not report its role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProbeFailure {
     #[error("does not answer: {0}")]
     Unreachable(String),
+    /// The server is running, but has closed the connection without a reply.
+    #[error(
+        "does not answer: {0}; it closes this host's connections, probably because the host has reached \
+         maxClientCnxns; ask from another host"
+    )]
+    Closed(String),
     #[error("is running but not serving requests")]
     NotServing,
 }
@@ -61,7 +75,7 @@ pub(crate) struct ProbeResult {
 impl ProbeResult {
     /// Returns whether the server replied, even if it is not serving requests.
     pub(super) fn has_answered(&self) -> bool {
-        !matches!(self.trouble, Some(ProbeFailure::Unreachable(_)))
+        !matches!(self.trouble, Some(ProbeFailure::Unreachable(_) | ProbeFailure::Closed(_)))
     }
 
     /// Returns the `Mode` field of `srvr`, or an empty string if the server is not serving requests.
@@ -108,7 +122,7 @@ impl Prober {
 
     /// Sends `srvr` to each server. The results are in the same order as `servers`.
     pub(crate) fn roles(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
-        let answers = self.ask_all(servers, "srvr");
+        let answers = self.in_parallel(servers, Prober::ask_role);
         servers.iter().zip(answers).map(|(server, answer)| parse_srvr_reply(server, answer)).collect()
     }
 
@@ -130,8 +144,33 @@ impl Prober {
     /// Sends `word` to all servers in parallel. A server that has not replied by the deadline gets a
     /// `TimedOut` error.
     pub(crate) fn ask_all(&self, servers: &[HostPort], word: &'static str) -> Vec<io::Result<String>> {
+        self.in_parallel(servers, move |prober, server| prober.ask(server, word))
+    }
+
+    fn ask(&self, server: &HostPort, word: &str) -> io::Result<String> {
+        four_letter_word_via(&*self.connector, server, word, self.timeout)
+    }
+
+    /// Sends `srvr`. A limit on connections looks like a failed TLS handshake, or like plaintext on a TLS port,
+    /// except that the server does not wait for the client's first bytes.
+    fn ask_role(&self, server: &HostPort) -> io::Result<String> {
+        let answer = self.ask(server, "srvr");
+        let is_unclear =
+            answer.as_ref().map_or_else(|error| error.kind() == ErrorKind::Other, String::is_empty);
+        if is_unclear && closes_silent_connection(server) {
+            Err(ErrorKind::ConnectionReset.into())
+        } else {
+            answer
+        }
+    }
+
+    fn in_parallel(
+        &self,
+        servers: &[HostPort],
+        ask: impl Fn(&Prober, &HostPort) -> io::Result<String> + Copy + Send + 'static,
+    ) -> Vec<io::Result<String>> {
         let mut answers: Vec<io::Result<String>> =
-            servers.iter().map(|_| Err(io::ErrorKind::TimedOut.into())).collect();
+            servers.iter().map(|_| Err(ErrorKind::TimedOut.into())).collect();
         let (sender, receiver) = mpsc::channel();
         for (index, server) in servers.iter().cloned().enumerate() {
             let prober = self.clone();
@@ -139,8 +178,7 @@ impl Prober {
             // The thread is not joined, because it may be blocked in a DNS lookup that cannot be interrupted
             // at the deadline.
             let spawned = thread::Builder::new().name("probe".to_owned()).spawn(move || {
-                let answer = four_letter_word_via(&*prober.connector, &server, word, prober.timeout);
-                let _ = sender.send((index, answer));
+                let _ = sender.send((index, ask(&prober, &server)));
             });
             if let Err(error) = spawned {
                 answers[index] = Err(error);
@@ -158,11 +196,23 @@ impl Prober {
     }
 }
 
+fn closes_silent_connection(server: &HostPort) -> bool {
+    let read = |address| {
+        let mut stream = TcpStream::connect_timeout(&address, REFUSAL_WAIT)?;
+        stream.set_read_timeout(Some(REFUSAL_WAIT))?;
+        stream.read(&mut [0])
+    };
+    let mut addresses = (server.host.as_str(), server.port).to_socket_addrs().into_iter().flatten();
+    addresses
+        .any(|address| read(address).map_or_else(|error| CLOSED.contains(&error.kind()), |bytes| bytes == 0))
+}
+
 fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResult {
-    let is_port_closed = answer.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    let is_port_closed = answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
     let mut probe = ProbeResult { server: server.to_string(), is_port_closed, ..ProbeResult::default() };
     let unreachable = |why: &str| Some(ProbeFailure::Unreachable(why.to_owned()));
     probe.trouble = match answer {
+        Err(error) if CLOSED.contains(&error.kind()) => Some(ProbeFailure::Closed(error.to_string())),
         Err(error) => unreachable(&error.to_string()),
         Ok(text) if text.contains("not currently serving") => Some(ProbeFailure::NotServing),
         Ok(text) if text.contains("Mode: ") => {

@@ -14,6 +14,7 @@ mod table;
 mod takeover;
 #[cfg(test)]
 mod tests;
+mod turned_away;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -28,6 +29,7 @@ use super::output;
 use crate::client::{ConnectString, HostPort};
 use member::OutputStyle;
 use report::EnsembleHealth;
+use turned_away::LocalRefusals;
 
 const TIMEOUT_SECONDS: u64 = 5;
 
@@ -112,6 +114,12 @@ pub(crate) fn run(args: &StatusArgs) -> ExitStatus {
     match report {
         Ok(mut report) => {
             args.adding.into_iter().for_each(|id| report.excuse(id));
+            // Scripts read the other two forms, so those contain no text from clients.
+            let is_for_person = !args.json && args.safe_to_stop.is_none();
+            // With --server, the local member may belong to another ensemble.
+            if is_for_person && args.connection.server.is_none() && report.may_turn_clients_away() {
+                report.local_refusals = config.and_then(|config| LocalRefusals::fetch(&config, timeout));
+            }
             output::report_write_error("status", print(&report, args.json));
             report.exit_code()
         }

@@ -1,23 +1,21 @@
 //! Asks servers for the problems that they know about, with the four-letter word `hlth`.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io;
 
 use super::leases;
 use super::secrets;
-use crate::cli::connection::probe::{ProbeFailure, ProbeResult, Prober};
+use crate::cli::connection::probe::{CLOSED, ProbeFailure, ProbeResult, Prober};
 use crate::client::{HostPort, sanitize};
 use crate::types::headroom::Headroom;
 use crate::types::problem::{
     ABSTENTION_LABEL, ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED,
 };
+use crate::types::turned_away::RecentCounts;
 
 /// Maximum number of problems that are read from one server.
 const MAX_PROBLEMS: usize = 100;
 const MAX_REASON_CHARS: usize = 1000;
-
-/// A server that does not know the word closes the connection.
-const CLOSED: [ErrorKind; 3] = [ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof, ErrorKind::BrokenPipe];
 
 /// The `mntr` metrics that reveal a problem of a server without `hlth`.
 const METRICS: [(&str, ProblemKind); 10] = [
@@ -48,6 +46,7 @@ pub(super) struct SelfReport {
     pub problems: Vec<MemberProblem>,
     /// `None` for a standalone server, for ZooKeeper and for earlier releases.
     pub headroom: Option<Headroom>,
+    pub turned_away: RecentCounts,
 }
 
 impl MemberProblem {
@@ -97,8 +96,10 @@ pub(super) fn query(
         }
         timings.extend(answer.iter().flatten().filter_map(|text| Some((index, leases::parse(text)?))));
         let headroom = answer.iter().flatten().find_map(|text| Headroom::parse(text));
+        let turned_away =
+            answer.iter().flatten().map(|text| RecentCounts::parse(text)).next().unwrap_or_default();
         let problems = answer.map_or_else(|| from_metrics(probe), |answer| evaluate(answer, probe));
-        reports.push(SelfReport { problems, headroom });
+        reports.push(SelfReport { problems, headroom, turned_away });
     }
     let expected = expected_checksum(&checksums.values().flatten().copied().collect::<Vec<_>>(), configured);
     for (index, checksum) in checksums.into_iter().filter(|(_, checksum)| *checksum != expected) {
@@ -148,6 +149,7 @@ fn may_know_word(probe: &ProbeResult) -> bool {
 fn evaluate(answer: io::Result<String>, probe: &ProbeResult) -> Vec<MemberProblem> {
     match answer.map(|text| parse(&text)) {
         Ok(Some(problems)) => problems,
+        // A server that does not know the word closes the connection.
         Err(error) if !CLOSED.contains(&error.kind()) => {
             let text = format!("its problems could not be read: {error}");
             vec![MemberProblem::without_kind(Impact::Unreliable, text)]
@@ -208,7 +210,7 @@ mod tests {
         let impact = |answer| evaluate(answer, &ProbeResult::default()).pop().map(|problem| problem.impact);
         assert_eq!(impact(Ok(report(&[], Disclosure::Full))), None);
         assert_eq!(impact(Ok(String::new())), Some(Impact::Advisory));
-        assert_eq!(impact(Err(ErrorKind::TimedOut.into())), Some(Impact::Unreliable));
+        assert_eq!(impact(Err(io::ErrorKind::TimedOut.into())), Some(Impact::Unreliable));
         assert_eq!(impact(Ok(format!("{REPORT_HEADING}new_kind\tnew_impact\n"))), Some(Impact::Unreliable));
     }
 }

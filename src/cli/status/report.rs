@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::rejoin::Rejoin;
 use super::survey::{CATCH_UP, EnsembleSurvey, SiteMembers, lag};
 use super::takeover::Takeover;
+use super::turned_away::LocalRefusals;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
 use crate::cli::connection::survey::MemberSource;
 use crate::cli::exit::ExitStatus;
@@ -21,6 +22,7 @@ use crate::cli::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
 use crate::types::problem::Impact;
+use crate::types::turned_away::RecentCounts;
 use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
 
@@ -42,7 +44,7 @@ pub(crate) enum MemberRole {
 impl MemberRole {
     fn of(probe: &ProbeResult) -> MemberRole {
         match (&probe.trouble, probe.mode()) {
-            (Some(ProbeFailure::Unreachable(_)), _) => MemberRole::Unreachable,
+            (Some(ProbeFailure::Unreachable(_) | ProbeFailure::Closed(_)), _) => MemberRole::Unreachable,
             (Some(ProbeFailure::NotServing), _) => MemberRole::NotServing,
             (None, "leader") => MemberRole::Leader,
             (None, "follower") => MemberRole::Follower,
@@ -95,6 +97,9 @@ pub(crate) struct ReportedHealth {
     pub problems: Vec<String>,
     /// Advisory problems, which do not make the member unhealthy.
     pub warnings: Vec<String>,
+    /// These are not among the `warnings`, because any client can cause them, and scripts may act on those.
+    #[serde(skip_serializing_if = "RecentCounts::is_empty")]
+    pub turned_away: RecentCounts,
 }
 
 /// Whether it is safe to stop a member now, and why.
@@ -124,6 +129,8 @@ pub(crate) struct EnsembleHealth {
     pub safe_to_stop: Option<StopVerdict>,
     /// What the members' reports cannot show, with the command that tests it.
     pub not_checked: Vec<String>,
+    #[serde(skip)]
+    pub local_refusals: Option<LocalRefusals>,
 }
 
 impl EnsembleHealth {
@@ -155,7 +162,14 @@ impl EnsembleHealth {
             safe_to_stop: to_stop.map(|id| assessment.stop_verdict(id)),
             not_checked: not_checked(survey, to_stop),
             members: assessment.members,
+            local_refusals: None,
         })
+    }
+
+    /// Returns whether a member reports refusals, or is running and could not be asked.
+    pub(super) fn may_turn_clients_away(&self) -> bool {
+        let is_unasked = |member: &ReportedHealth| member.role == MemberRole::Unreachable && !member.is_down;
+        self.members.iter().any(|member| !member.turned_away.is_empty() || is_unasked(member))
     }
 
     /// Returns 0 if the ensemble is healthy, and 1 otherwise. With `--safe-to-stop`, only the verdict
@@ -215,6 +229,7 @@ impl<'a> Assessment<'a> {
                 znodes: None,
                 problems: vec![problem],
                 warnings: Vec::new(),
+                turned_away: RecentCounts::default(),
             };
         };
         let lag = self.leader_zxid().zip(probe.zxid()).map(|(leader, member)| lag(leader, member));
@@ -237,6 +252,7 @@ impl<'a> Assessment<'a> {
             znodes: probe.srvr.get("Node count").and_then(|count| count.parse().ok()),
             problems,
             warnings: self.reported(id, &[Impact::Advisory]),
+            turned_away: self.survey.reported.get(&id).map(|own| own.turned_away.clone()).unwrap_or_default(),
         }
     }
 
@@ -294,11 +310,25 @@ impl<'a> Assessment<'a> {
         self.standby.intersection(ids).count() > self.standby.len() / 2
     }
 
+    /// A voter that could not be asked may be leading, unless too many others are known to be down or not serving.
+    fn describe_missing_leader(&self) -> String {
+        let voters = || self.members.iter().filter(|member| member.voter && !member.is_down);
+        let unasked =
+            voters().filter(|member| member.role == MemberRole::Unreachable || member.address.is_none());
+        let unasked: BTreeSet<u64> = unasked.map(|member| member.id).collect();
+        let followers = voters().filter(|member| member.role == MemberRole::Follower).map(|member| member.id);
+        if unasked.is_empty() || !self.is_quorum(&followers.chain(unasked.iter().copied()).collect()) {
+            return "no member reports that it is the leader".to_owned();
+        }
+        let noun = if unasked.len() == 1 { "member" } else { "members" };
+        format!("the leader is not known, because {noun} {} could not be asked", format_ids(&unasked))
+    }
+
     /// Returns the reason why the responses are not a reliable basis for a decision, if there is one.
     fn reason_for_doubt(&self) -> Option<String> {
         let leaders = with_role(self.survey, MemberRole::Leader);
         let leader = match leaders.as_slice() {
-            [] => return Some("no member reports that it is the leader".to_owned()),
+            [] => return Some(self.describe_missing_leader()),
             [leader] => leader,
             _ => {
                 return Some(format!(

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use super::report::{EnsembleHealth, MemberRole, ReportedHealth, SiteRole};
+use super::turned_away;
 
 const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
 
@@ -24,6 +25,7 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
         for warning in &member.warnings {
             writeln!(out, "warning: member {}: {warning}", member.id)?;
         }
+        print_refusals(report, member, out)?;
     }
     for problem in &report.problems {
         writeln!(out, "problem: {problem}")?;
@@ -38,6 +40,17 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
             writeln!(out, "It is {safe} to stop member {}: {}.", verdict.id, verdict.reason)
         }
         None => print_stoppable(report, out),
+    }
+}
+
+fn print_refusals(report: &EnsembleHealth, member: &ReportedHealth, out: &mut dyn Write) -> io::Result<()> {
+    for (cause, recent) in &member.turned_away.0 {
+        writeln!(out, "warning: member {}: {}", member.id, turned_away::warning(*cause, *recent))?;
+    }
+    match report.local_refusals.as_ref().filter(|local| local.member == member.id) {
+        Some(local) => local.lines().iter().try_for_each(|line| writeln!(out, "  {line}")),
+        None if member.turned_away.is_empty() => Ok(()),
+        None => writeln!(out, "  oxkeeper status --ensemble, as root on that member, names the clients"),
     }
 }
 

@@ -282,3 +282,21 @@ fn the_last_lines_cannot_be_read_as_a_count() {
         assert!(text.ends_with(end), "{text}");
     }
 }
+
+#[test]
+fn members_that_could_not_be_asked_do_not_show_that_there_is_no_leader() {
+    let of = |members: &str, closing: &[u64]| {
+        let mut survey = survey(members, "");
+        for id in closing {
+            let trouble = Some(ProbeFailure::Closed("reset".to_owned()));
+            survey.probes.insert(*id, ProbeResult { trouble, ..ProbeResult::default() });
+        }
+        let report = report(&survey);
+        assert!(!report.healthy && report.can_stop.is_empty());
+        report.problems.concat()
+    };
+    assert_eq!(of("LFF", &[1, 2, 3]), "the leader is not known, because members 1, 2, 3 could not be asked");
+    assert_eq!(of("LFx", &[1]), "the leader is not known, because member 1 could not be asked");
+    assert_eq!(of("Lxx", &[1]), "no member reports that it is the leader");
+    assert_eq!(of("xxxy", &[]), "no member reports that it is the leader");
+}

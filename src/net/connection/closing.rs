@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tracing::{debug, warn};
+use tracing::debug;
 
 use super::{Connection, ConnectionStage, READS_PER_POLL, Scratch};
 use crate::limits::OUTGOING_HARD;
@@ -46,15 +46,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         self.stage = ConnectionStage::Closed;
         let peer = self.registration.peer();
         let conn = self.registration.id().0;
-        if why.is_suspicious() {
-            warn!(%peer, conn, "connection closed: {why}");
-        } else {
-            debug!(%peer, conn, "connection closed: {why}");
-        }
+        // The service, which knows the client, logs all but routine closes too, at a limited rate.
+        debug!(%peer, conn, "connection closed: {why}");
         match why {
             CloseReason::PeerClosed | CloseReason::Io(_) => self.service.count(NetEvent::Dropped),
             CloseReason::Idle => self.service.count(NetEvent::Expired),
-            CloseReason::Throttled | CloseReason::SessionLimit => self.service.count(NetEvent::Rejected),
             _ => {}
         }
         self.registration.release();

@@ -10,6 +10,7 @@ use super::word::WordDetection;
 use super::{Connection, ConnectionStage, Scratch};
 use crate::limits::READ_BUFFER;
 use crate::net::frame::{FrameStatus, peek_frame};
+use crate::net::service::OversizedRequest;
 use crate::net::{CloseReason, Flow, FrameOutcome, NetEvent, Service};
 use crate::types::Now;
 
@@ -147,9 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         while self.can_process_frames() {
             let rest = bytes.get(used..).unwrap_or_default();
             match peek_frame(rest, self.limits.max_frame) {
-                FrameStatus::BadLength(length) => {
-                    self.begin_closing(CloseReason::FrameLength { length, limit: self.limits.max_frame });
-                }
+                FrameStatus::BadLength(length) => self.reject_length(length, rest),
                 FrameStatus::Partial(whole) => {
                     self.expected_frame_len = whole;
                     // Once the length prefix is known, an unacceptable frame can be rejected without
@@ -180,6 +179,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
             }
         }
         used
+    }
+
+    /// Closes the connection because of the length at the start of `frame`.
+    #[cold]
+    fn reject_length(&mut self, length: i32, frame: &[u8]) {
+        let limit = self.limits.max_frame;
+        self.begin_closing(if length > 0 && matches!(self.stage, ConnectionStage::Open) {
+            let arrived = frame.get(4..).unwrap_or_default();
+            CloseReason::RequestTooLarge(OversizedRequest::new(length, limit, arrived))
+        } else {
+            CloseReason::FrameLength { length, limit }
+        });
     }
 
     fn dispatch_frame(&mut self, body: &[u8], now: Now, batch: &mut V::Batch) -> FrameOutcome {
@@ -223,9 +234,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         if matches!(self.stage, ConnectionStage::Connect) && !self.service.is_serving() {
             return Some(CloseReason::NotServing);
         }
-        if self.limits.large.as_ref().is_some_and(|large| !large.has_room(length)) {
+        if let Some(large) = self.limits.large.as_ref().filter(|large| !large.has_room(length)) {
             self.service.count(NetEvent::LargeRejected);
-            return Some(CloseReason::LargeRequests);
+            return Some(large.refusal(length));
         }
         self.service.check_frame_length(self.registration.client(), length)
     }

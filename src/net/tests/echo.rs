@@ -87,7 +87,7 @@ impl Service for Echo {
     }
     fn connect(&self, client: &Arc<EchoClient>, body: &[u8], _: Now, _: &mut Self::Batch) -> FrameOutcome {
         let Ok(request) = ConnectRequest::decode(body) else {
-            return FrameOutcome::Close(CloseReason::Malformed("no connect request"));
+            return FrameOutcome::Close(CloseReason::Rejected("no connect request"));
         };
         client.held.store(request.session_id == 7, Relaxed);
         client.answer(b"welcome");

@@ -29,6 +29,8 @@ const RESULT_BYTES: usize = 128;
 /// Maximum number of results for which space is reserved, because some are much shorter than the estimate.
 const RESULTS_RESERVED: usize = 64;
 
+const NO_SESSION: &str = "the leader has refused to open a session";
+
 /// Queues the reply if a client of this server is waiting for the transaction. The caller must hold the
 /// store's lock, and must not have applied a later transaction.
 pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applied: &TxnResult, now: Now) {
@@ -59,6 +61,8 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applie
         OpCode::CreateSession => {
             let refused = ConnectResponse::refused(origin.conn.read_only_byte());
             origin.conn.push(|out| refused.encode(out));
+            origin.conn.set_close_cause(format_args!("{NO_SESSION} ({code:?})"));
+            shared.note(&Event::Dropped { conn: &origin.conn, why: NO_SESSION });
             origin.conn.close_after_flush();
             None
         }

@@ -204,7 +204,7 @@ impl Applier {
             refusal.encode(request.xid, zxid, results, shared.config.error_codes, out)
         });
         if request.op.is_none() {
-            request.conn.close_after_flush();
+            cx.drop_conn(&request.conn, "its client has requested an unknown operation");
         }
         cx.meter.charge(results.unwrap_or(0) as u64);
         cx.finish_request(&request.conn);

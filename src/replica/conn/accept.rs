@@ -73,6 +73,7 @@ fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
 /// Accepts a connect request that the I/O layer has already decoded. No further frames may be read from the
 /// connection until the node has changed its phase.
 pub(crate) fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
+    conn.remember_request(&request);
     conn.set_phase(ConnPhase::Connecting);
     Input::Connect { conn: conn.clone(), request }
 }
@@ -124,7 +125,10 @@ fn request(
         }
         // The session may belong to an authenticated client, so only the connection ends.
         if served == Some(OpCode::CloseSession) {
-            conn.close_after_flush();
+            conn.disconnect(
+                shared,
+                "its client may not close a session that it has resumed without authenticating",
+            );
             return Accepted::FlushAndClose;
         }
         refusal = Some(by_policy);
@@ -138,7 +142,9 @@ fn request(
         Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if refusal.is_none() => {
             // Clients ignore an error in the reply, and would wait for events that never come.
             if !shared.config.memory.watches.admits_restored(&shared.watches.lock(), conn.id) {
-                return Accepted::Close("there is no memory for the watches that the client restores");
+                return Accepted::Close(
+                    "there is no memory for the watches that the client restores; restart it, or add memory",
+                );
             }
             set_watches::begin(shared, conn, op, r.rest(), waits)
         }
@@ -171,6 +177,9 @@ fn request(
     // Everything else goes to the core. That includes reads with long replies, which the core builds in
     // steps.
     conn.set_long_read(long);
+    if served.is_none() {
+        conn.set_close_cause(format_args!("its client has requested the unknown operation {}", header.op));
+    }
     let expected_reply = count_in_flight(shared, conn, served, body.len(), r.rest());
     Accepted::ToCore(Input::Request(Request {
         conn: conn.clone(),

@@ -149,17 +149,24 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &AuthRefusal) -> Sasl
     reply(conn, xid, shared.config.error_codes.translate(code), None);
     // Only a new session is ended. A client that has already authenticated with another accepted scheme keeps
     // even a new session, and may resume it.
+    if is_denied {
+        explain_denial(conn, refusal);
+    }
     if is_denied || (secure && !has_required_scheme(shared, conn)) {
         mark_rejected(conn);
     }
     if conn.login.challenged.load(Ordering::Relaxed) {
-        // Unlike `close_after_flush`, setting the phase only stops reading. The queued reply is sent, and the
-        // socket stays open.
-        conn.set_phase(ConnPhase::Closed);
+        stop_serving(conn);
         return SaslProgress::RefusedCloseLater(refusal.reason);
     }
     conn.close_after_flush();
     SaslProgress::RefusedClosing(refusal.reason)
+}
+
+/// Stops reading from the connection. Unlike after [`Conn::close_after_flush`], the socket stays open when the queued
+/// replies have been sent.
+pub(crate) fn stop_serving(conn: &Conn) {
+    conn.set_phase(ConnPhase::Closed);
 }
 
 fn reply(conn: &Conn, xid: i32, code: Code, token: Option<&[u8]>) {
@@ -202,10 +209,16 @@ pub(crate) fn close_if_denied(shared: &Shared, conn: &Conn) -> bool {
     // A connection stays in the table until its socket has closed, and must be reported only once.
     if conn.phase() != ConnPhase::Closed {
         note_refusal(shared, conn, "", &refusal);
+        explain_denial(conn, &refusal);
     }
     conn.close_after_flush();
     conn.wake();
     true
+}
+
+/// Keeps the end of a denied client's session from being reported as a failed authentication.
+fn explain_denial(conn: &Conn, refusal: &AuthRefusal) {
+    conn.set_close_cause(format_args!("its client is denied by {}", refusal.detail));
 }
 
 /// Returns whether the connection has authenticated as required, or is exempt from that.

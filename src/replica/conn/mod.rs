@@ -24,6 +24,7 @@
 //! * Nothing more is queued after [`Conn::close_after_flush`].
 
 pub(crate) mod accept;
+mod diagnosis;
 mod expected;
 pub(crate) mod login;
 mod login_state;
@@ -248,6 +249,15 @@ impl ConnStats {
     }
 }
 
+/// See [`diagnosis`].
+#[derive(Default)]
+struct Diagnosis {
+    /// The session that the client has asked to resume. It has not necessarily proved that it owns it.
+    requested_session: AtomicI64,
+    requested_timeout_ms: AtomicI32,
+    close_cause: OnceLock<Box<str>>,
+}
+
 /// A client connection, shared between its task and the core.
 pub struct Conn {
     /// A unique id, which is never reused.
@@ -294,6 +304,7 @@ pub struct Conn {
     pub(super) login: LoginState,
     /// The position of the last audit record that must be on disk before the queued bytes may be sent.
     audit_position: AtomicU64,
+    diagnosis: Diagnosis,
 }
 
 impl std::fmt::Debug for Conn {
@@ -337,6 +348,7 @@ impl Conn {
             grants: RwLock::default(),
             login: LoginState::default(),
             audit_position: AtomicU64::new(0),
+            diagnosis: Diagnosis::default(),
         })
     }
 
@@ -382,6 +394,11 @@ impl Conn {
     /// [`Input::Disconnected`](super::Input::Disconnected).
     pub(crate) fn is_rejected(&self) -> bool {
         self.login.is_rejected()
+    }
+
+    /// Returns whether the connection has opened its session, as opposed to resuming it.
+    pub(crate) fn has_new_session(&self) -> bool {
+        self.login.new_session.load(Ordering::Relaxed)
     }
 
     pub(super) fn set_read_only_byte(&self, yes: bool) {

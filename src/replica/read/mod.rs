@@ -23,7 +23,9 @@ use crate::auth::rules::{VIEW_HASHES_PERMISSION, rule};
 use crate::error::Code;
 use crate::jute::records::{write_acls, write_stat};
 use crate::jute::{Reader, Writer};
-use crate::proto::{AddWatchMode, FrameBuilder, OpCode, ReplyHeader, Request, error_reply, xid};
+use crate::proto::{
+    AddWatchMode, FrameBuilder, MultiCursor, MultiOp, OpCode, ReplyHeader, Request, error_reply, xid,
+};
 use crate::replica::audit;
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
@@ -126,8 +128,15 @@ pub(crate) fn answer_in_pieces(
         audit::refused_read(shared, ask, "", code);
     }
     if let Some(bytes) = ask.conn.push_shared(&head, pieces, reused, &[]) {
-        record_reply(shared, ask, "", zxid, code, bytes, now);
+        let first = first_part(ask);
+        let path = first.as_ref().and_then(|part| part.request.path()).unwrap_or_default();
+        record_reply(shared, ask, path, zxid, code, bytes, now);
     }
+}
+
+/// Returns the first part of a multi-read, whose path stands for the request in the log.
+fn first_part<'a>(ask: &ReadRequest<'a>) -> Option<MultiOp<'a>> {
+    (ask.op == OpCode::MultiRead).then(|| MultiCursor::default().next(ask.record).ok()?)?
 }
 
 /// Returns the path of a request for logs and metrics, or an empty string if it has none or could not be

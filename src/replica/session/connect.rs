@@ -33,6 +33,7 @@ pub(crate) const TOO_STALE: &str =
     "this server lags too far behind its leader; the client must try another server";
 pub(crate) const CUT_OFF: &str =
     "this server has lost contact with the ensemble; the client must try another server";
+const LATER_ZXID: &str = "the client has seen a later zxid than this server has";
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
@@ -45,7 +46,7 @@ pub(crate) fn connect(
     request: &ConnectRequest,
 ) {
     cx.shared.conns.lock().insert(conn.id, conn.clone());
-    if let Some(why) = reason_to_refuse(cx, applier, request) {
+    if let Some(why) = reason_to_refuse(cx, applier, &conn, request) {
         return cx.drop_conn(&conn, why);
     }
     let config = &cx.shared.config;
@@ -96,7 +97,12 @@ fn record_refused_resume(cx: &mut Context<'_>, request: &ConnectRequest, timeout
 
 /// Returns the reason why this server cannot serve the client, if there is one. Such a client is disconnected
 /// without a response, which makes it try another server.
-fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectRequest) -> Option<&'static str> {
+fn reason_to_refuse(
+    cx: &Context<'_>,
+    applier: &Applier,
+    conn: &Conn,
+    request: &ConnectRequest,
+) -> Option<&'static str> {
     let serves = match &*cx.role {
         RoleState::Standalone | RoleState::Leading(_) | RoleState::ReadOnly => applier.divergence().is_none(),
         RoleState::Learning(learner) => learner.is_serving(),
@@ -117,7 +123,12 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
         Some(TOO_STALE)
     } else if request.last_zxid_seen > reached.0 && !mutant::on("lagging-server-taken") {
         Rule::ClientFromLaterZxidRefused.mark();
-        Some("the client has seen a later zxid than this server has; the client must try another server")
+        conn.set_close_cause(format_args!(
+            "{LATER_ZXID} ({}, and this server is at {reached}); it must try another server, and if all of \
+             them say so, they have lost data or were rebuilt, and the client must be restarted",
+            Zxid(request.last_zxid_seen)
+        ));
+        Some(LATER_ZXID)
     } else if !cx.role.is_read_only() {
         None
     } else if request.read_only != Some(true) {
@@ -152,8 +163,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
         // with an ordinary error reply instead of a connect response.
         let zxid = shared.store().tree.last_zxid();
         conn.push(|out| error_reply(out, 0, zxid, Code::NotReadOnly));
-        conn.close_after_flush();
-        return cx.wakeups.add(&conn);
+        return cx.drop_conn(&conn, "this server is in read-only mode, and cannot open a global session");
     }
     // The connect response for a global session is sent when its `createSession` transaction is applied.
     let origin = Origin::new(conn.clone(), 0, OpCode::CreateSession);
@@ -195,6 +205,9 @@ fn resume(
     // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
     // current connection.
     let Some(id) = verified_session_id(cx.shared, request) else {
+        conn.set_close_cause(
+            "its password is wrong; check that all members have the same sessionSecret.file",
+        );
         return refuse(cx, &conn, SessionId(request.session_id));
     };
     // This succeeds only if this server tracks the session and the session is not closing.

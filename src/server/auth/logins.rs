@@ -38,6 +38,13 @@ use crate::types::problem::Problem;
 /// milliseconds. Such a client believes that it has authenticated, and would reconnect immediately.
 const LATE_REFUSAL_MS: u64 = 1000;
 
+/// The same delay for a client that is over a limit. It is shorter, because the connection counts against
+/// `maxClientCnxns` meanwhile.
+const OVER_LIMIT_MS: u64 = 250;
+
+/// Returns whether a connection that has just logged in may stay. If not, it is no longer served.
+pub(crate) type LoginCheck = Box<dyn Fn(&Shared, &Conn) -> bool + Send + Sync>;
+
 /// The SASL exchange of one connection. Each call processes one token from the client and returns the next
 /// step. A call may block.
 pub(crate) type SaslExchangeFn = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
@@ -76,6 +83,7 @@ pub(crate) struct SaslAuthenticator {
     exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchangeFn>>>>,
     penalties: Penalties,
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
+    check: LoginCheck,
     runtime: Handle,
 }
 
@@ -86,6 +94,7 @@ impl SaslAuthenticator {
         mechanisms: Mechanisms,
         groups: Arc<SystemGroups>,
         unauthenticated: Option<Arc<UnauthenticatedSessions>>,
+        check: LoginCheck,
     ) -> SaslAuthenticator {
         SaslAuthenticator {
             mechanisms,
@@ -93,6 +102,7 @@ impl SaslAuthenticator {
             exchanges: Mutex::default(),
             penalties: Penalties::default(),
             unauthenticated,
+            check,
             runtime: Handle::current(),
         }
     }
@@ -105,7 +115,7 @@ impl SaslAuthenticator {
         }
         let (lane, full) = match self.penalties.is_flooding(token.conn.peer.ip(), clock::mono()) {
             true => (Lane::Slow, "the queue for addresses that often fail to authenticate is full"),
-            false => (Lane::Normal, "the authentication queue is full"),
+            false => (Lane::Normal, "too many clients are authenticating, and the queue is full"),
         };
         let exchange = {
             let mut exchanges = self.exchanges.lock();
@@ -159,11 +169,15 @@ impl SaslAuthenticator {
                 if let Some(unauthenticated) = &self.unauthenticated {
                     unauthenticated.authenticated(conn);
                 }
+                if !(self.check)(&token.shared, conn) {
+                    // The session ends, and the exchange is dropped, when the connection closes.
+                    return self.close_later(Arc::clone(conn), OVER_LIMIT_MS);
+                }
             }
             SaslProgress::RefusedKeptOpen(_) | SaslProgress::RefusedClosing(_) => self.penalise(conn),
             SaslProgress::RefusedCloseLater(_) => {
                 self.penalise(conn);
-                self.close_later(Arc::clone(conn));
+                self.close_later(Arc::clone(conn), LATE_REFUSAL_MS);
             }
             // The failure was not the client's fault, so its address is not penalized.
             SaslProgress::ServerError(_) => {}
@@ -185,9 +199,9 @@ impl SaslAuthenticator {
 
     /// Closes a refused connection after a delay. A client that believes it has authenticated reconnects
     /// immediately, so the delay keeps it from retrying in a tight loop.
-    fn close_later(&self, conn: Arc<Conn>) {
+    fn close_later(&self, conn: Arc<Conn>, delay_ms: u64) {
         self.runtime.spawn(async move {
-            tokio::time::sleep(Duration::from_millis(LATE_REFUSAL_MS)).await;
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
             conn.close_after_flush();
             conn.wake();
         });

@@ -20,6 +20,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::audit_backpressure::AuditBackpressure;
+use super::close_log::CloseLog;
+use super::connection_limit::login_check;
 use super::handshakes;
 use crate::admin::{Word, WordResponse};
 use crate::auth::enforce::Enforcement;
@@ -29,8 +31,8 @@ use crate::error::Code;
 use crate::limits::CLOSED_APART_MS;
 use crate::metrics::Metrics;
 use crate::net::{
-    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, InputBudget, LargeBudget, NetEvent,
-    OutputBudget, OutputStatus, Service, TaskWaker, WordAnswer,
+    ClientEndpoint, CloseReason, ConnectionLimitReached, FirstBytes, Flow, FrameOutcome, InputBudget,
+    LargeBudget, NetEvent, OutputBudget, OutputStatus, Service, TaskWaker, WordAnswer,
 };
 use crate::os::clock;
 use crate::proto::ConnectRequest;
@@ -53,6 +55,7 @@ use crate::server::telemetry::source::WordSource;
 use crate::server::telemetry::traffic;
 use crate::server::tls::keys::TlsKeys;
 use crate::tls::X509Identity;
+use crate::types::turned_away::Cause;
 use crate::types::{ConnId, Now};
 
 /// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
@@ -104,6 +107,7 @@ pub(crate) struct ClientService {
     /// The sessions that have not authenticated yet. This is present only if authentication is required.
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     logins: Option<Arc<SaslAuthenticator>>,
+    close_log: Arc<CloseLog>,
 }
 
 impl ClientService {
@@ -131,13 +135,16 @@ impl ClientService {
             audit_backpressure,
             unauthenticated,
             logins: None,
+            close_log: Arc::default(),
         }
     }
 
     /// Enables SASL authentication. This must be called within the runtime that serves connections.
     pub(crate) fn with_sasl(mut self, mechanisms: Mechanisms, groups: Arc<SystemGroups>) -> ClientService {
+        let check =
+            login_check(Arc::clone(&self.admission), Arc::clone(&self.close_log), Arc::clone(&self.metrics));
         self.logins =
-            Some(Arc::new(SaslAuthenticator::new(mechanisms, groups, self.unauthenticated.clone())));
+            Some(Arc::new(SaslAuthenticator::new(mechanisms, groups, self.unauthenticated.clone(), check)));
         self
     }
 
@@ -225,6 +232,23 @@ impl ClientService {
         answer
     }
 
+    /// Applies the limits on connect requests.
+    fn admit_connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now) -> Result<(), CloseReason> {
+        if self.audit_backpressure.as_ref().is_some_and(|audit| audit.is_refusing()) {
+            return Err(CloseReason::AuditBacklog);
+        }
+        let admitted = match self.admission.admit_connect(body, now) {
+            ConnectDecision::Admitted { deficit } => {
+                self.count(NetEvent::Admitted { deficit });
+                if self.fair_share().is_on() { self.admit_connection(conn, now) } else { Ok(()) }
+            }
+            ConnectDecision::Throttled { deficit, capacity } => {
+                Err(CloseReason::Throttled { used: deficit, tokens: capacity })
+            }
+        };
+        admitted.inspect_err(|_| self.count(NetEvent::Rejected))
+    }
+
     /// Processes one frame without applying per-client limits. The frame is answered immediately, added to
     /// `batch` for the core, or passed to the SASL authenticator.
     #[inline]
@@ -245,14 +269,13 @@ impl ClientService {
         if !prepare(&serving.shared, conn, body) {
             return FrameOutcome::Deferred;
         }
-        // `None` means that no budget is configured, and `Some(None)` that the budget has no room for this
-        // request.
-        let guard = match self.large_request_budget().map(|large| large.reserve(body.len())) {
-            Some(None) => {
+        let guard = match self.large_request_budget().map(|large| (large, large.reserve(body.len()))) {
+            Some((large, None)) => {
                 self.count(NetEvent::LargeRejected);
-                return FrameOutcome::Close(CloseReason::LargeRequests);
+                return FrameOutcome::Close(large.refusal(body.len()));
             }
-            guard => guard.flatten(),
+            Some((_, guard)) => guard,
+            None => None,
         };
         self.metrics.stats.packets_received.inc();
         self.metrics.bytes_received_count.add(body.len() as u64 + 4);
@@ -287,7 +310,7 @@ impl ClientService {
                 }
                 FrameOutcome::Accepted
             }
-            Accepted::Close(why) => FrameOutcome::Close(CloseReason::Malformed(why)),
+            Accepted::Close(why) => FrameOutcome::Close(CloseReason::Rejected(why)),
             Accepted::FlushAndClose => FrameOutcome::Close(CloseReason::Answered),
         }
     }
@@ -397,17 +420,13 @@ impl Service for ClientService {
     }
 
     fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> FrameOutcome {
-        if self.audit_backpressure.as_ref().is_some_and(|audit| audit.is_refusing()) {
-            return FrameOutcome::Close(CloseReason::NotServing);
+        let Err(why) = self.admit_connect(conn, body, now) else {
+            return self.dispatch(conn, body, now, batch);
+        };
+        if let Ok(request) = ConnectRequest::decode(body) {
+            conn.remember_request(&request);
         }
-        match self.admission.admit_connect(body, now) {
-            ConnectDecision::Admitted { deficit } => self.count(NetEvent::Admitted { deficit }),
-            ConnectDecision::Throttled => return FrameOutcome::Close(CloseReason::Throttled),
-        }
-        if self.fair_share().is_on() && !self.admit_connection(conn, now) {
-            return FrameOutcome::Close(CloseReason::SessionLimit);
-        }
-        self.dispatch(conn, body, now, batch)
+        FrameOutcome::Close(why)
     }
 
     #[inline]
@@ -544,10 +563,17 @@ impl Service for ClientService {
         }
         let refusal = unauthenticated.budget_refusal(length);
         note_refusal(&serving.shared, conn, "", &refusal);
-        Some(CloseReason::Ended(refusal.reason.cause()))
+        Some(CloseReason::Unauthenticated(refusal.reason))
     }
 
-    fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
+    fn refused(&self, peer: ClientEndpoint, limit: ConnectionLimitReached) {
+        if let ConnectionLimitReached::PerAddress(_) = limit {
+            self.metrics.turned_away.record(Cause::ConnectionLimit, peer.ip, None, clock::mono());
+        }
+    }
+
+    fn closed(&self, conn: &Arc<Conn>, why: &CloseReason) {
+        self.close_log.report(&self.metrics, conn, why);
         self.drop_queue(conn);
         if let Some(audit) = &self.audit_backpressure {
             audit.connection_closed(conn);

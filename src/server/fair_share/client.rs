@@ -101,7 +101,14 @@ pub(crate) enum Turn {
     /// The connection has to be closed, because the request restores far more watches than the limit allows.
     /// An error reply would not help: clients ignore errors from setWatches, and would wait for events that
     /// never come. The audit throttle also uses this, because each error reply would be another record.
-    Disconnect,
+    Disconnect(Excess),
+}
+
+/// What a connection that has to be closed has too many of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Excess {
+    Watches,
+    AuditRecords,
 }
 
 impl LimitedClient {
@@ -245,7 +252,17 @@ pub(crate) fn next_release(earliest: Instant) -> Instant {
     Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
 }
 
+fn lowest_watch_limit(meters: &[Arc<Meter>]) -> Option<(u64, &Arc<Meter>)> {
+    let limits = meters.iter().filter_map(|meter| Some((meter.rule.limit.allowances.watches?, meter)));
+    limits.min_by_key(|(limit, _)| *limit)
+}
+
 impl ClientState {
+    /// Returns the connection's limit on watches, and the meter that it comes from.
+    pub(crate) fn watch_limit(&self) -> Option<(u64, &Arc<Meter>)> {
+        lowest_watch_limit(&self.meters)
+    }
+
     /// Applies the limit on watches. Returns `None` if the request is within it.
     fn check_watches(
         &mut self,
@@ -253,9 +270,7 @@ impl ClientState {
         usage: impl FnOnce() -> WatchUsage,
         now: Instant,
     ) -> Option<Turn> {
-        let limits =
-            self.meters.iter().filter_map(|meter| Some((meter.rule.limit.allowances.watches?, meter)));
-        let (limit, meter) = limits.min_by_key(|(limit, _)| *limit)?;
+        let (limit, meter) = lowest_watch_limit(&self.meters)?;
         let (turn, what) = match (self.pending_watches.fit(new, usage(), limit), new) {
             (Fit::Yes, _) => return None,
             (Fit::Undecided, _) => return Some(Turn::NotBefore(now + Duration::from_millis(BUSY_RETRY_MS))),
@@ -263,7 +278,7 @@ impl ClientState {
                 (Turn::Refused, "refused a watch, because the session has reached its limit on watches")
             }
             (Fit::No, NewWatches::Restored(_)) => (
-                Turn::Disconnect,
+                Turn::Disconnect(Excess::Watches),
                 "closing a connection that tried to restore more watches than its limit allows",
             ),
         };

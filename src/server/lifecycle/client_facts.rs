@@ -17,10 +17,11 @@ use crate::auth::sasl::Mechanism;
 use crate::limits::WATCHES_LISTED_AT_ONCE;
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase, Shared};
-use crate::server::runtime::state::ServerState;
+use crate::server::telemetry::monitor::ServerMonitor;
 use crate::tree::{LargestDataScan, NodeId};
 use crate::types::SessionId;
 use crate::types::path::split;
+use crate::types::turned_away::RefusalSummary;
 
 /// A younger connection may be a monitoring script, or may not have authenticated yet.
 const SETTLED_MS: i64 = 5000;
@@ -49,6 +50,8 @@ pub(crate) struct ClientFacts {
     /// Whether sessions or ephemeral znodes were left out because of [`MAX_LISTED_BYTES`].
     pub is_truncated: bool,
     pub largest_znode: Option<ZnodeSize>,
+    /// The clients that were recently turned away, for `oxkeeper status`.
+    pub refusals: RefusalSummary,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,8 +117,12 @@ impl ConnectedClient {
     }
 }
 
-pub(crate) fn collect(state: &ServerState, query: &FactsQuery) -> ClientFacts {
-    let Some(shared) = state.serving().map(|serving| &serving.shared) else { return ClientFacts::default() };
+pub(crate) fn collect(monitor: &ServerMonitor, query: &FactsQuery) -> ClientFacts {
+    let state = monitor.state();
+    let refusals = monitor.refusal_summary();
+    let Some(shared) = state.serving().map(|serving| &serving.shared) else {
+        return ClientFacts { refusals, ..ClientFacts::default() };
+    };
     let mut listing = SessionListing::new(query.ephemerals_by.as_ref());
     if query.sessions {
         let now = clock::wall_ms();
@@ -127,6 +134,7 @@ pub(crate) fn collect(state: &ServerState, query: &FactsQuery) -> ClientFacts {
         is_truncated: listing.bytes > MAX_LISTED_BYTES,
         sessions: listing.finish(),
         largest_znode,
+        refusals,
     }
 }
 

@@ -15,6 +15,7 @@ use crate::os::clock;
 use crate::os::memory::{MemoryLimit, MemoryLimits, MemoryMeter};
 use crate::replica::{ConnPhase, MemoryGuard, Shared};
 use crate::server::runtime::state::ServerState;
+use crate::server::telemetry::ended_sessions::identity_of;
 use crate::types::capacity::{DataCapacity, MemoryDivision, MemoryUse};
 use crate::types::{Frequency, IntervalLimiter};
 
@@ -134,9 +135,12 @@ impl MemoryMonitor {
                 warn!(
                     peer = %conn.peer,
                     session = %conn.session_id(),
+                    principal = identity_of(&conn),
+                    watches = shared.with_watches(|watches| watches.count_of(conn.id)),
                     "closing the connection with the most watches, because memory is short: restart that client, or \
                      add memory"
                 );
+                conn.set_close_cause("it had the most watches when memory was short");
                 conn.close_after_flush();
                 conn.wake();
             }

@@ -86,6 +86,10 @@ impl Reloader {
         Reloader { state, admission, keys, monitor, logins, audit, groups, roles, reloads: Arc::default() }
     }
 
+    pub(in crate::server) fn monitor(&self) -> &ServerMonitor {
+        &self.monitor
+    }
+
     /// Rereads the configuration by calling `read`, applies what can change at run time, and answers `request`.
     /// Blocks on file I/O.
     pub(crate) fn apply(

@@ -47,6 +47,10 @@ struct SessionDetails {
     /// which the timeout was counted.
     reported: Option<Instant>,
     cause: Option<SessionEnd>,
+    /// The timeout that the client had asked for, if it was granted a shorter one.
+    denied_timeout_ms: Option<u32>,
+    /// Why the server has refused the client, if the session ends for that reason.
+    refusal: Option<Box<str>>,
 }
 
 impl SessionDetails {
@@ -54,6 +58,8 @@ impl SessionDetails {
         self.client = Some(conn.peer.to_string());
         self.identity = identity_of(conn).or(self.identity.take());
         self.heard = conn.session().map(|session| Instant::from_millis(session.heard_ms()));
+        self.denied_timeout_ms = conn.denied_timeout_ms();
+        self.refusal = conn.close_cause().filter(|_| conn.is_rejected()).map(Box::from);
     }
 }
 
@@ -153,7 +159,7 @@ impl EndedSessions {
         };
         tables.keep(session.clone());
         drop(tables);
-        log(&session);
+        log(&session, notes.refusal.as_deref(), notes.denied_timeout_ms);
         session
     }
 
@@ -188,7 +194,7 @@ fn first_name(identities: &[Id]) -> Option<String> {
     Some(truncate_name(&named.to_string()))
 }
 
-fn log(ended: &EndedSession) {
+fn log(ended: &EndedSession, refusal: Option<&str>, denied_timeout_ms: Option<u32>) {
     let session = SessionId(ended.id);
     let text = match ended.cause {
         // Closing the session is how a client releases a lock.
@@ -201,8 +207,14 @@ fn log(ended: &EndedSession) {
         SessionEnd::Expired => {
             "session expired: its client was silent for longer than the session timeout".to_owned()
         }
+        SessionEnd::Unauthenticated => {
+            format!("session ended: {}", refusal.unwrap_or("authentication failed"))
+        }
         cause => format!("session ended: {cause}"),
     };
+    let requested_ms =
+        denied_timeout_ms.filter(|_| matches!(ended.cause, SessionEnd::Expired | SessionEnd::ByServer));
+    let hint = if requested_ms.is_some() { "; maxSessionTimeout had shortened its timeout" } else { "" };
     let heard_ms = ended.last_heard().map(LastHeard::wall_ms);
     info!(
         %session,
@@ -211,8 +223,9 @@ fn log(ended: &EndedSession) {
         last_heard = heard_ms.map(|ms| java_iso8601(ms) + " UTC").as_deref(),
         silent_ms = heard_ms.map(|ms| (ended.ended_ms - ms).max(0)),
         timeout_ms = ended.timeout_ms,
+        requested_ms,
         ephemeral = ended.ephemeral.as_deref(),
-        "{text}"
+        "{text}{hint}"
     );
 }
 

@@ -9,6 +9,8 @@
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`problems`] | detects the problems that the server reports about itself |
+//! | [`refusal_summary`] | names the clients that were recently turned away |
+//! | [`client_notices`] | logs shortened timeouts, and replies that are too large for their clients |
 //! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`session_journal`] | the records of sessions that are kept on disk |
@@ -16,6 +18,7 @@
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub(crate) mod audit;
+mod client_notices;
 pub(crate) mod directories;
 pub(crate) mod ended_sessions;
 pub(crate) mod gauges;
@@ -24,6 +27,7 @@ pub(crate) mod load;
 pub(crate) mod monitor;
 pub(crate) mod observer;
 pub(crate) mod problems;
+mod refusal_summary;
 pub(crate) mod request_metrics;
 pub(crate) mod scrape;
 pub(crate) mod session_journal;

@@ -13,12 +13,14 @@ use std::time::Duration;
 use tracing::{debug, error, info, warn};
 
 use super::audit::Auditor;
+use super::client_notices::ClientNotices;
 use super::ended_sessions::{EndedSessions, identity_of};
 use super::history::HistoryService;
 use super::load::LoadReporter;
 use super::request_metrics::{RequestMetrics, record_age};
 use super::session_journal::{record_connection, record_end};
 use crate::auth::Providers;
+use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
@@ -33,6 +35,7 @@ use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::audit_event::Decision;
+use crate::types::turned_away::Cause;
 use crate::types::{Frequency, IntervalLimiter, SessionId};
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in
@@ -51,8 +54,10 @@ pub(crate) struct Observer {
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
     /// once.
     drop_lines: IntervalLimiter,
+    refused_session_lines: IntervalLimiter,
     quota_lines: IntervalLimiter,
     held_lines: IntervalLimiter,
+    notices: ClientNotices,
     request_metrics: RequestMetrics,
     /// Whether an ensemble name is configured for the `ensemble` authentication scheme.
     has_ensemble_name: bool,
@@ -81,6 +86,8 @@ impl Observer {
             drop_lines,
             quota_lines,
             held_lines,
+            refused_session_lines: IntervalLimiter::default(),
+            notices: ClientNotices::default(),
             request_metrics: measures,
             has_ensemble_name: named,
         }
@@ -111,6 +118,7 @@ impl Observer {
         let session = conn.session_id();
         let peer = conn.peer;
         record_connection(self.history.journal(), session, conn, LinkState::Established);
+        self.notices.identified(conn);
         let Some(login) = conn.login().filter(|_| scheme == "sasl") else {
             debug!(%session, %peer, scheme, principal, "authenticated");
             return;
@@ -145,12 +153,20 @@ impl Observer {
     fn refused(&self, conn: &Conn, scheme: &str, who: Option<&str>, refusal: &AuthRefusal) {
         let reason = refusal.reason;
         self.metrics.logins.refused(reason.code());
-        let Some(suppressed) = self.refusals.admit(conn.peer.ip(), reason, clock::mono()) else { return };
+        let now = clock::mono();
+        if matches!(
+            reason,
+            Reason::KrbNoKey | Reason::KrbWrongKey | Reason::KrbWrongService | Reason::KrbKeytab
+        ) {
+            // The client's name is in the part of the ticket that could not be decrypted.
+            self.metrics.turned_away.record(Cause::Keytab, conn.peer.ip(), None, now);
+        }
+        let Some(suppressed) = self.refusals.admit(conn.peer.ip(), reason, now) else { return };
         warn!(
-            session = %conn.session_id(),
+            session = %conn.known_session_id().unwrap_or(SessionId::NONE),
             peer = %conn.peer,
             scheme,
-            principal = who,
+            principal = who.map(str::to_owned).or_else(|| identity_of(conn)),
             reason = reason.code(),
             suppressed,
             "refused: {}: {}; {}",
@@ -192,14 +208,53 @@ impl Observer {
         }
     }
 
-    fn disconnected(&self, conn: &Conn, state: LinkState) {
+    /// Records the end of a connection. `why` is the reason if the server has closed it.
+    fn disconnected(&self, conn: &Conn, why: Option<&str>) {
+        let at_ms = clock::wall_ms();
+        let state = match why {
+            Some(why) => LinkState::DroppedByServer { at_ms, why: why.to_owned() },
+            None => LinkState::Closed { at_ms },
+        };
+        self.notices.left(conn);
         self.ended_sessions.disconnected(conn);
         record_connection(self.history.journal(), conn.session_id(), conn, state);
+    }
+
+    fn dropped(&self, conn: &Conn, why: &str) {
+        // An event's reason is a fixed text. If there are figures, the connection has them.
+        let why = conn.close_cause().unwrap_or(why);
+        self.disconnected(conn, Some(why));
+        if let Some(suppressed) = self.drop_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
+            info!(
+                session = %conn.known_session_id().unwrap_or(SessionId::NONE),
+                peer = %conn.peer,
+                principal = identity_of(conn),
+                suppressed,
+                "connection dropped: {why}"
+            );
+        }
+    }
+
+    fn session_refused(&self, id: SessionId, conn: Option<&Conn>) {
+        self.metrics.connection_revalidate_count.inc();
+        if let Some(suppressed) =
+            self.refused_session_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono())
+        {
+            info!(
+                session = %id,
+                peer = conn.map(|conn| tracing::field::display(conn.peer)),
+                principal = conn.and_then(identity_of),
+                suppressed,
+                "session refused: {}",
+                conn.and_then(Conn::close_cause).unwrap_or("it is unknown or has expired")
+            );
+        }
     }
 
     fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
         if let (SessionEvent::Opened | SessionEvent::Renewed, Some(conn)) = (what, conn) {
             record_connection(self.history.journal(), id, conn, LinkState::Established);
+            self.notices.identified(conn);
         }
         match what {
             SessionEvent::Opened => debug!(session = %id, "session opened"),
@@ -207,10 +262,7 @@ impl Observer {
                 self.metrics.connection_revalidate_count.inc();
                 debug!(session = %id, "session renewed");
             }
-            SessionEvent::Refused => {
-                self.metrics.connection_revalidate_count.inc();
-                info!(session = %id, "session refused: it is unknown or has expired, or the session password is wrong");
-            }
+            SessionEvent::Refused => self.session_refused(id, conn),
             SessionEvent::Closed => debug!(
                 session = %id,
                 client = conn.map(|conn| conn.peer.to_string()),
@@ -238,6 +290,7 @@ impl Observe for Observer {
             Event::Answered { conn, op, path, code, ref stages, bytes } => {
                 self.request_metrics.answered(conn, op, path, stages, bytes);
                 self.metrics.decisions.count(operation_of(op), code);
+                self.notices.answered(conn, op, path, bytes);
                 if code == Code::Ok {
                     self.request_metrics.read_by_namespace(op, path, bytes);
                 }
@@ -282,12 +335,13 @@ impl Observe for Observer {
                 self.metrics.outstanding_changes_queued.add(changes as u64);
             }
             Event::Session { id, event: what, conn } => self.session(id, what, conn),
-            Event::Disconnected(conn) => {
-                self.disconnected(conn, LinkState::Closed { at_ms: clock::wall_ms() })
-            }
+            Event::Disconnected(conn) => self.disconnected(conn, conn.close_cause()),
             Event::Identified { id, identities } => self.ended_sessions.identified(id, identities),
             Event::Ending { id, cause, silent_since } => self.ended_sessions.ending(id, cause, silent_since),
             Event::Ended(ref end) => {
+                if let Some(conn) = end.conn {
+                    self.notices.left(conn);
+                }
                 record_end(self.history.journal(), self.ended_sessions.ended(end), end.conn)
             }
             Event::DigestMismatch { zxid, expected, found } => {
@@ -298,15 +352,7 @@ impl Observe for Observer {
                 self.metrics.own.digest_mismatches_ignored.inc();
                 info!(%zxid, "{IGNORED_DIGEST}");
             }
-            Event::Dropped { conn, why } => {
-                self.disconnected(
-                    conn,
-                    LinkState::DroppedByServer { at_ms: clock::wall_ms(), why: why.to_owned() },
-                );
-                if let Some(suppressed) = self.drop_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
-                    info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
-                }
-            }
+            Event::Dropped { conn, why } => self.dropped(conn, why),
             Event::OutputHeld { unconfirmed_for } => self.output_held(unconfirmed_for),
             Event::QuotaExceeded(excess) => self.quota_exceeded(excess),
         }

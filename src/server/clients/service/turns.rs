@@ -21,11 +21,12 @@ use tracing::warn;
 use super::ClientService;
 use crate::audit::throttle::{AuditThrottle, payer};
 use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
-use crate::net::{CloseReason, FrameOutcome, Service as _};
+use crate::net::{CloseReason, ExceededRule, FrameOutcome, Service as _};
 use crate::os::clock;
 use crate::proto::OpCode;
-use crate::replica::{Accepted, Conn, accept, mark_rejected};
-use crate::server::fair_share::client::{ClientState, LimitedClient, Turn, next_release};
+use crate::replica::{Accepted, Conn, accept};
+use crate::server::clients::connection_limit::count_connection;
+use crate::server::fair_share::client::{ClientState, Excess, LimitedClient, Turn, next_release};
 use crate::server::fair_share::executor::OverLimitExecutor;
 use crate::server::fair_share::keep_alive::KeepAlive;
 use crate::server::fair_share::request::{self, RequestDemand};
@@ -45,34 +46,29 @@ enum QueueBlocked {
     /// The request can be tried again at this time.
     Until(Instant),
     /// The connection has to be closed.
-    Closed,
+    Closed(CloseReason),
 }
 
 impl ClientService {
-    /// Counts a new connection toward its client's limits, and returns whether it is within them. This is
-    /// called before the connection gets a session.
-    pub(super) fn admit_connection(&self, conn: &Arc<Conn>, now: Now) -> bool {
+    /// Counts a new connection toward its client's limits, and fails if it exceeds one. This is called before
+    /// the connection gets a session.
+    pub(super) fn admit_connection(&self, conn: &Arc<Conn>, now: Now) -> Result<(), CloseReason> {
         let client = self.fair_share().client(conn.id);
         let mut state = client.lock();
         state.keep_alive.replied(now.mono);
         self.update_meters(&mut state, conn, now, true)
     }
 
-    /// Updates the connection's meters to match its current identities. Returns false if the connection
-    /// exceeds a limit on the number of connections.
-    fn update_meters(&self, state: &mut ClientState, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
-        let Some(serving) = self.state.serving_for(conn) else { return true };
-        let rules = self.fair_share().rules();
-        let Err(meter) = state.update_meters(&rules, conn, &serving.shared, connects) else {
-            return true;
-        };
-        meter.rule.record_reached(
-            &meter.who,
-            "closing a connection, because its client has reached its limit on connections",
-            true,
-            now.mono,
-        );
-        false
+    /// See [`count_connection`].
+    fn update_meters(
+        &self,
+        state: &mut ClientState,
+        conn: &Arc<Conn>,
+        now: Now,
+        connects: bool,
+    ) -> Result<(), CloseReason> {
+        let Some(serving) = self.state.serving_for(conn) else { return Ok(()) };
+        count_connection(self.fair_share(), &serving.shared, state, conn, connects, now.mono)
     }
 
     /// Processes a request while per-client limits are active. The request is either dispatched immediately
@@ -88,7 +84,13 @@ impl ClientService {
         let mut state = client.lock();
         state.keep_alive.heard(now.mono);
         // Pings and SASL requests skip the queue.
-        if matches!(request::operation(body), Some(OpCode::Ping | OpCode::Sasl)) {
+        if let Some(op @ (OpCode::Ping | OpCode::Sasl)) = request::operation(body) {
+            // A leaked connection may never send anything but pings after it has authenticated.
+            if op == OpCode::Ping
+                && let Err(why) = self.update_meters(&mut state, conn, now, false)
+            {
+                return FrameOutcome::Close(why);
+            }
             state.keep_alive.replied(now.mono);
             drop(state);
             return self.dispatch(conn, body, now, batch);
@@ -98,7 +100,7 @@ impl ClientService {
                 Err(why) => return FrameOutcome::Close(why),
                 Ok(Turn::Now) => return self.dispatch_admitted(&mut state, conn, body, now, batch),
                 // The request is queued below, and the release loop acts on the decision.
-                Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect) => {}
+                Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect(_)) => {}
             }
         }
         // Submit the earlier requests before queuing this one. Otherwise the release loop, which runs on
@@ -131,9 +133,8 @@ impl ClientService {
         }
         let op = request::operation(body);
         // A client may always close its session, even if it has too many connections.
-        if op != Some(OpCode::CloseSession) && !self.update_meters(state, conn, now, false) {
-            mark_rejected(conn);
-            return Err(CloseReason::Ended("the client has more connections than its limit allows"));
+        if op != Some(OpCode::CloseSession) {
+            self.update_meters(state, conn, now, false)?;
         }
         if request::is_free(op) {
             return Ok(Turn::Now);
@@ -254,7 +255,9 @@ impl ClientService {
             Ok(()) => now.mono,
             // Come back in time for the next keep-alive check, even if the request has to wait longer.
             Err(QueueBlocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
-            Err(QueueBlocked::Closed) => {
+            Err(QueueBlocked::Closed(why)) => {
+                // The connection's task sees only that its last reply was sent.
+                self.close_log.report(&self.metrics, conn, &why);
                 client.clear_queue(&mut state);
                 conn.close_after_flush();
                 now.mono
@@ -312,9 +315,18 @@ impl ClientService {
         if request::operation(body) == Some(OpCode::Auth) && conn.in_flight() > 0 {
             return Err(QueueBlocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
         }
-        match self.decide_turn(client, state, conn, body, now).map_err(|_| QueueBlocked::Closed)? {
+        match self.decide_turn(client, state, conn, body, now).map_err(QueueBlocked::Closed)? {
             Turn::NotBefore(at) => Err(QueueBlocked::Until(at)),
-            Turn::Disconnect => Err(QueueBlocked::Closed),
+            Turn::Disconnect(Excess::AuditRecords) => Err(QueueBlocked::Closed(CloseReason::AuditFlood)),
+            Turn::Disconnect(Excess::Watches) => {
+                let rule =
+                    state.watch_limit().map(|(allowance, meter)| (meter.rule.limit.name.clone(), allowance));
+                let (name, allowance) = rule.unwrap_or_default();
+                Err(QueueBlocked::Closed(CloseReason::RestoredWatches(Box::new(ExceededRule {
+                    name,
+                    allowance,
+                }))))
+            }
             Turn::Refused => {
                 self.refuse(conn, body, now, batch);
                 state.mark_dispatched(now.mono);
@@ -323,7 +335,7 @@ impl ClientService {
             Turn::Now => match self.dispatch_admitted(state, conn, body, now, batch) {
                 FrameOutcome::Accepted => Ok(()),
                 FrameOutcome::Deferred => Err(QueueBlocked::Until(now.mono)),
-                FrameOutcome::Close(_) => Err(QueueBlocked::Closed),
+                FrameOutcome::Close(why) => Err(QueueBlocked::Closed(why)),
             },
         }
     }
@@ -354,7 +366,7 @@ fn throttled_turn(
     match throttle.wait(&who, now) {
         Some(wait) if !is_overdue => return Turn::NotBefore(next_release(now + wait)),
         // Overdue requests pass to keep the session alive, but a long queue of them must not defeat the limit.
-        Some(_) if !throttle.check_room(&who, 0, now) => return Turn::Disconnect,
+        Some(_) if !throttle.check_room(&who, 0, now) => return Turn::Disconnect(Excess::AuditRecords),
         _ => {}
     }
     let asked = request::demand_of(body, true);
