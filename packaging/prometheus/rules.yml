@@ -260,6 +260,14 @@ groups:
         annotations:
           summary: "Data or children of {{ $labels.path }} take {{ $value | humanizePercentage }} of jute.maxbuffer"
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepernearmaxbuffer
+      # The gauge remembers five minutes, so a single burst does not last long enough.
+      - alert: OxkeeperClientsTurnedAway
+        expr: oxkeeper_turned_away_addresses >= 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps turning away clients on several hosts ({{ $labels.cause }}): run oxkeeper status --ensemble there, as root"
+          runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeeperclientsturnedaway
       - alert: OxkeeperLimitRefuses
         expr: increase(oxkeeper_limit_refused[10m]) > 0
         for: 10m

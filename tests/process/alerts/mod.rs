@@ -12,6 +12,7 @@ mod lab;
 mod replay;
 mod security;
 mod storage;
+mod turned_away;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -77,6 +78,8 @@ cases! {
     capacity::connections_run_out => "ALM-13001 ALM-13007 OxkeeperNearFileLimit",
     capacity::a_quota_is_used_up => "ALM-13005 ALM-13008 ALM-13009",
     capacity::a_client_exceeds_its_limits => "OxkeeperLimitDelays OxkeeperLimitRefuses" + "ALM-13001",
+    turned_away::one_client_keeps_sending_too_much => "",
+    turned_away::clients_on_two_hosts_send_too_much => "OxkeeperClientsTurnedAway:warning",
     security::a_certificate_expires => "ALM-12055 ALM-12054 OxkeeperAuthenticationUnavailable ALM-13000",
     security::the_members_certificate_expires => "OxkeeperProblem ALM-12054",
     security::the_ca_expires => "OxkeeperProblem:warning",
