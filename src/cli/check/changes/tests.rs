@@ -1,3 +1,5 @@
+//! Tests the plan against configurations on disk, with facts that stand for a running server.
+
 use std::fs;
 
 use rcgen::{CertificateParams, KeyPair};
