@@ -10,6 +10,7 @@ PACKAGES+=,default-jre,libzookeeper-java,ansible-core,sudo,sudo-rs,rust-coreutil
 # Like Ubuntu, this keeps GNU's cp, mv and rm. The playbooks log in as ops, so that they need sudo.
 adapt_root() {
     chroot "$ROOT" bash -e -o pipefail << 'X'
+cp /usr/bin/timeout /usr/bin/gnutimeout
 for tool in $(dpkg -L coreutils | grep -E '^/usr/s?bin/.' | grep -vE '/(cp|mv|rm)$'); do
     replacement=/usr/lib/cargo/bin/coreutils/${tool##*/}
     [ ! -e "$replacement" ] || cp -sf "$replacement" "$tool"
@@ -39,7 +40,13 @@ mount_new_disk() {
         mount /var/lib/oxkeeper'
 }
 
-prepare_host() { [ "$1" = admin ] || mount_new_disk "$1"; }
+# The scenarios interrupt a playbook with `timeout -s KILL`, which in uutils does not reach the playbook's workers.
+keep_gnu_timeout_for_interruptions() {
+    printf '%s\n' '#!/bin/sh' '[ "$1 $2" != "-s KILL" ] || exec gnutimeout "$@"' 'exec /usr/bin/timeout "$@"' |
+        install -m 755 /dev/stdin "$work/admin/root/usr/sbin/timeout"
+}
+
+prepare_host() { if [ "$1" = admin ]; then keep_gnu_timeout_for_interruptions; else mount_new_disk "$1"; fi; }
 
 # The package takes over a disk that was mounted first, but the tutorial mounts it afterwards.
 prepare_member() { # prepare_member HOST old|new
