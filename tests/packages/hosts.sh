@@ -36,7 +36,8 @@ umask 022
 if [ "${1:-}" = debian13 ]; then
     shift
     . tests/packages/hosts/debian13.sh
-    [ $# != 0 ] || set -- tutorial playbooks playbook_{upgrade,migration} restore
+    # The last three also use apply to install, reload, restart and add members.
+    [ $# != 0 ] || set -- tutorial playbook_{upgrade,migration} restore
 fi
 [ $# != 0 ] || set -- formats tutorial boot renewal rotation backup reinstall upgrade migration \
     playbooks playbook_{interruptions,members,faults,reconfig,upgrade,migration} \
