@@ -26,6 +26,10 @@ class Upgrade(Lab):
         self.zk3.write("version", "10")
         self.shows_plan("zk3: plan: downgrade: replace 10 with 2", "upgrade", package=self.package)
 
+    def test_an_empty_package_is_refused(self):
+        (self.path / "new.deb").write_text("")
+        self.refuses("new.deb is empty", "upgrade", package=self.package)
+
     def test_observers_restart_first(self):
         self.zk3.write("role", "observer")
         self.shows_plan("zk3, zk1, zk2: plan: restart", "upgrade")

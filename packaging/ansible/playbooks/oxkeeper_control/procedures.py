@@ -77,6 +77,9 @@ def check_options(name: str, site: Site) -> None:
         raise Failure(RESTORE_NEEDS_ALL)
     if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):
         raise Failure("oxkeeper_package must name a deb or RPM file on this host.")
+    # Ansible does not close the input of a command for which it has no data, so the copy would never end.
+    if package is not None and Path(package).stat().st_size == 0:
+        raise Failure(f"{package} is empty. Download the package again.")
     if name == "rotate" and site.option("oxkeeper_rotate") not in ("ca", "secret"):
         raise Failure("Pass -e oxkeeper_rotate=ca or -e oxkeeper_rotate=secret.")
     for option in ("oxkeeper_skip", "oxkeeper_only"):
