@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016 # the other files share variables; quoted scripts are expanded on the hosts
 # lockouts.sh: applies mistakes and correct changes to a site with TDP's layout, while Hadoop's elector holds a lock as nn.
 
+. tests/packages/hosts/slips.sh
+
 NN_LOGIN='--keytab nn.keytab --principal nn/admin.example.com@EXAMPLE.COM'
 OTHER_REALM_RULE='RULE:[1:$1@$0](.*@USERS.EXAMPLE)s/@.*//'
 # The commands with which the rows edit the setup directory. `rekey` and `forge` take a principal, in which HOST is the member.
@@ -89,13 +91,13 @@ apply_mistakes() {
     mistake "the tickets' encryption type is not permitted" "$rollback" 'edit site-krb5.conf "1a permitted_enctypes = aes128-cts"'
     mistake 'a reloaded rule denies the servers' "$rollback" 'add access.deny.old=sasl:zookeeper'
     mistake 'a missing key store' missing.jks 'add secureClientPort=2281 ssl.keyStore.location=/missing.jks ssl.clientAuth=none'
-    mistake 'a mistyped client port' "$rollback" 'sed -i s/^clientPort=2181/clientPort=2182/ ensemble/site.cfg'
+    mistake 'a mistyped client port' 'from 2181 to 2182' 'sed -i s/^clientPort=2181/clientPort=2182/ ensemble/site.cfg'
 }
 
 applies() { on admin "$EDITS$1" > /dev/null && play apply "${2:-}" && [ "$(grep -c 'done: ' "$work/played")" = 3 ]; } # applies EDIT [OPTIONS]
-passes_checked() { applies "$1" && ! grep 'not checked' "$work/played" && each serves_nn; }
-correct_change() { holds "correct: $1" undisturbed costs_logins 0 passes_checked "$2"; }
-ends_unchecked() { tail -n 7 "$work/played" | grep 'Kerberos was not checked'; }
+passes_checked() { applies "$1" && ! grep 'was not checked' "$work/played" && each serves_nn; }
+correct_change() { holds "correct: $1" harmless costs_logins 0 passes_checked "$2"; }
+ends_unchecked() { tail -n 10 "$work/played" | grep 'Kerberos was not checked'; }
 
 passes_without_kdc() {
     local status
@@ -136,10 +138,13 @@ scenario_lockouts() {
         [home]=/opt/tdp/zookeeper [config]=/etc/zookeeper/conf.server/zoo.cfg)
     requires "ZooKeeper runs with TDP's layout" site_is_built && requires 'the site migrates' site_is_migrated &&
         requires 'the KDC counts failed logins' prepare_principals && requires 'correct: a super user' applies 'add superUser=zkadmin' &&
-        requires 'the elector holds its lock as nn' start_nn_elector || return
+        requires 'the elector holds its lock as nn' start_nn_elector &&
+        requires 'HBase has many sessions on one host' start_hbase || return
     apply_mistakes optional
-    correct_change 'SASL is required' 'add sessionRequireClientSASLAuth=True'
+    holds 'correct: SASL is required, while monitoring connects anonymously' \
+        harmless while_running monitoring "$MONITORING" passes_checked 'add sessionRequireClientSASLAuth=True'
     apply_mistakes required
     correct_change 'a new key, and SASL is optional again' 'each_member rekey zookeeper/HOST; sed -i /^sessionRequire/d ensemble/site.cfg'
     apply_correct_changes
+    make_slips
 }
