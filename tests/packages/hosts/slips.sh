@@ -80,7 +80,7 @@ applies_with_wrong_inventories() {
     said 'No setup directory' && inventory_is ensembel/inventory
 }
 
-inventory_is() { play apply '' "only() { \"\$1\" -i $1 \"\${@:4}\"; }; only"; }
+inventory_is() { play apply '' "only() { command \"\$1\" -i $1 \"\${@:4}\"; }; only"; }
 
 applies_older_copy() { on admin 'echo maxCnxns=900 >> older/site.cfg' && play apply '-e oxkeeper_directory=older'; }
 
@@ -89,7 +89,7 @@ interrupts_second_restart() {
     on admin "$EDITS add snapCount=200000" && play apply '' 'interrupt() {
         set -m
         : > played
-        "$@" > played 2>&1 &
+        command "$@" > played 2>&1 &
         while kill -0 $! && ! grep -q "done: " played; do sleep 0.2; done
         sleep 3
         kill -INT -- -$!
