@@ -56,7 +56,9 @@ pub(crate) struct AclReportArgs {
 enum FetchError {
     #[error(transparent)]
     Unavailable(#[from] MemberUnavailable),
-    #[error("only a super user may read the report; authenticate as one, for example with --keytab")]
+    #[error(
+        "only a super user may read the report; authenticate as one with --kerberos for your ticket, or with --keytab"
+    )]
     NotSuperUser,
     #[error("it records nothing, because it has no access rules, or runs ZooKeeper or an earlier release")]
     NoRules,

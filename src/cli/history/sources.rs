@@ -25,7 +25,9 @@ const POLL: Duration = Duration::from_millis(50);
 enum MemberError {
     #[error(transparent)]
     Unavailable(#[from] MemberUnavailable),
-    #[error("you must be a super user or have the operate role; authenticate, for example with --keytab")]
+    #[error(
+        "you must be a super user or have the operate role; authenticate with --kerberos for your ticket, or with --keytab"
+    )]
     NotPermitted,
     #[error("it runs ZooKeeper or another release of Oxkeeper; use --data-dir on its host")]
     Unsupported,
