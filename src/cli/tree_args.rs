@@ -57,6 +57,13 @@ pub(crate) struct VisitedZnode<'a> {
     pub ephemeral: bool,
 }
 
+/// What decides whether a client may use a znode.
+pub(crate) struct ProtectedZnode<'a> {
+    pub path: &'a str,
+    pub acl: Vec<Acl>,
+    pub ephemeral: bool,
+}
+
 /// A callback that is called once for each znode.
 pub(crate) type ZnodeVisitor<'v> = dyn FnMut(&VisitedZnode<'_>) -> Result<(), CommandError> + 'v;
 
@@ -84,36 +91,42 @@ impl TreeArgs {
         Ok(connection.open(&connection.connect_string())?)
     }
 
-    /// Returns the path and the ACL of a znode, or of its nearest ancestor if the znode does not exist.
+    /// Returns the first of `candidates` that exists.
     ///
     /// # Errors
     ///
-    /// Fails if the tree or that ACL cannot be read.
-    pub(crate) fn nearest_acl<'p>(
+    /// Fails if the tree or the ACL of that znode cannot be read.
+    pub(crate) fn first_existing<'p>(
         &self,
         property: &[String],
-        znode: &'p str,
-    ) -> Result<Option<(&'p str, Vec<Acl>)>, CommandError> {
+        candidates: &[&'p str],
+    ) -> Result<Option<ProtectedZnode<'p>>, CommandError> {
         if self.archive.is_some() || self.reads_directory() {
-            let mut nearest: Option<(&str, Vec<Acl>)> = None;
+            let mut found = Vec::new();
             self.visit(property, "/", &mut |seen| {
-                if is_at_or_below(znode, seen.path)
-                    && nearest.as_ref().is_none_or(|(found, _)| found.len() < seen.path.len())
-                {
-                    nearest = Some((&znode[..seen.path.len()], seen.acl.to_vec()));
+                if let Some(rank) = candidates.iter().position(|path| *path == seen.path) {
+                    let acl = seen.acl.to_vec();
+                    found.push((
+                        rank,
+                        ProtectedZnode { path: candidates[rank], acl, ephemeral: seen.ephemeral },
+                    ));
                 }
                 Ok(())
             })?;
-            return Ok(nearest);
+            return Ok(found.into_iter().min_by_key(|(rank, _)| *rank).map(|(_, znode)| znode));
         }
         let session = self.session(property)?;
-        let nearest =
-            with_ancestors(znode).find_map(|path| match session.wait(session.client().get_acl(path)) {
+        let first =
+            candidates.iter().copied().find_map(|path| match session.wait(session.client().get_acl(path)) {
                 Err(ClientError::Refused { code: Code::NoNode, .. }) => None,
-                answer => Some(answer.map(|(acl, _)| (path, acl))),
+                answer => Some(answer.map(|(acl, stat)| ProtectedZnode {
+                    path,
+                    acl,
+                    ephemeral: stat.ephemeral_owner != 0,
+                })),
             });
         session.close();
-        Ok(nearest.transpose()?)
+        Ok(first.transpose()?)
     }
 
     /// Visits `top` and its descendants in no particular order. Returns the number of znodes that could not

@@ -8,7 +8,7 @@ use super::text::{PERMISSIONS, display_acl};
 use crate::auth::policy::Verdict;
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::error::{CommandError, sanitize};
-use crate::cli::tree_args::{TreeArgs, with_ancestors};
+use crate::cli::tree_args::{ProtectedZnode, TreeArgs, with_ancestors};
 use crate::types::{path, perms};
 use clap::Args;
 use std::path::PathBuf;
@@ -53,11 +53,7 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     if let Some(principal) = &subject.principal {
         println!("{} maps to sasl:{}", sanitize(principal), sanitize(&subject.id.id));
     }
-    let nearest = args.tree.nearest_acl(property, &args.path)?;
-    let Some((znode, acl)) = nearest.filter(|(znode, _)| *znode == args.path || wanted == perms::CREATE)
-    else {
-        return Err(CommandError::Refused(format!("{} does not exist", sanitize(&args.path))));
-    };
+    let ProtectedZnode { path: znode, acl, .. } = deciding_znode(args, property, wanted)?;
     let missing: Vec<&str> = with_ancestors(&args.path).take_while(|path| *path != znode).collect();
     if !missing.is_empty() {
         let relation = if missing.len() == 1 { "parent" } else { "nearest existing ancestor" };
@@ -98,6 +94,24 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
         println!("access policies were not checked; pass the server's zoo.cfg with --rules");
     }
     Ok(all)
+}
+
+/// Returns the znode itself or, for the creation of a missing one, its nearest ancestor.
+fn deciding_znode<'a>(
+    args: &'a CanArgs,
+    property: &[String],
+    wanted: i32,
+) -> Result<ProtectedZnode<'a>, CommandError> {
+    let candidates: Vec<&str> =
+        if wanted == perms::CREATE { with_ancestors(&args.path).collect() } else { vec![&args.path] };
+    let missing = format!("{} does not exist", sanitize(&args.path));
+    match args.tree.first_existing(property, &candidates)? {
+        Some(znode) if znode.ephemeral && znode.path != args.path => Err(CommandError::Refused(format!(
+            "{missing}, and cannot be created below the ephemeral znode {}",
+            sanitize(znode.path)
+        ))),
+        found => found.ok_or(CommandError::Refused(missing)),
+    }
 }
 
 pub(crate) fn parse_permission(text: &str) -> Result<i32, CommandError> {

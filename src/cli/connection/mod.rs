@@ -222,11 +222,19 @@ impl ConnectionConfig {
             Some(DEFAULT_PORT) if credentials::requires_sasl(installed) => {
                 self.auth_file.is_none() || self.has_sasl_credentials()
             }
+            // The configuration would add the server's own certificate to the user's identity.
+            Some(DEFAULT_PORT) if self.tls.would_borrow_key(installed) => false,
             // Kerberos needs the member's name, because the KDC has no principal for `localhost`.
-            Some(DEFAULT_PORT) => self.has_credentials(),
+            Some(DEFAULT_PORT) if self.has_sasl_credentials() && !self.names_server_principal() => true,
+            // Whatever answers at `localhost` may be another ensemble, which the same command without credentials uses.
+            Some(DEFAULT_PORT) => self.has_credentials() && is_default_port_closed(),
             // A member with another plaintext port may share its host with a second ensemble, which is only down for now.
             Some(_) => false,
         }
+    }
+
+    fn names_server_principal(&self) -> bool {
+        self.login.server_principal.is_some() || self.login.property(properties::SERVER_PRINCIPAL).is_some()
     }
 
     /// Loads the `zoo.cfg` at `config` or else the profile, and selects the `krb5.conf` given by the property

@@ -74,7 +74,7 @@ pub(crate) struct ProbeResult {
 
 impl ProbeResult {
     /// Returns whether the server replied, even if it is not serving requests.
-    pub(super) fn has_answered(&self) -> bool {
+    pub(crate) fn has_answered(&self) -> bool {
         !matches!(self.trouble, Some(ProbeFailure::Unreachable(_) | ProbeFailure::Closed(_)))
     }
 

@@ -125,10 +125,13 @@ fn credentials_select_the_installed_configuration_of_the_default_port() {
     let mut installed = settings(THREE, Some(DEFAULT_PORT), None);
     let needs = |options: &[&str], installed: &Settings| connection(options, installed).needs(installed);
     assert!(!needs(&[], &installed));
-    for options in [&["--kerberos"][..], &["--keytab", "k", "--principal", "a"], &["--auth-file", "f"]] {
+    for options in [&["--kerberos"][..], &["--keytab", "k", "--principal", "a"]] {
         assert!(needs(options, &installed), "{options:?}");
         assert!(!needs(options, &settings(THREE, Some(2182), None)), "{options:?}");
     }
+    installed.tls.client.key_store.location = Some("server.pem".into());
+    assert!(!needs(&["--kerberos", "--tls"], &installed), "the server's certificate must not be added");
+    assert!(needs(&["--kerberos", "--tls-cert", "own.pem"], &installed));
     installed.auth.session_require_client_sasl_auth = true;
     assert!(needs(&[], &installed) && needs(&["--kerberos"], &installed));
     assert!(!needs(&["--auth-file", "f"], &installed), "the server's keytab must not be added");

@@ -68,6 +68,13 @@ impl TlsArgs {
         (is_requested || self.no_tls).then_some(is_requested)
     }
 
+    /// Returns whether these options and the `zoo.cfg` of `server` would present that server's certificate.
+    pub(super) fn would_borrow_key(&self, server: &Settings) -> bool {
+        self.requested() == Some(true)
+            && self.tls_cert.is_none()
+            && from_server_settings(server).key_store.location.is_some()
+    }
+
     pub(super) fn is_contradictory(&self) -> bool {
         self.no_tls && self.requested() == Some(true)
     }

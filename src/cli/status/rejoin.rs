@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::problems::MemberProblem;
 use super::survey::EnsembleSurvey;
-use crate::cli::connection::probe::ProbeFailure;
 use crate::types::problem::{ProblemKind, RestartRisk};
 
 /// A member that is to be restarted, and the ensemble that it has to join.
@@ -35,7 +34,7 @@ impl Rejoin<'_> {
     /// Returns a doubt that must not prevent the stop, which may be a part of the repair.
     pub(super) fn unchecked(&self) -> Option<&'static str> {
         let probe = self.survey.probes.get(&self.id);
-        if probe.is_none_or(|probe| matches!(probe.trouble, Some(ProbeFailure::Unreachable(_)))) {
+        if probe.is_none_or(|probe| !probe.has_answered()) {
             return Some("whether it can return, because it does not answer");
         }
         let problems = &self.survey.reported.get(&self.id)?.problems;

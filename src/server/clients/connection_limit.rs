@@ -59,6 +59,8 @@ pub(super) fn login_check(
         };
         close_log.report(&metrics, conn, &why);
         stop_serving(conn);
+        // The connection stays open for a moment, and must not take the place of one that resumes a session meanwhile.
+        state.release_meters();
         false
     })
 }

@@ -364,12 +364,17 @@ impl ClientState {
         }
         over.map_or(Ok(()), Err)
     }
+
+    /// Stops counting a connection that will send no further request.
+    pub(crate) fn release_meters(&mut self) {
+        for meter in self.meters.drain(..) {
+            meter.connections.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
 }
 
 impl Drop for ClientState {
     fn drop(&mut self) {
-        for meter in &self.meters {
-            meter.connections.fetch_sub(1, Ordering::Relaxed);
-        }
+        self.release_meters();
     }
 }

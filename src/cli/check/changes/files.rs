@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::diff::Change;
 use super::finding::{FindingKind, PlanFinding};
-use crate::cli::check::draft::Draft;
+use crate::cli::check::draft::{Draft, DraftError};
 use crate::config::Settings;
 use crate::config::keys::CLIENT_TLS;
 use crate::kerberos::keytab_of;
@@ -30,6 +30,9 @@ pub(super) fn unchecked(old: &Settings, new: &Settings, draft: &Draft) -> Vec<Pl
         subjects
             .insert(format!("whether clients hold tickets for keys that the new {} lacks", keytab.display()));
     }
+    if let Some(file) = old.auth.session_secret_file.as_ref().filter(|file| !keeps_secrets(file, draft)) {
+        subjects.insert(format!("whether sessions depend on a secret that the new {} lacks", file.display()));
+    }
     if let Some(file) = old.auth.krb5_conf.as_ref().filter(|file| draft.changes(file)) {
         subjects.insert(format!("whether all Kerberos clients work with the new {}", file.display()));
     }
@@ -45,42 +48,52 @@ fn keeps_contents(keytab: &Path, draft: &Draft) -> bool {
     matches!((std::fs::read(keytab), std::fs::read(new)), (Ok(old), Ok(new)) if new.starts_with(&old))
 }
 
+fn keeps_secrets(file: &Path, draft: &Draft) -> bool {
+    let Some(new) = draft.replacement(file) else { return true };
+    let (Ok(old), Ok(new)) = (std::fs::read_to_string(file), std::fs::read_to_string(new)) else {
+        return false;
+    };
+    let mut secrets = old.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    secrets.all(|secret| new.lines().any(|line| line.trim() == secret))
+}
+
 /// Refuses TLS settings with which no handshake can succeed. `new` must name the files of the draft.
 pub(super) fn judge_suites(
     old: &Settings,
     new: &Settings,
-    draft: &Draft,
     changes: &[Change],
-) -> Option<PlanFinding> {
-    let causes = [
-        CLIENT_TLS.protocol.id(),
-        CLIENT_TLS.enabled_protocols.id(),
-        CLIENT_TLS.ciphersuites.id(),
-        CLIENT_TLS.key_store_location.id(),
-    ];
-    let keys = changes.iter().map(|change| change.key.clone()).filter(|key| causes.contains(&key.as_str()));
-    let keys: Vec<String> = keys.collect();
-    let has_new_key = old.tls.client.key_store.location.as_ref().is_some_and(|file| draft.changes(file));
-    if !serves_tls(new) || (serves_tls(old) && keys.is_empty() && !has_new_key) {
-        return None;
+) -> Result<Option<PlanFinding>, DraftError> {
+    let is_same = serves_tls(old) && old.tls.client == new.tls.client;
+    if !serves_tls(new) || is_same {
+        return Ok(None);
     }
+    let causes = [CLIENT_TLS.protocol.id(), CLIENT_TLS.enabled_protocols.id(), CLIENT_TLS.ciphersuites.id()];
+    let keys = changes
+        .iter()
+        .map(|change| change.key.clone())
+        .filter(|key| causes.contains(&key.as_str()))
+        .collect();
     let works = |settings: &Settings| {
         Material::load(&settings.tls.client, CLIENT_TLS.prefix).map(|material| material.has_usable_suite())
     };
+    let worked = || serves_tls(old).then(|| works(old).ok()).flatten();
     match works(new) {
-        Ok(true) => None,
+        Ok(true) => Ok(None),
         // TLS does not work now either, so no client depends on it.
-        Ok(false) if serves_tls(old) && works(old).is_ok_and(|works| !works) => None,
+        Ok(false) if worked() == Some(false) => Ok(None),
         Ok(false) => {
             let text = format!(
                 "{} and {} leave no cipher suite that fits the server's key, so no TLS client could connect; \
                  enable TLSv1.3, or list TLS_ECDHE_RSA_* suites for an RSA key and TLS_ECDHE_ECDSA_* suites for an EC key",
                 CLIENT_TLS.enabled_protocols, CLIENT_TLS.ciphersuites
             );
-            Some(PlanFinding::new(FindingKind::Refusal, keys, text))
+            Ok(Some(PlanFinding::new(FindingKind::Refusal, keys, text)))
         }
-        Err(why) => {
-            Some(PlanFinding::unchecked(keys, format!("whether a cipher suite fits the server's key: {why}")))
-        }
+        Err(why) if worked().is_some() => Err(DraftError::Config(why.to_string())),
+        // The caller may lack the rights to read the stores.
+        Err(why) => Ok(Some(PlanFinding::unchecked(
+            keys,
+            format!("whether a cipher suite fits the server's key: {why}"),
+        ))),
     }
 }

@@ -90,7 +90,7 @@ fn examine(
         findings.extend(uncompared(&changes, old));
         findings.extend(files::unchecked(old, &new, &draft));
         draft.redirect(&mut new);
-        findings.extend(files::judge_suites(old, &new, &draft, &changes));
+        findings.extend(files::judge_suites(old, &new, &changes)?);
         findings.extend(compare(old, &new, &changes, ask));
     } else {
         let keys =

@@ -322,6 +322,26 @@ fn a_cipher_suite_must_fit_the_key() {
 }
 
 #[test]
+fn a_key_store_that_can_no_longer_be_opened_is_an_error() {
+    let site = Site::new();
+    let installed = format!("dataDir=/d\nsecureClientPort=2281\n{}", tls_lines(&site));
+    let file = site.write("zoo.cfg", &installed, &format!("{installed}ssl.keyStore.passwordPath=/missing"));
+    let result = examine(&LoadRequest::file(file), &site.0.path().join("draft"), |_| Ok(clients()));
+    assert!(matches!(&result, Err(DraftError::Config(why)) if why.contains("/missing")), "{result:?}");
+}
+
+#[test]
+fn a_session_secret_that_is_dropped_is_not_checked() {
+    let plan = |new: &str| {
+        let site = Site::new();
+        let line = format!("sessionSecret.file={}\n", site.write("session.secret", "old\n", new));
+        site.plan(&line, &format!("{line}snapCount=50"), Ok(clients()))
+    };
+    assert_has(&plan("new\n"), &["not checked: whether sessions depend on a secret"]);
+    assert_passes(&plan("new\nold\n"));
+}
+
+#[test]
 fn what_is_not_known_is_reported_as_not_checked() {
     let cases = [
         (Err(FactsError::Unsupported), "needs release 0.7.0"),
