@@ -144,7 +144,7 @@ sh() {
             ;;
         --undo) rm -f "$installed"/*.origin && cp "$3"/* "$installed" ;;
         --draft) install -D "$FILES/zoo.cfg" "$3$installed/zoo.cfg" ;;
-        --adopt) ;;
+        --adopt) for name in "${names[@]}"; do print_origin "$name"; done ;;
         *) unexpected sh "$@" ;;
     esac
 }

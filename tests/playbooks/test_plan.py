@@ -73,6 +73,10 @@ class Clients(PlanLab):
         self.play("apply")
         self.assertEqual(len(self.members_with("secureClientPort=2282")), 3)
 
+    def test_one_wrong_port_needs_only_that_member_to_stop(self):
+        self.zk1.write("etc/oxkeeper/zoo.cfg", self.zk1.read("etc/oxkeeper/zoo.cfg").replace("Port=2281", "Port=2218"))
+        self.assertIn("Stop only zk1, and", self.refuses("from 2218 to 2281", "apply"))
+
 
 class PortMoves(unittest.TestCase):
     def test_only_the_loss_of_the_common_port_is_a_move(self):
@@ -115,6 +119,19 @@ class Copies(PlanLab):
             shutil.copy(certificate, self.second / certificate.relative_to(self.first))
         self.add("maxCnxns=900")
         self.assertTrue(self.play("apply"))
+
+    def test_a_copy_does_not_catch_up_by_taking_only_the_generated_files(self):
+        self.add("access.deny.leak=sasl:eve")
+        self.play("apply")
+        self.directory = self.second
+        self.add("snapCount=5000")
+        self.refuses("copy all of it", "apply")
+        for config in self.first.glob("hosts/*/zoo.cfg"):
+            shutil.copy(config, self.second / config.relative_to(self.first))
+        self.refuses("lacks the change of snapCount", "apply")
+        for config in self.second.glob("hosts/*/zoo.cfg"):
+            config.unlink()
+        self.refuses("oxkeeper_allow_revert", "apply")
 
     def test_a_copy_with_the_installed_files_needs_no_record(self):
         self.add("snapCount=5000")
@@ -184,6 +201,7 @@ class Installation(PlanLab):
 
     def test_a_change_can_be_tried_on_one_member(self):
         self.refuses("oxkeeper_only names zk3, but", "apply", only="zk3")
+        self.refuses("oxkeeper_only names no host", "apply", only="")
         self.play("apply", only="zk3" + DOMAIN)
         self.assertEqual(self.events(), "restart zk3")
         self.assertIn("leaves out zk1, zk2", self.said)

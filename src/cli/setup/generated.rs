@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
-use super::directory::{CHECKSUMS, Directory, File};
+use super::directory::{CHECKSUMS, Directory, File, SITE_SETTINGS};
 use super::error::SetupError;
 use super::plan::{MRS_PORT, PEER_PORTS, TLS_PORT};
 use super::report::Warnings;
@@ -66,7 +66,8 @@ impl Checksums {
                 Some(_) if recorded == Some(&wanted) && !is_config => continue,
                 Some(edited) => {
                     if is_config {
-                        withheld.insert(file.path.clone(), self.withheld_keys(&file, &edited));
+                        let site = site_settings_of(directory, &file.path)?;
+                        withheld.insert(file.path.clone(), self.withheld_keys(&file, &edited, &site));
                     }
                     let advice =
                         if is_config { "move your settings to site.cfg" } else { "save your changes" };
@@ -89,20 +90,25 @@ impl Checksums {
         Ok(withheld)
     }
 
-    fn withheld_keys(&mut self, generated: &File, edited: &[u8]) -> Vec<String> {
+    fn withheld_keys(&mut self, generated: &File, edited: &[u8], site: &[u8]) -> Vec<String> {
         let entry = baseline_of(&generated.path);
-        let mut baseline = match self.0.get(&entry) {
-            Some(text) => Baseline::parse(text),
-            None if self.0.get(&generated.path) == Some(&checksum(&generated.content)) => {
-                Baseline::of(&generated.content)
-            }
-            // The file was edited under an earlier release, so any generated setting that it lacks may be a change.
-            None => Baseline::default(),
-        };
-        let keys = baseline.advance(&generated.content, edited);
+        // If the file was edited under an earlier release, a value that differs may well be that edit.
+        let mut baseline =
+            self.0.get(&entry).map_or_else(|| Baseline::of(&generated.content), |text| Baseline::parse(text));
+        let keys = baseline.advance(&generated.content, edited, site);
         self.0.insert(entry, baseline.to_text());
         keys
     }
+}
+
+/// Returns the text of the `site.cfg` files from which `config` is generated.
+fn site_settings_of(directory: &Directory, config: &Path) -> Result<Vec<u8>, SetupError> {
+    let mut text = Vec::new();
+    for path in [PathBuf::from(SITE_SETTINGS), config.with_file_name(SITE_SETTINGS)] {
+        text.extend_from_slice(&directory.read(path)?.unwrap_or_default());
+        text.push(b'\n');
+    }
+    Ok(text)
 }
 
 fn baseline_of(config: &Path) -> PathBuf {

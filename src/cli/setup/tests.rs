@@ -237,11 +237,12 @@ fn edited_files_are_kept_with_and_without_checksums() {
             fs::remove_file(out.join("checksums.json")).unwrap();
         }
         let path = out.join(ZK1).join("zoo.cfg");
-        let edited = fs::read_to_string(&path).unwrap() + "snapCount=5000\n";
+        let edited = fs::read_to_string(&path).unwrap() + "snapCount=5000\ntickTime=2500\n";
         fs::write(&path, &edited).unwrap();
         let report = setup(out, "--add zk4.example.com").unwrap();
         assert_eq!(report.matches("has been edited").count(), 1, "{report}");
         assert_eq!(fs::read_to_string(&path).unwrap(), edited);
+        assert!(!fs::read_to_string(out.join("inventory")).unwrap().contains("oxkeeper_withheld"));
         assert_eq!(load(out, "zk2.example.com").quorum.ensemble.voters(), 4);
     }
 }

@@ -33,14 +33,20 @@ impl Baseline {
     }
 
     /// Returns the keys whose change `edited` lacks. The baseline takes over all other keys of `generated`.
-    pub(super) fn advance(&mut self, generated: &[u8], edited: &[u8]) -> Vec<String> {
+    ///
+    /// A key of the `site` settings that is missing altogether always counts, because the file may have come from
+    /// another copy of the directory.
+    pub(super) fn advance(&mut self, generated: &[u8], edited: &[u8], site: &[u8]) -> Vec<String> {
+        let site = settings(site);
         let generated = settings(generated);
         let edited = settings(edited);
         let changed =
             generated.iter().filter(|(key, new)| !self.0.contains(*new) && edited.get(*key) != Some(*new));
         let removed =
             edited.iter().filter(|(key, old)| self.0.contains(*old) && !generated.contains_key(*key));
-        let withheld: BTreeSet<&String> = changed.chain(removed).map(|(key, _)| key).collect();
+        let missing =
+            generated.iter().filter(|(key, _)| site.contains_key(*key) && !edited.contains_key(*key));
+        let withheld: BTreeSet<&String> = changed.chain(removed).chain(missing).map(|(key, _)| key).collect();
 
         let received = generated.iter().filter(|(key, _)| !withheld.contains(key));
         let outdated = edited.iter().filter(|(key, old)| withheld.contains(key) && self.0.contains(*old));
@@ -71,7 +77,7 @@ mod tests {
 
     fn advance(baseline: &mut Baseline, generated: &str, edited: &str) -> String {
         let lines = |text: &str| text.replace(' ', "\n").into_bytes();
-        let keys = baseline.advance(&lines(generated), &lines(edited));
+        let keys = baseline.advance(&lines(generated), &lines(edited), b"");
         *baseline = Baseline::parse(&baseline.to_text());
         keys.join(" ")
     }
@@ -90,6 +96,12 @@ mod tests {
         }
         assert_eq!(advance(&mut baseline, "a=2 c=1", "a=2 c=1 own=1"), "");
         assert_eq!(advance(&mut baseline, "a=1", "a=2 c=1 own=1"), "a c");
+    }
+
+    #[test]
+    fn a_missing_setting_of_the_site_is_withheld_whatever_the_baseline_has() {
+        let generated = b"a=1\nb=1\nc=1";
+        assert_eq!(Baseline::of(generated).advance(generated, b"c=2", b"b=1\nc=1"), ["b"]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import json
 import os
 import re
@@ -91,6 +92,11 @@ class Directory:
     def _read_member(self, host: str, plan_id: str) -> dict[str, bytes]:
         files = {path.name: path.read_bytes() for path in (self.path / "hosts" / host).iterdir() if path.is_file()}
         return {**files, ".plan": plan_id.encode(), ".earlier-zoo.cfg": self._earlier_configs.get(host, b"")}
+
+    def has_edited_config(self, host: str) -> bool:
+        name = f"hosts/{host}/zoo.cfg"
+        generated = json.loads((self.path / "checksums.json").read_text()).get(name)
+        return (self.path / name).exists() and generated != hashlib.sha256((self.path / name).read_bytes()).hexdigest()
 
     def refuse_withheld_changes(self, members: list[str]) -> None:
         """Fails if `setup` could not bring a change into a zoo.cfg, because the operator has edited that file."""

@@ -213,7 +213,10 @@ class Ensemble:
     def _plan_member(self, host: str, inputs: dict[str, object] | None) -> MemberPlan:
         member = MemberPlan(self.call("plan", host, inputs, self._planned_files.get(host)))
         if self._directory:
-            self._directory.installations.catch_up(member.origins)
+            # An edited zoo.cfg may have been taken from a later copy, without the site.cfg that generates it.
+            edited = "zoo.cfg" if self._directory.has_edited_config(host) else None
+            origins = [origin for origin in member.origins if origin.file != edited or origin.plan_id == self._plan_id]
+            self._directory.installations.catch_up(origins)
         for text in member.findings("not_checked"):
             self._warn_at_end(host, text if "not checked" in text else f"not checked: {text}")
         return member

@@ -12,7 +12,7 @@ from .site import Failure, Site, is_true
 
 OLDER_COPY = (
     "This copy of the setup directory is older than the installed files, so this plan was not carried out. Continue with the "
-    "copy that has installed them, or take over its files.\n"
+    "copy that has installed them, or copy all of it over this one, including site.cfg, and repeat your edit.\n"
     "To replace them anyway, with the changes shown above, add -e oxkeeper_allow_revert=true."
 )
 LOCKOUT = (
@@ -21,9 +21,9 @@ LOCKOUT = (
 )
 NEW_PORT = (
     "A member looks for the others on its own client port, so the playbook cannot verify members while their ports differ. "
-    "This plan was not carried out.\n"
-    'To change the port, stop all members and run the playbook again, or see "Change a client port" in maintenance.md.'
+    "This plan was not carried out."
 )
+STOP_ALL = 'To change the port, stop all members and run the playbook again, or see "Change a client port" in maintenance.md.'
 
 
 def printable(text: str) -> str:
@@ -95,11 +95,19 @@ class Plan:
         reasons = self._judge(self._reverts(installations), "oxkeeper_allow_revert", OLDER_COPY)
         # No option accepts a new port, so the refusal of its clients would give useless advice.
         if moves := attribute_each((member.host, member.port_move()) for member in self._members):
-            reasons += [*moves, NEW_PORT]
+            reasons += [*moves, NEW_PORT, self._port_remedy()]
         else:
             reasons += self._judge(self._findings("refusal"), "oxkeeper_allow_lockout", LOCKOUT)
         if reasons:
             raise Failure("\n".join(reasons))
+
+    def _port_remedy(self) -> str:
+        moving = [member for member in self._members if member.port_move()]
+        staying = {member.reply.get("ports") for member in self._members if member not in moving} - {""}
+        if len(staying) != 1 or staying != {member.reply.get("new_ports") for member in moving}:
+            return STOP_ALL
+        hosts = ", ".join(member.host for member in moving)
+        return f"The other members have that port already. Stop only {hosts}, and run the playbook again."
 
     def _judge(self, objections: list[str], option: str, refusal: str) -> list[str]:
         if not objections:

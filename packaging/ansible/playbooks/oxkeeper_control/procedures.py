@@ -73,6 +73,9 @@ def check_options(name: str, site: Site) -> None:
     package = site.option("oxkeeper_package")
     if site.option("ansible_limit") is not None:
         raise Failure(f"{NO_LIMIT} {INSTEAD_OF_LIMIT}" if name in ("apply", "upgrade") else NO_LIMIT)
+    # An unset variable in the operator's shell must not turn a trial into a change of all members.
+    if site.option("oxkeeper_only") is not None and not listed_in(site, "oxkeeper_only"):
+        raise Failure("oxkeeper_only names no host. Name a member, or omit the option to change all members.")
     if name == "restore" and (site.option("oxkeeper_skip") or site.option("oxkeeper_only")):
         raise Failure(RESTORE_NEEDS_ALL)
     if package is not None and not (Path(package).is_file() and package.endswith((".deb", ".rpm"))):

@@ -174,7 +174,8 @@ ports_in() { echo "$(value_in "$1" clientPort),$(value_in "$1" secureClientPort)
 
 # The client ports matter for the verification while a member has to find the others without a port in their server lines.
 reply_ports() {
-    grep -q '^Restart needed' "$folder/installed" && [[ $SERVERS = *' '* && $SERVERS != *';'* ]] && is_serving && write_draft || return 0
+    [[ $SERVERS = *' '* && $SERVERS != *';'* ]] && is_serving || return 0
     reply ports "$(ports_in "$(read_settings)")"
+    grep -q '^Restart needed' "$folder/installed" && write_draft || return 0
     reply new_ports "$(ports_in "$(CONFIG=$DRAFT_ROOT$CONFIG read_settings)")"
 }
