@@ -1,6 +1,7 @@
 //! The entry point of recovery, and its second phase, which changes the files and opens the storage.
 
 use super::check::{check_dirs, lock_dirs};
+use super::replay::Tail;
 use super::{DatabaseLoader, EmptySnapshot, Examined, StorageRules, examine_and_index, repair};
 use crate::disk::{Disk, Durable};
 use crate::storage::error::{Notice, Result, StorageError};
@@ -147,7 +148,7 @@ fn store_marks<D: Disk>(disk: &D, dirs: &Dirs, set: &mut MarkSet) -> Result<()> 
 }
 
 fn save_damaged_tails<D: Disk>(disk: &D, dirs: &Dirs, x: &mut Examined) -> Result<()> {
-    for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
+    for segment in x.replay.segments.iter().filter(|segment| segment.tail == Tail::Torn) {
         x.notices.push(Notice(match cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last) {
             Ok(path) => {
                 format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())

@@ -5,10 +5,11 @@
 //! * Only the following is removed: the remains of a torn write, segments without records at the end of the
 //!   log, and temporary files. If the remains might be damaged records instead, the caller has already set
 //!   the `doubtful` flag.
+//! * Space is released only if it holds nothing but zeros. Releasing erases it, also in hard-linked copies.
 //! * Every file that the database was loaded from is synced, and so is its directory entry.
 //! * Records that may not have been synced are rewritten before they are synced (see `make_durable`).
 
-use super::replay::{Replay, ReplayedSegment};
+use super::replay::{Replay, ReplayedSegment, Tail};
 use crate::disk::{Disk, DiskFile, Synced};
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::format::HEADER;
@@ -77,21 +78,26 @@ fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<
     // them. Writing them again makes the sync cover them. This is unnecessary for an older segment without a
     // mark: another server wrote it, and synced it before starting the next one.
     let unsure = s.marked < s.end && (s.marked > 0 || newest);
-    if s.torn || unsure {
+    if s.tail == Tail::Torn || unsure {
         let mut file = disk.open_write(&s.path).map_err(|e| StorageError::io("cannot open", &s.path, &e))?;
         // Scripts choose the files to delete by their age.
         file.keep_modification_time();
         if unsure && !mutant::on("failed-sync-forgotten") {
             rewrite_unmarked(&mut file, s)?;
         }
-        match s.torn {
-            true => file.set_len(s.end).map_err(|e| StorageError::io("cannot truncate", &s.path, &e))?,
-            false => file.release(s.end),
+        match s.tail {
+            Tail::Torn => {
+                file.set_len(s.end).map_err(|e| StorageError::io("cannot truncate", &s.path, &e))?
+            }
+            Tail::Zeros => file.release(s.end),
+            Tail::Kept => {}
         }
         let _contents = file.sync().map_err(|e| StorageError::io("cannot sync", &s.path, &e))?;
         return Ok(());
     }
-    disk.release(&s.path, s.end);
+    if s.tail == Tail::Zeros {
+        disk.release(&s.path, s.end);
+    }
     sync(disk, &s.path)
 }
 

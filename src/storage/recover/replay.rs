@@ -43,12 +43,23 @@ pub(super) struct ReplayedSegment {
     pub(super) first: Option<u32>,
     /// The highest zxid in the segment, or `None` if it has no records.
     pub(super) last: Option<Zxid>,
-    /// Whether the bytes after `end` are the remains of a torn write and have to be removed.
-    pub(super) torn: bool,
+    /// What the file contains after `end`.
+    pub(super) tail: Tail,
     /// The offset up to which a mark shows the segment to be durable, or 0 if no mark applies.
     pub(super) marked: u64,
     /// Whether another server has recreated or truncated the file, so that its mark no longer applies.
     pub(super) foreign: bool,
+}
+
+/// The bytes after the last valid record of a segment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Tail {
+    /// Nothing but zeros, whose space can be released.
+    Zeros,
+    /// The remains of a torn write at the end of the log, which have to be removed.
+    Torn,
+    /// Bytes of an older segment that are not known to be zeros. They may include valid records, so they stay.
+    Kept,
 }
 
 /// The result of the replay.
@@ -189,17 +200,25 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             sum: reader.sum(),
             first: reader.first_checksum(),
             last,
-            torn: false,
+            tail: Tail::Kept,
             marked: mark.map_or(0, |m| m.size),
             foreign,
         };
-        match next {
-            None => segment.torn = self.check_newest_tail(&reader, end, last, mark)?,
+        segment.tail = match next {
+            None => self.check_newest_tail(&reader, end, last, mark)?,
             // The next segment starts with the very next zxid, so no transaction is missing, however this
-            // segment ends.
-            Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {}
+            // segment ends. Oxkeeper has released the padding of a segment that it has closed, and reading
+            // that padding again would delay every start.
+            Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {
+                let is_closed = segment.marked == end.offset;
+                if is_closed || scan_tail(&reader, end.offset, Zxid::ZERO)?.dirty {
+                    Tail::Kept
+                } else {
+                    Tail::Zeros
+                }
+            }
             Some(_) => self.check_older_tail(&reader, end, last)?,
-        }
+        };
         Ok(segment)
     }
 
@@ -307,15 +326,14 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
 
     /// Checks the bytes after the last valid record of the newest segment.
     ///
-    /// Returns `true` if they are the remains of a torn write and `false` if they are only padding. Fails if
-    /// they show damage. If the segment has a valid `mark`, Oxkeeper wrote it.
+    /// Fails if they show damage. If the segment has a valid `mark`, Oxkeeper wrote it.
     fn check_newest_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
         end: SegmentEnd,
         last: Option<Zxid>,
         mark: Option<SegmentMark>,
-    ) -> Result<bool> {
+    ) -> Result<Tail> {
         let ours = mark.is_some();
         let from = end.offset.max(HEADER as u64);
         let behind = scan_tail(reader, from, last.unwrap_or(Zxid::ZERO))?;
@@ -323,7 +341,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         if self.expected.writer == LogWriter::Running && behind.first.is_some() {
             let again = scan_tail(reader, from, last.unwrap_or(Zxid::ZERO))?;
             if again.first.is_some_and(|record| record.offset == from) {
-                return Ok(false);
+                return Ok(Tail::Kept);
             }
         }
         let foreign = reader.header() == HeaderState::Foreign;
@@ -386,7 +404,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             );
             self.notices.push(Notice(text));
         }
-        Ok(torn)
+        Ok(if torn { Tail::Torn } else { Tail::Zeros })
     }
 
     /// Checks that an older segment has no valid record with a new zxid after the point where reading
@@ -399,7 +417,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         reader: &SegmentReader<F>,
         end: SegmentEnd,
         last: Option<Zxid>,
-    ) -> Result<()> {
+    ) -> Result<Tail> {
         let known = last.unwrap_or(Zxid::ZERO).max(self.base);
         let behind = scan_tail(reader, end.offset.max(HEADER as u64), known)?;
         if let Some(hidden) = behind.first {
@@ -410,7 +428,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             );
             return Err(StorageError::damage(reader.path(), end.offset, known.next(), what));
         }
-        Ok(())
+        Ok(if behind.dirty { Tail::Kept } else { Tail::Zeros })
     }
 
     /// Returns whether the marks still apply, which is the case unless the files show signs of a deliberate

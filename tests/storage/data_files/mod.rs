@@ -8,6 +8,7 @@
 
 mod archives;
 mod backup;
+mod damaged_logs;
 mod files;
 mod golden;
 mod growth;
