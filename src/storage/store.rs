@@ -61,6 +61,8 @@ pub struct Storage<D: Disk> {
     database: Database,
     /// The size of the files that installed snapshots have replaced, or `None` if it has to be measured.
     replaced: Option<replaced::KeptBytes>,
+    /// The notice of recovery about a damaged log that was not needed. It deserves a warning.
+    pub(crate) unneeded_damage: Option<Notice>,
 }
 
 /// Damaged files, which stay untouched until a leader is available to replace them.
@@ -97,6 +99,7 @@ impl<D: Disk> Storage<D> {
             damaged: None,
             database,
             replaced: None,
+            unneeded_damage: None,
         }
     }
 
@@ -153,6 +156,12 @@ impl<D: Disk> Storage<D> {
     /// Returns whether there is a database. A missing database becomes present when a snapshot is installed.
     pub fn database(&self) -> Database {
         self.database
+    }
+
+    /// Returns the warning of recovery about a damaged log that was not needed.
+    #[cfg(feature = "internal-api")]
+    pub fn damage_warning(&self) -> Option<&str> {
+        self.unneeded_damage.as_ref().map(|notice| notice.0.as_str())
     }
 
     /// Returns the zxid of the last durable transaction.
@@ -431,10 +440,11 @@ impl<D: Disk> Storage<D> {
     /// # Errors
     ///
     /// Fails with [`StorageErrorKind::Unavailable`], without changing anything, if the remaining snapshots
-    /// and logs would not reach `to`.
+    /// and logs would not reach `to`, or if `to` lies in a damaged log that a snapshot covers.
     pub fn truncate(&mut self, to: Zxid) -> Result<Durable<Zxid>> {
         self.guarded(|s| {
             s.log.roll();
+            s.reader().check_truncation(s.marks(), to)?;
             let durable = truncate::truncate(&s.reader(), s.log.marks(), to)?;
             // The index may point into removed data. Readers rebuild it as they go.
             s.index.retain(|_| false);

@@ -1,6 +1,7 @@
 //! Tests of the storage layer as a whole, on an in-memory disk.
 
 mod corners;
+mod covered;
 mod damaged;
 mod index;
 mod repeats;

@@ -40,7 +40,7 @@ pub struct LogIndex {
 }
 
 impl LogIndex {
-    pub(super) fn record_gap(&self, after: Zxid) {
+    pub(in crate::storage) fn record_gap(&self, after: Zxid) {
         let mut last_gap = self.last_gap.lock();
         *last_gap = last_gap.max(Some(after));
     }

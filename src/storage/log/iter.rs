@@ -6,11 +6,13 @@
 //! * The iterator yields every transaction in the requested range exactly once and in order, or it fails. It
 //!   never skips a transaction or ends early without an error.
 
+use super::coverage::has_reached_end;
 use super::follows;
 use super::index::LogIndex;
 use super::read::SegmentReader;
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
+use crate::storage::mark::MarkFiles;
 use crate::storage::names::{self, Dirs, SegmentFile};
 use crate::types::Zxid;
 
@@ -52,7 +54,8 @@ pub struct LogIter<D: Disk> {
     /// Segments that have not been opened yet. They are stored newest first, so that `pop` returns the next
     /// one.
     todo: Vec<SegmentFile>,
-    reader: Option<SegmentReader<D::File>>,
+    /// The open segment, and the zxid in its name.
+    reader: Option<(SegmentReader<D::File>, Zxid)>,
     /// The last zxid that was yielded. Initially it is the zxid after which iteration starts.
     at: Zxid,
     /// The last zxid that was skipped while searching for the starting point.
@@ -79,13 +82,13 @@ impl<D: Disk> LogIter<D> {
 
     fn read_next(&mut self) -> Result<Option<(Zxid, Vec<u8>)>> {
         while self.at < self.until {
-            let Some(reader) = self.reader.as_mut() else {
+            let Some((reader, _)) = self.reader.as_mut() else {
                 let Some(log) = self.todo.pop() else { break };
-                self.reader = Some(self.log.open(&log, self.at)?);
+                self.reader = Some((self.log.open(&log, self.at)?, log.first));
                 continue;
             };
             let Some(entry) = reader.next_entry()? else {
-                self.reader = None;
+                self.close_segment()?;
                 continue;
             };
             let zxid = entry.zxid;
@@ -113,6 +116,21 @@ impl<D: Disk> LogIter<D> {
             return Ok(Some((zxid, bytes)));
         }
         if self.at < self.until { Err(self.gap_error()) } else { Ok(None) }
+    }
+
+    /// Leaves a segment that has no more records. Fails if damage has ended it early, because the zxids would not
+    /// show the gap if the next segment starts an epoch.
+    fn close_segment(&mut self) -> Result<()> {
+        if let Some((reader, name)) = &self.reader
+            && self.todo.last().is_some_and(|next| Some(next.first) > self.at.next())
+        {
+            let marks = MarkFiles::load(&self.log.disk, &self.log.dirs).unwrap_or_default();
+            if !has_reached_end(reader, marks.get(*name))? {
+                return Err(self.gap_error());
+            }
+        }
+        self.reader = None;
+        Ok(())
     }
 
     fn gap_error(&self) -> StorageError {

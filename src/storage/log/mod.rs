@@ -12,6 +12,7 @@
 //! * The zxids of consecutive records satisfy [`follows`]. Both the writer and the readers check this.
 //! * A reader returns only complete records with a valid checksum, never a part of a torn one.
 
+pub(crate) mod coverage;
 pub mod format;
 pub mod index;
 pub(crate) mod iter;

@@ -15,6 +15,7 @@
 //!   segment cannot be opened, the lookup fails.
 //! * Only durable transactions are considered.
 
+use super::coverage::has_reached_end;
 use super::follows;
 use super::iter::LogReader;
 use crate::disk::{Disk, DiskFile};
@@ -104,9 +105,14 @@ impl<D: Disk> LogReader<D> {
         // arrived in a snapshot. Invalid data at the end of an older segment does not matter if the next
         // segment continues without a gap.
         let flaw = reader.end().is_some_and(|end| end.flaw.is_some());
-        let hidden = match found.next {
-            Some(next) => found.floor.is_some_and(|floor| !follows(floor, next)),
-            None => flaw,
+        let hidden = match (found.floor, found.next) {
+            (Some(floor), Some(next)) if floor.next() == Some(next) => false,
+            // The first transaction of an epoch also follows the last record before damage.
+            (Some(floor), Some(next)) if follows(floor, next) => {
+                reader.end().is_some() && !has_reached_end(&reader, mark_of(marks, log))?
+            }
+            (_, Some(_)) => true,
+            (_, None) => flaw,
         };
         if hidden && !mutant::on("neighbours-behind-damage") {
             found.floor = None;
@@ -134,7 +140,40 @@ impl<D: Disk> LogReader<D> {
     fn len(&self, marks: &[SegmentMark], log: &SegmentFile) -> Result<u64> {
         let file = self.disk.open_read(&log.path).and_then(|f| f.len());
         let len = file.map_err(|e| StorageError::io("cannot read", &log.path, &e))?;
-        let mark = marks.iter().find(|m| m.name == log.first).filter(|m| m.size > 0);
-        Ok(mark.map_or(len, |mark| mark.size))
+        Ok(mark_of(marks, log).map_or(len, |mark| mark.size))
     }
+
+    /// Fails if a truncation to `to` would cut a segment at damage that the newest snapshot has made harmless so
+    /// far. That would destroy the valid records after the damage, and the files might no longer reach `to`.
+    pub(in crate::storage) fn check_truncation(&self, marks: &[SegmentMark], to: Zxid) -> Result<()> {
+        let Some(snapshot) = find_valid(&self.disk, &self.dirs.snap(), 1)?.pop() else { return Ok(()) };
+        let logs = names::logs(&self.disk, &self.dirs.log())?;
+        let candidates = logs.iter().enumerate().rev().filter(|(_, log)| log.first <= to);
+        for (i, log) in candidates.take_while(|(_, log)| log.first <= snapshot.zxid) {
+            let mut reader = self.open(log, to)?;
+            let mut last = None;
+            while let Some(entry) = reader.next_entry()? {
+                if entry.zxid > to.min(snapshot.zxid) {
+                    return Ok(());
+                }
+                last = last.max(Some(entry.zxid));
+            }
+            let is_continued =
+                logs.get(i + 1).is_some_and(|next| last.and_then(Zxid::next) == Some(next.first));
+            if !is_continued && !has_reached_end(&reader, mark_of(marks, log))? {
+                let path = log.path.display();
+                return Err(StorageError::unavailable(format!(
+                    "{path} is damaged, and cannot be truncated at {to}"
+                )));
+            }
+            if last.is_some() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn mark_of<'m>(marks: &'m [SegmentMark], log: &SegmentFile) -> Option<&'m SegmentMark> {
+    marks.iter().find(|m| m.name == log.first).filter(|m| m.size > 0)
 }

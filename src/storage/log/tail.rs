@@ -36,6 +36,9 @@ pub(crate) struct TailScan {
     pub far: Option<HiddenRecord>,
     /// Whether the tail contains any nonzero byte.
     pub dirty: bool,
+    /// The offset at which the last valid record ends that was passed over because its zxid is too low, or 0.
+    /// It is exact only if there is no `first`.
+    pub end_of_older: u64,
 }
 
 /// Scans the file from offset `from` for valid records with a zxid greater than `last`.
@@ -99,6 +102,7 @@ fn search<F: DiskFile>(
         }
         let Some((zxid, len)) = valid_record_at(reader, sums, offset, head)? else { continue };
         if zxid <= last {
+            found.end_of_older = found.end_of_older.max(offset + len as u64);
             continue;
         }
         let hidden = HiddenRecord { offset, zxid };

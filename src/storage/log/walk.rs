@@ -115,6 +115,11 @@ impl<'a, D: Disk> LogWalk<'a, D> {
         LogWalk { disk, logs, order: OrderChecker { gaps, recent: VecDeque::new(), previous: None } }
     }
 
+    /// Returns the highest zxid that has been visited.
+    pub(crate) fn last(&self) -> Option<Zxid> {
+        self.order.last()
+    }
+
     /// Visits the transactions of the segment with this index. Segments must be read in ascending order.
     pub(crate) fn read_segment(
         &mut self,

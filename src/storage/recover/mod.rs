@@ -139,6 +139,13 @@ pub(crate) struct Examined {
     fresh: Option<EmptySnapshot>,
 }
 
+impl Examined {
+    /// Returns the name of a damaged segment that the snapshot has made unnecessary.
+    pub(crate) fn unneeded_log(&self) -> Option<Zxid> {
+        self.replay.segments.iter().find(|s| s.tail == replay::Tail::Damaged).map(|s| s.name)
+    }
+}
+
 /// Runs the first phase of recovery: loads the database and checks the files, without changing them.
 pub(crate) fn examine<D: Disk, L: DatabaseLoader>(
     disk: &D,

@@ -135,7 +135,8 @@ fn finish_recovery<D: Disk>(
         set = marks.set().clone();
     }
     let log_bytes = x.replay.segments.iter().map(|s| s.len).sum();
-    let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
+    let mut storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
+    storage.unneeded_damage = x.replay.unneeded_damage;
     let durable = Durable::new(last, &synced);
     Ok(RecoveredStorage { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
 }

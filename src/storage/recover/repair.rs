@@ -5,6 +5,7 @@
 //! * Only the following is removed: the remains of a torn write, segments without records at the end of the
 //!   log, and temporary files. If the remains might be damaged records instead, the caller has already set
 //!   the `doubtful` flag.
+//! * A damaged segment that the snapshot covers is not changed, and neither is anything that proves it covered.
 //! * Space is released only if it holds nothing but zeros. Releasing erases it, also in hard-linked copies.
 //! * Every file that the database was loaded from is synced, and so is its directory entry.
 //! * Records that may not have been synced are rewritten before they are synced (see `make_durable`).
@@ -12,7 +13,7 @@
 use super::replay::{Replay, ReplayedSegment, Tail};
 use crate::disk::{Disk, DiskFile, Synced};
 use crate::storage::error::{Notice, Result, StorageError};
-use crate::storage::log::format::HEADER;
+use crate::storage::log::format::{self, HEADER};
 use crate::storage::mark::{MarkSet, SegmentMark};
 use crate::storage::names::{self, Dirs, SnapshotFile, TEMP_PREFIX};
 use crate::types::mutant;
@@ -38,6 +39,10 @@ pub(super) fn repair_files<D: Disk>(
     set.segments.retain(|m| present.iter().any(|l| l.first == m.name));
     let newest = replay.segments.iter().rev().find(|s| s.last.is_some()).map(|s| s.name);
     for s in &replay.segments {
+        if s.tail == Tail::Damaged {
+            set.segments.retain(|m| m.name != s.name || !s.foreign);
+            continue;
+        }
         let Some(last) = s.last else {
             set.segments.retain(|m| m.name != s.name);
             continue;
@@ -49,12 +54,7 @@ pub(super) fn repair_files<D: Disk>(
         set.put(mark);
     }
     set.segments.sort_by_key(|m| m.name);
-    // A crash just after a segment was created leaves it without records. Remove it, because the next segment
-    // may need the same name.
-    for s in replay.segments.iter().rev().take_while(|s| s.last.is_none()) {
-        disk.remove(&s.path).map_err(|e| StorageError::io("cannot remove", &s.path, &e))?;
-        notices.push(Notice(format!("removed {}, which contained no transactions", s.path.display())));
-    }
+    remove_empty_segments(disk, replay, notices)?;
     remove_temp_files(disk, &dirs.snap())?;
     // The previous process may have been killed before it synced the snapshot or the directories, so sync
     // them all before reporting the history as durable.
@@ -66,6 +66,46 @@ pub(super) fn repair_files<D: Disk>(
     let synced = names(&dirs.log())?;
     set.installing = None;
     Ok((set, synced))
+}
+
+/// Removes the segments without records at the end of the log, which a crash just after their creation leaves.
+/// Otherwise their names would misplace the transactions that are appended to an earlier segment.
+///
+/// A segment stays if its name shows that the snapshot covers its predecessor. Without it, the next start, also
+/// of ZooKeeper, would judge a predecessor that this one has not needed. Such a name is harmless, because no later
+/// transaction has a lower zxid, and the writer reuses an empty file.
+fn remove_empty_segments<D: Disk>(disk: &D, replay: &Replay, notices: &mut Vec<Notice>) -> Result<()> {
+    for s in replay.segments.iter().rev().take_while(|s| s.last.is_none() && s.tail != Tail::Damaged) {
+        let follows_damage = replay.unneeded_damage.is_some() && replay.base.next() == Some(s.name);
+        if s.name <= replay.base || follows_damage {
+            reduce_to_header(disk, s)?;
+        } else {
+            disk.remove(&s.path).map_err(|e| StorageError::io("cannot remove", &s.path, &e))?;
+            notices.push(Notice(format!("removed {}, which contained no transactions", s.path.display())));
+        }
+    }
+    Ok(())
+}
+
+/// Removes the remains of a torn write from a segment without records, and completes its header. ZooKeeper would
+/// fail on either.
+fn reduce_to_header<D: Disk>(disk: &D, s: &ReplayedSegment) -> Result<()> {
+    if s.end == HEADER as u64 && s.tail != Tail::Torn {
+        return Ok(());
+    }
+    let reduce = || {
+        let mut file = disk.open_write(&s.path)?;
+        // In the other order, a crash could leave a valid header before records that were not replayed.
+        file.set_len(s.end)?;
+        let _cut = file.sync()?;
+        file.write_all_at(&format::header(), 0)?;
+        file.sync().map(drop)
+    };
+    match reduce().map_err(|e| StorageError::io("cannot truncate", &s.path, &e)) {
+        // The server must be able to start on a full disk, and needs only the name of the file.
+        Err(e) if e.is_full() => Ok(()),
+        result => result,
+    }
 }
 
 /// Makes a segment durable up to its last valid record, and removes the remains of a torn write. Also frees
@@ -90,7 +130,7 @@ fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<
                 file.set_len(s.end).map_err(|e| StorageError::io("cannot truncate", &s.path, &e))?
             }
             Tail::Zeros => file.release(s.end),
-            Tail::Kept => {}
+            Tail::Kept | Tail::Damaged => {}
         }
         let _contents = file.sync().map_err(|e| StorageError::io("cannot sync", &s.path, &e))?;
         return Ok(());

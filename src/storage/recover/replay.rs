@@ -1,10 +1,12 @@
 //! Replays the log segments that follow a snapshot, and checks how each segment ends.
 //!
-//! Two irregularities are tolerated because no transaction is lost in either:
+//! Three irregularities are tolerated because no transaction is lost in any of them:
 //!
 //! * The log may have a gap that the snapshot covers. A ZooKeeper learner that receives a snapshot from its
 //!   leader keeps appending to the segment that it already had open.
 //! * An older segment may end in invalid data if the next segment starts with the very next zxid.
+//! * The first segment may be damaged in any way if the snapshot [covers](is_covered) it. No record after the
+//!   damage is replayed.
 //!
 //! # Invariants
 //!
@@ -12,9 +14,10 @@
 //! * Any other gap, and any invalid record that cannot be explained by an interrupted final write, is
 //!   reported as damage together with its location.
 
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::limits::LOG_REPEATS;
-use crate::storage::error::{Notice, Result, StorageError};
+use crate::storage::error::{Notice, Result, StorageError, StorageErrorKind};
+use crate::storage::log::coverage::{has_records, is_covered};
 use crate::storage::log::follows;
 use crate::storage::log::format::{HEADER, RecordFlaw};
 use crate::storage::log::index::LogIndex;
@@ -51,6 +54,28 @@ pub(super) struct ReplayedSegment {
     pub(super) foreign: bool,
 }
 
+impl ReplayedSegment {
+    fn unread(log: &SegmentFile, len: u64) -> ReplayedSegment {
+        ReplayedSegment {
+            name: log.first,
+            path: log.path.clone(),
+            len,
+            end: 0,
+            sum: 0,
+            first: None,
+            last: None,
+            tail: Tail::Kept,
+            marked: 0,
+            foreign: false,
+        }
+    }
+
+    /// Returns whether `next` is the very next zxid. No transaction is missing then, however this segment ends.
+    fn is_continued_by(&self, next: Option<Zxid>) -> bool {
+        next.is_some() && self.last.and_then(Zxid::next) == next
+    }
+}
+
 /// The bytes after the last valid record of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Tail {
@@ -60,6 +85,9 @@ pub(super) enum Tail {
     Torn,
     /// Bytes of an older segment that are not known to be zeros. They may include valid records, so they stay.
     Kept,
+    /// Damage in a segment that the snapshot makes unnecessary. Neither the file nor its mark may be changed, because
+    /// they are the evidence that transactions are missing, should anything older than the snapshot be read later.
+    Damaged,
 }
 
 /// The result of the replay.
@@ -74,6 +102,10 @@ pub(super) struct Replay {
     /// Whether the end of the log could be either a torn write or damage, so that acknowledged transactions
     /// may be missing.
     pub(super) doubtful: bool,
+    /// The zxid of the snapshot, or zero if there is none.
+    pub(super) base: Zxid,
+    /// Describes the segment whose tail is [`Tail::Damaged`].
+    pub(super) unneeded_damage: Option<Notice>,
 }
 
 /// What is known about the segments before they are read.
@@ -105,6 +137,7 @@ struct Replayer<'a, L> {
     recent: VecDeque<(Zxid, u32)>,
     delivered: u64,
     doubtful: bool,
+    unneeded_damage: Option<Notice>,
 }
 
 /// Passes every transaction after `snapshot` to `loader`, in order. Does not change any file.
@@ -129,25 +162,24 @@ pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
         recent: VecDeque::new(),
         delivered: 0,
         doubtful: false,
+        unneeded_damage: None,
     };
     let mut segments = Vec::new();
     for (i, log) in plan.iter().enumerate() {
         // A crash can leave segments without records at the end of the log. The last segment that has records
         // is still the one that may end in a torn write, so it is treated as having no successor.
-        let next = plan.get(i + 1).filter(|_| newest.is_some_and(|n| i < n)).map(|l| l.first);
-        segments.push(pass.replay_segment(disk, log, index, next)?);
+        let is_older = newest.is_some_and(|n| i < n);
+        segments.push(pass.replay_segment(disk, log, index, plan.get(i + 1), is_older)?);
     }
-    let marks_count = expected.marks.is_some_and(|m| pass.marks_still_apply(m, logs, &segments));
-    let last = pass.last;
-    let delivered = pass.delivered;
-    let doubtful = pass.doubtful;
-    Ok(Replay { last, delivered, segments, marks_apply: marks_count, doubtful })
+    let marks_apply = expected.marks.is_some_and(|m| pass.marks_still_apply(m, logs, &segments));
+    let Replayer { last, delivered, doubtful, unneeded_damage, .. } = pass;
+    Ok(Replay { last, delivered, segments, marks_apply, doubtful, base, unneeded_damage })
 }
 
 /// Returns the position in `plan` of the last segment that has at least one valid record.
 fn newest_with_records<D: Disk>(disk: &D, plan: &[SegmentFile]) -> Result<Option<usize>> {
     for (i, log) in plan.iter().enumerate().rev() {
-        if SegmentReader::open(disk, &log.path)?.next_entry()?.is_some() {
+        if has_records(disk, log)? {
             return Ok(Some(i));
         }
     }
@@ -155,33 +187,74 @@ fn newest_with_records<D: Disk>(disk: &D, plan: &[SegmentFile]) -> Result<Option
 }
 
 impl<L: super::DatabaseLoader> Replayer<'_, L> {
-    /// Replays one segment. `next` is the first zxid of the following segment, or `None` if no later segment
-    /// has records.
+    /// Replays one segment, and tolerates damage in it if the snapshot covers it. `is_older` says whether
+    /// `following` or a later segment has records.
     fn replay_segment<D: Disk>(
         &mut self,
         disk: &D,
         log: &SegmentFile,
         index: &LogIndex,
-        next: Option<Zxid>,
+        following: Option<&SegmentFile>,
+        is_older: bool,
     ) -> Result<ReplayedSegment> {
         let mut reader = SegmentReader::from_start(disk, log, index)?;
-        let mark = self.expected.marks.and_then(|m| m.get(log.first)).copied();
+        let mut segment = ReplayedSegment::unread(log, reader.len());
+        let next = following.filter(|_| is_older).map(|next| next.first);
+        let checked = self.read_segment(&mut reader, &mut segment, next);
+        let mark = self.expected.marks.and_then(|m| m.get(log.first));
+        let is_before_snapshot = log.first <= self.base && segment.last < Some(self.base);
+        let is_covered = || is_covered(disk, log, following, self.expected.marks, self.base);
+        let is_damaged = match checked {
+            Err(e) if e.kind == StorageErrorKind::Damage && self.delivered == 0 && is_covered()? => true,
+            Err(e) => return Err(e),
+            // These findings have never prevented a start, but they must not be mistaken for a complete segment.
+            Ok(()) if !is_before_snapshot || segment.is_continued_by(next) => false,
+            Ok(()) if !segment.foreign && mark.is_some_and(|mark| mark.size > segment.end) => is_covered()?,
+            Ok(()) => is_older && segment.tail == Tail::Kept,
+        };
+        if is_damaged {
+            segment.tail = Tail::Damaged;
+            // A learner that has less than the snapshot cannot be synchronized from this segment.
+            index.record_gap(segment.last.unwrap_or(Zxid(log.first.0 - 1)));
+            let notice = Notice(format!(
+                "{} is damaged after offset {}, but snapshot {} makes that part unnecessary; the file is left \
+                 unchanged, and a purge will remove it in due course; check the disk",
+                log.path.display(),
+                segment.end,
+                self.base
+            ));
+            self.notices.push(notice.clone());
+            self.unneeded_damage = Some(notice);
+        }
+        Ok(segment)
+    }
+
+    /// Replays the records of a segment, checks how it ends, and describes it in `segment`, also if that fails.
+    /// `next` is the first zxid of the following segment, or `None` if no later segment has records.
+    fn read_segment<F: DiskFile>(
+        &mut self,
+        reader: &mut SegmentReader<F>,
+        segment: &mut ReplayedSegment,
+        next: Option<Zxid>,
+    ) -> Result<()> {
+        let mark = self.expected.marks.and_then(|m| m.get(segment.name)).copied();
         // Capture the running checksum at the marked offset. The mark of a newly created segment covers only
         // the header.
         let mut sum_at_mark = mark.filter(|m| m.size == HEADER as u64).map(|_| reader.sum());
         let mut before = None;
-        let mut last = None;
         while let Some(entry) = reader.next_entry()? {
             let zxid = entry.zxid;
-            self.replay_record(&log.path, &entry, before)?;
+            self.replay_record(&segment.path, &entry, before)?;
             before = Some(zxid);
-            last = last.max(before);
+            segment.last = segment.last.max(before);
+            segment.end = reader.position();
             if mark.is_some_and(|m| m.size == reader.position()) {
                 sum_at_mark = Some(reader.sum());
             }
         }
         let good = reader.header() == HeaderState::Good;
         let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
+        (segment.end, segment.sum, segment.first) = (end.offset, reader.sum(), reader.first_checksum());
         let reading = SegmentScan {
             len: reader.len(),
             end: end.offset,
@@ -189,37 +262,20 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             first: reader.first_checksum(),
             sum_at_mark,
         };
-        let verdict = mark.map(|mark| self.check_mark(&reader, mark, &reading, next)).transpose()?;
-        let foreign = verdict == Some(MarkVerdict::Foreign);
+        let verdict = mark.map(|mark| self.check_mark(reader, mark, &reading, next)).transpose()?;
         let mark = mark.filter(|_| verdict == Some(MarkVerdict::Intact));
-        let mut segment = ReplayedSegment {
-            name: log.first,
-            path: log.path.clone(),
-            len: reader.len(),
-            end: end.offset,
-            sum: reader.sum(),
-            first: reader.first_checksum(),
-            last,
-            tail: Tail::Kept,
-            marked: mark.map_or(0, |m| m.size),
-            foreign,
-        };
+        segment.foreign = verdict == Some(MarkVerdict::Foreign);
+        segment.marked = mark.map_or(0, |m| m.size);
         segment.tail = match next {
-            None => self.check_newest_tail(&reader, end, last, mark)?,
-            // The next segment starts with the very next zxid, so no transaction is missing, however this
-            // segment ends. Oxkeeper has released the padding of a segment that it has closed, and reading
-            // that padding again would delay every start.
-            Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {
-                let is_closed = segment.marked == end.offset;
-                if is_closed || scan_tail(&reader, end.offset, Zxid::ZERO)?.dirty {
-                    Tail::Kept
-                } else {
-                    Tail::Zeros
-                }
-            }
-            Some(_) => self.check_older_tail(&reader, end, last)?,
+            None => self.check_newest_tail(reader, end, segment.last, mark)?,
+            Some(_) if !segment.is_continued_by(next) => self.check_older_tail(reader, end, segment.last)?,
+            // Oxkeeper has released the padding of a segment that it has closed, and reading that padding again
+            // would delay every start.
+            Some(_) if segment.marked == end.offset => Tail::Kept,
+            Some(_) if scan_tail(reader, end.offset, Zxid::ZERO)?.dirty => Tail::Kept,
+            Some(_) => Tail::Zeros,
         };
-        Ok(segment)
+        Ok(())
     }
 
     /// Checks that a record is in sequence, and passes it to the loader if it comes after the snapshot.
@@ -285,7 +341,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     }
 
     /// Compares a segment with its mark, and fails if marked data is corrupt. `next` names the following segment.
-    fn check_mark<F: crate::disk::DiskFile>(
+    fn check_mark<F: DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
         mark: SegmentMark,
@@ -327,7 +383,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// Checks the bytes after the last valid record of the newest segment.
     ///
     /// Fails if they show damage. If the segment has a valid `mark`, Oxkeeper wrote it.
-    fn check_newest_tail<F: crate::disk::DiskFile>(
+    fn check_newest_tail<F: DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
         end: SegmentEnd,
@@ -412,7 +468,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
     ///
     /// Such a record would be lost unnoticed if the next segment starts a new epoch. A gap before the next
     /// segment is detected when that segment is read.
-    fn check_older_tail<F: crate::disk::DiskFile>(
+    fn check_older_tail<F: DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
         end: SegmentEnd,
@@ -440,8 +496,10 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         segments: &[ReplayedSegment],
     ) -> bool {
         // Oxkeeper marks a segment before writing records to it, so a segment with records but no mark comes
-        // from another server.
-        let foreign = segments.iter().any(|s| s.foreign || (s.last.is_some() && marks.get(s.name).is_none()));
+        // from another server. Recovery then marks it, unless it is damaged.
+        let is_unmarked =
+            |s: &ReplayedSegment| s.last.is_some() && s.tail != Tail::Damaged && marks.get(s.name).is_none();
+        let foreign = segments.iter().any(|s| s.foreign || is_unmarked(s));
         let live = marks.segments.iter().rev().find(|m| m.size > HEADER as u64);
         let Some(live) = live.filter(|m| !logs.iter().any(|l| l.first == m.name)) else { return !foreign };
         // The newest marked segment with records is gone. That is data loss, unless ZooKeeper has truncated the
