@@ -13,6 +13,7 @@
 //!   same transactions.
 
 use crate::disk::Disk;
+use crate::storage::log::coverage::logs_to_replay;
 use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};
 use crate::storage::snapshot::{SnapshotVisitor, find_valid, read_snapshot};
@@ -54,7 +55,7 @@ impl ReplayRange {
         for snapshot in find_valid(disk, &dirs.snap(), crate::limits::SNAPSHOT_CANDIDATES)? {
             match read_snapshot(disk, &snapshot, &mut DiscardingVisitor) {
                 Ok(_) => {
-                    let logs = names::logs_after(&logs, snapshot.zxid).to_vec();
+                    let logs = logs_to_replay(disk, dirs, &logs, snapshot.zxid)?;
                     return Ok(ReplayRange { snapshot, logs, until: None });
                 }
                 // Fall back to an older snapshot. If none is valid, the damage in the newest one is reported.

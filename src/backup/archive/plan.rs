@@ -16,9 +16,11 @@ use super::empty::{empty_snapshot, starts_from_empty_tree};
 use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
+use crate::storage::log::coverage::is_covered;
 use crate::storage::log::follows;
 use crate::storage::log::format::{self, FRAME};
-use crate::storage::log::walk::{WalkedRecord, walk};
+use crate::storage::log::walk::{Gaps, LogWalk, SegmentOutcome, WalkedRecord};
+use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile, log_name};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, find_valid, read_snapshot};
 use crate::storage::{StorageError, StorageErrorKind};
@@ -105,6 +107,8 @@ pub(crate) struct BackupPlan<D: Disk> {
     pub omits_records: bool,
     /// Whether the server's log still contains the last transaction of the previous backup.
     overlaps: bool,
+    /// Whether the end of a damaged log is left out, because a snapshot covers it.
+    skips_damage: bool,
 }
 
 impl<D: Disk> BackupPlan<D> {
@@ -134,6 +138,17 @@ pub(crate) struct PreviousBackup {
     /// The checksum of that transaction, or `None` if the archive ends with a snapshot and does not contain
     /// the transaction itself.
     pub checksum: Option<u32>,
+}
+
+/// What the planned log continues.
+#[derive(Clone, Copy)]
+enum LogStart {
+    /// The verified snapshots of a full backup. The log is needed from `oldest` on, and may be damaged up to `newest`.
+    Snapshots {
+        oldest: Zxid,
+        newest: Zxid,
+    },
+    Previous(PreviousBackup),
 }
 
 /// How the planned members will be read.
@@ -182,7 +197,8 @@ fn without_snapshot<D: Disk>(
     if !names::snapshots(disk, &dirs.snap())?.is_empty() || !starts_from_empty_tree(disk, dirs)? {
         return Ok(None);
     }
-    let mut plan = plan_logs(disk, dirs, Zxid::ZERO, None, Access::Copy, pace, &mut Progress::silent())?;
+    let start = LogStart::Snapshots { oldest: Zxid::ZERO, newest: Zxid::ZERO };
+    let mut plan = plan_logs(disk, dirs, start, Access::Copy, pace, &mut Progress::silent())?;
     // A server that records digests writes a snapshot before its first log, so that snapshot has been lost.
     let Some((_, log)) = plan.logs.first().filter(|_| plan.digest.is_none()) else { return Ok(None) };
     let (member, head) = empty_snapshot();
@@ -218,7 +234,8 @@ pub(super) fn longest_history<D: Disk>(
     let mut snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
     loop {
         let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
-        match plan_logs(disk, dirs, oldest, None, access, pace, progress) {
+        let newest = snapshots.last().filter(|_| access == Access::Copy).map_or(oldest, |(s, _)| s.zxid.0);
+        match plan_logs(disk, dirs, LogStart::Snapshots { oldest, newest }, access, pace, progress) {
             Ok(mut plan) => {
                 let start = plan.logs.first().map_or(oldest, |(first, _)| first.first.0);
                 if let Some((from, to)) =
@@ -270,7 +287,8 @@ pub(crate) fn incremental<D: Disk>(
     // A server that received a snapshot from the leader may have data after `known`, but no log that contains
     // those transactions.
     let logged = plan.logs.last().map_or(known.last, |(log, _)| log.last.0);
-    let is_ahead = newest_on_server > logged && (plan.logs.is_empty() || newest_on_server.counter() != 0);
+    let is_ahead = newest_on_server > logged
+        && (plan.logs.is_empty() || plan.skips_damage || newest_on_server.counter() != 0);
     let has_gap = is_ahead || !plan.gaps(known.last).is_empty();
     if has_gap && (all || !from_scratch) {
         notices.clear();
@@ -289,11 +307,15 @@ pub(crate) fn incremental<D: Disk>(
                  autopurge deletes logs"
             )));
         };
-        plan.notices.push(format!(
-            "the logs between {from} and {to} were purged before they were backed up, or a leader has sent a \
-             snapshot instead, so the backup continues with snapshot {snapshot}; run backups more often than \
-             autopurge deletes logs"
-        ));
+        plan.notices.push(if plan.skips_damage {
+            format!("the transactions between {from} and {to} are missing, so the backup continues with snapshot {snapshot}")
+        } else {
+            format!(
+                "the logs between {from} and {to} were purged before they were backed up, or a leader has sent a \
+                 snapshot instead, so the backup continues with snapshot {snapshot}; run backups more often than \
+                 autopurge deletes logs"
+            )
+        });
     }
     Ok(plan)
 }
@@ -306,7 +328,7 @@ fn plan_continuation<D: Disk>(
     pace: &mut CopyThrottle,
 ) -> Result<BackupPlan<D>, CommandError> {
     let mut plan =
-        plan_logs(disk, dirs, known.last, Some(known), Access::Copy, pace, &mut Progress::silent())?;
+        plan_logs(disk, dirs, LogStart::Previous(known), Access::Copy, pace, &mut Progress::silent())?;
     // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
     // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
     // in its log or as the zxid of a snapshot.
@@ -420,17 +442,22 @@ impl SnapshotVisitor for MaxZxidVisitor<'_> {
     }
 }
 
-/// Plans the copy of the log segments that may contain transactions after `after`. Transactions up to `known`
-/// are already in the archive and are left out.
+/// Plans the copy of the log segments that may contain transactions after `start`. Those of a previous backup are
+/// left out.
 fn plan_logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    after: Zxid,
-    known: Option<PreviousBackup>,
+    start: LogStart,
     access: Access,
     pace: &mut CopyThrottle,
     progress: &mut Progress,
 ) -> Result<BackupPlan<D>, CommandError> {
+    let (after, known) = match start {
+        LogStart::Snapshots { oldest, .. } => (oldest, None),
+        LogStart::Previous(known) => (known.last, Some(known)),
+    };
+    // The marks are read before the logs, so that they are never ahead of them.
+    let marks = MarkFiles::load(disk, dirs);
     let all = names::logs(disk, &dirs.log())?;
     let segments = names::logs_after(&all, after).to_vec();
     // Open all segments first, so that they can still be copied if the server purges them.
@@ -442,14 +469,8 @@ fn plan_logs<D: Disk>(
     let covered =
         snapshots.first().filter(|_| access == Access::Copy).map_or(after, |newest| after.max(*newest));
     let mut taking = LogPlanner::new(after, known, access, snapshots);
-    let mut verified = 0;
-    let end = walk(disk, &segments, covered, &mut |step| {
-        pace.consume(step.entry.bytes.len() + FRAME);
-        taking.step(step, &segments)?;
-        verified += 1;
-        progress.count(verified, "transactions");
-        Ok(ControlFlow::Continue(()))
-    })?;
+    let source = LogSource { disk, dirs, segments: &segments, marks, start };
+    let (notices, omits_records) = source.read(Gaps::UpTo(covered), &mut taking, pace, progress)?;
     if let (Some(newest), Some(log)) = (files.last_mut(), segments.last()) {
         // The records that were read are complete, but the server may not have synced them yet. Sync the
         // newest segment so that the server cannot lose them in a crash.
@@ -480,10 +501,85 @@ fn plan_logs<D: Disk>(
         snapshots: Vec::new(),
         logs,
         digest: taking.digest,
-        omits_records: end.as_ref().is_some_and(|end| end.hides_records),
-        notices: end.into_iter().map(|end| end.notice).collect(),
+        omits_records,
+        notices,
         overlaps: taking.found_previous_end,
+        skips_damage: taking.damaged_until.is_some(),
     })
+}
+
+/// The segments that a backup reads.
+struct LogSource<'a, D> {
+    disk: &'a D,
+    dirs: &'a Dirs,
+    segments: &'a [SegmentFile],
+    marks: Option<MarkSet>,
+    start: LogStart,
+}
+
+impl<D: Disk> LogSource<'_, D> {
+    /// Passes the transactions to `planner`. Returns the notices for the operator, and whether valid transactions at
+    /// the end of the log were left out.
+    fn read(
+        &self,
+        gaps: Gaps,
+        planner: &mut LogPlanner,
+        pace: &mut CopyThrottle,
+        progress: &mut Progress,
+    ) -> Result<(Vec<String>, bool), CommandError> {
+        let mut walk = LogWalk::new(self.disk, self.segments, gaps);
+        let mut notices = Vec::new();
+        let mut verified = 0;
+        for (index, log) in self.segments.iter().enumerate() {
+            let outcome = walk.read_segment(index, &mut |step| {
+                pace.consume(step.entry.bytes.len() + FRAME);
+                planner.step(step, self.segments)?;
+                verified += 1;
+                progress.count(verified, "transactions");
+                Ok(ControlFlow::Continue(()))
+            });
+            let is_damaged = match &outcome {
+                Err(e) => e.kind == StorageErrorKind::Damage,
+                Ok(SegmentOutcome::Torn(end)) if end.hides_records => true,
+                Ok(_) => self.ends_before_mark(index, walk.last()),
+            };
+            if is_damaged && let Some(snapshot) = self.covering_snapshot(index, pace)? {
+                planner.skip_damage(walk.last(), snapshot);
+                notices.push(format!(
+                    "{} is damaged, but snapshot {snapshot} covers it, so the backup leaves out the rest of that \
+                     file; check the disk",
+                    log.path.display()
+                ));
+            } else if let SegmentOutcome::Torn(end) = outcome? {
+                notices.push(end.notice);
+                return Ok((notices, end.hides_records));
+            }
+        }
+        Ok((notices, false))
+    }
+
+    /// Returns whether a segment that was read up to `last` has lost records that the next one does not supply.
+    fn ends_before_mark(&self, index: usize, last: Option<Zxid>) -> bool {
+        let mark = self.marks.as_ref().and_then(|marks| marks.get(self.segments[index].first));
+        let next = self.segments.get(index + 1).map(|next| next.first);
+        mark.is_some_and(|mark| mark.first != 0 && Some(mark.last) > last)
+            && (next.is_none() || last.and_then(Zxid::next) != next)
+    }
+
+    /// Returns the newest snapshot if it covers a segment. Only a snapshot that has been verified can stand in for
+    /// the lost transactions.
+    fn covering_snapshot(&self, index: usize, pace: &mut CopyThrottle) -> Result<Option<Zxid>, CommandError> {
+        let snapshot = match self.start {
+            LogStart::Snapshots { newest, .. } => newest,
+            LogStart::Previous(_) => {
+                let newest = plan_snapshots(self.disk, self.dirs, false, pace, &mut Vec::new())?;
+                newest.last().map_or(Zxid::ZERO, |(snapshot, _)| snapshot.zxid.0)
+            }
+        };
+        let log = &self.segments[index];
+        let next = self.segments.get(index + 1);
+        Ok(is_covered(self.disk, log, next, self.marks.as_ref(), snapshot)?.then_some(snapshot))
+    }
 }
 
 /// A log member to which transactions are still being added.
@@ -516,6 +612,8 @@ struct LogPlanner {
     found_previous_end: bool,
     /// The last transaction that was planned, or else the zxid at which the plan starts.
     last: Zxid,
+    /// The snapshot up to which transactions may be missing because of damage.
+    damaged_until: Option<Zxid>,
     open: Option<LogMemberBuilder>,
     done: Vec<FinishedLogMember>,
     digest: Option<RecordedDigest>,
@@ -530,17 +628,29 @@ impl LogPlanner {
             expects_previous_end: false,
             found_previous_end: false,
             last,
+            damaged_until: None,
             open: None,
             done: Vec::new(),
             digest: None,
         }
     }
 
-    /// Returns whether `next` begins an epoch, and a snapshot shows that the log lacks transactions before it.
+    /// Records that a segment could be read only up to `reached`, and that `snapshot` covers the rest.
+    fn skip_damage(&mut self, reached: Option<Zxid>, snapshot: Zxid) {
+        self.damaged_until = Some(snapshot);
+        // As after a purge, the end of the previous backup is not there to be compared.
+        if self.known.is_some_and(|known| reached < Some(known.last)) {
+            self.expects_previous_end = false;
+        }
+    }
+
+    /// Returns whether `next` begins an epoch, and a snapshot or damage shows that the log lacks transactions before it.
     fn hides_gap(&self, next: Zxid) -> bool {
+        let is_between = |zxid: Zxid| self.last < zxid && zxid < next;
         next.epoch() > self.last.epoch()
             && follows(self.last, next)
-            && self.snapshots.iter().any(|zxid| self.last < *zxid && *zxid < next && zxid.counter() != 0)
+            && (self.snapshots.iter().any(|zxid| is_between(*zxid) && zxid.counter() != 0)
+                || self.damaged_until.is_some_and(is_between))
     }
 
     fn step(&mut self, step: &WalkedRecord<'_>, segments: &[SegmentFile]) -> Result<(), StorageError> {
