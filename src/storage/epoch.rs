@@ -5,7 +5,7 @@
 //!
 //! The log may end in a later epoch than the current one. This happens if the server crashes after it has
 //! logged a new leader's history but before it has written `currentEpoch`. The server then votes with its
-//! current epoch, because it may hold only a part of the later history.
+//! current epoch, because it may hold only a part of the later history. ZooKeeper refuses such files.
 //!
 //! # Invariants
 //!
@@ -69,6 +69,21 @@ impl<D: Disk> Epochs<D> {
     /// Fails if [`Epochs::load`] would reject the files, but changes nothing.
     pub(crate) fn check(disk: &D, dirs: &Dirs, last: Zxid) -> Result<()> {
         EpochFiles { disk: disk.clone(), dirs: dirs.clone() }.examine(last).map(drop)
+    }
+
+    /// Returns the current epoch if `last` belongs to a later one, as after an interrupted synchronization.
+    /// ZooKeeper does not start on such files. Raising the epoch is no remedy: the member would then claim the
+    /// whole history of that epoch's leader, and could win an election with a part of it.
+    pub(crate) fn current_if_behind(disk: &D, dirs: &Dirs, last: Zxid) -> Result<Option<u32>> {
+        let stored = EpochFiles { disk: disk.clone(), dirs: dirs.clone() }.examine(last)?;
+        Ok(Some(stored.current).filter(|current| *current < last.epoch()))
+    }
+
+    /// Returns whether the member has adopted the history of the last leader that it has accepted. Its data
+    /// cannot be ahead of the current epoch then.
+    pub(crate) fn are_settled(disk: &D, dirs: &Dirs) -> Result<bool> {
+        let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
+        Ok(files.read(names::CURRENT_EPOCH)? == files.read(names::ACCEPTED_EPOCH)?)
     }
 
     /// Returns the epoch in `currentEpoch`, or `None` if that file is missing or unreadable.

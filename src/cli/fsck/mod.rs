@@ -2,8 +2,8 @@
 //! ZooKeeper.
 //!
 //! The command reports the location of any damage, and whether a server would start from the directory. It
-//! exits with status 0 if nothing is damaged and a server would start, and with status 1 otherwise. A storage
-//! error that aborts the check has its own exit code.
+//! exits with status 0 if a server would start, and nothing is damaged except parts of logs that it does not need.
+//! Otherwise the status is 1. A storage error that aborts the check has its own exit code.
 //!
 //! # Invariants
 //!
@@ -26,13 +26,13 @@ use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::error::WithoutRemedy;
-use crate::storage::names::{self, Dirs, SnapshotFile};
+use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};
 use crate::storage::recover::{LogWriter, StorageRules, check_restore_finished, lock_dirs};
 use crate::tool::owner::act_as_owner;
 use crate::types::Zxid;
 use clap::Args;
 use loader::FsckLoader;
-use startup::StartupRules;
+use startup::{Startup, StartupRules};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use verify::{FileCondition, LogReport, verify_log, verify_snapshot};
@@ -62,6 +62,10 @@ pub(crate) struct FsckArgs {
     /// Copy all files to this directory before repairing; the directory must not exist yet
     #[arg(long, value_name = "DIR")]
     pub backup: Option<PathBuf>,
+    /// Only check whether an interrupted synchronization would keep ZooKeeper from starting on a member's files.
+    /// Prints nothing if it would not
+    #[arg(long, conflicts_with_all = ["repair", "backup"])]
+    for_zookeeper: bool,
 }
 
 /// Runs `oxkeeper fsck` and returns the exit code.
@@ -82,6 +86,9 @@ pub(crate) fn run(args: &FsckArgs) -> ExitStatus {
     let backup = args.backup.as_deref().filter(|_| args.repair);
     let owner = if backup.is_some() { act_as_owner(&dirs) } else { Ok(None) };
     let checked = owner.map_err(FsckError::from).and_then(|_owner| {
+        if args.for_zookeeper {
+            return check_for_zookeeper(&RealDisk::new(), &dirs, &rules, &mut out);
+        }
         check(&RealDisk::new(), &dirs, &rules, backup, &mut out, &mut Progress::on_terminal())
     });
     match checked {
@@ -139,6 +146,19 @@ impl From<io::Error> for FsckError {
     }
 }
 
+/// Returns whether ZooKeeper would accept the epoch files, and prints the reason if not. The playbook takes any
+/// output for that verdict, so nothing else may be printed to `out`.
+fn check_for_zookeeper<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StartupRules,
+    out: &mut dyn Write,
+) -> std::result::Result<bool, FsckError> {
+    let Some(obstacle) = startup::obstacle_for_zookeeper(disk, dirs, rules)? else { return Ok(true) };
+    writeln!(out, "{obstacle}")?;
+    Ok(false)
+}
+
 /// Checks the data directory and, if `backup` is given, repairs it.
 ///
 /// Returns `true` if the directory is intact, or if a server would start from it after the repair.
@@ -168,19 +188,20 @@ fn check<D: Disk>(
     let repairing = backup.is_some();
     // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
     let (damaged_snapshots, bases) = check_snapshots(disk, dirs, repairing, out, progress)?;
-    let logs_intact = check_logs(disk, dirs, &bases, repairing, out, progress)?;
-    let writer = if logs_intact && !repairing { LogWriter::Running } else { LogWriter::Stopped };
-    let starts = check_startup(disk, dirs, rules, writer, repairing, out)?;
-    let whole = damaged_snapshots.is_empty() && logs_intact && starts;
+    let found = LogsAndStartup::examine(disk, dirs, rules, &bases, repairing, progress)?;
+    let logs_suffice = found.print_logs(repairing, out)?;
+    let starts = found.print_startup(repairing, out)?;
+    let whole = damaged_snapshots.is_empty() && logs_suffice && starts;
     match backup {
         Some(backup) if !whole => {
             if !repair::repair(disk, dirs, backup, &damaged_snapshots, out)? {
                 return Ok(false);
             }
-            if !logs_intact && !check_logs(disk, dirs, &bases, repairing, out, progress)? {
+            let found = LogsAndStartup::examine(disk, dirs, rules, &bases, repairing, progress)?;
+            if !logs_suffice && !found.print_logs(repairing, out)? {
                 writeln!(out, "note: the logs that are still damaged were kept, because a server can start")?;
             }
-            check_startup(disk, dirs, rules, writer, false, out)
+            Ok(found.print_startup(false, out)?)
         }
         Some(_) => {
             writeln!(out, "Nothing to repair.")?;
@@ -246,40 +267,88 @@ fn check_snapshots<D: Disk>(
     Ok((damaged, bases))
 }
 
-/// Verifies every log and prints a line for each. Returns whether none is damaged. `bases` holds the zxids of
-/// the intact snapshots.
-fn check_logs<D: Disk>(
-    disk: &D,
-    dirs: &Dirs,
-    bases: &[Zxid],
-    repairing: bool,
-    out: &mut dyn Write,
-    progress: &mut Progress,
-) -> std::result::Result<bool, FsckError> {
-    let mut whole = true;
-    for log in names::logs(disk, &dirs.log())? {
-        progress.begin(&log.path, 0);
-        let report = verify_log(disk, &log.path, bases, &mut |at| progress.set_offset(at));
-        if is_purged(disk, &log.path) {
-            continue;
-        }
-        let report = report?;
-        let label = file_name_of(&log.path);
-        let content = describe_log(&report);
-        match &report.finding {
-            FileCondition::Intact => writeln!(out, "{label}: intact, {content}")?,
-            FileCondition::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
-            FileCondition::Damaged(e) => {
-                writeln!(
-                    out,
-                    "{label}: DAMAGED: {}. Intact before the damage: {content}",
-                    describe_error(e, repairing)
-                )?;
-                whole = false;
+/// The condition of every log, and the outcome of the server's recovery, which decides whether damage matters.
+struct LogsAndStartup {
+    logs: Vec<(SegmentFile, LogReport)>,
+    newest_snapshot: Option<Zxid>,
+    startup: Result<Startup, StorageError>,
+}
+
+impl LogsAndStartup {
+    /// Changes no file. `bases` holds the zxids of the intact snapshots.
+    fn examine<D: Disk>(
+        disk: &D,
+        dirs: &Dirs,
+        rules: &StartupRules,
+        bases: &[Zxid],
+        repairing: bool,
+        progress: &mut Progress,
+    ) -> Result<LogsAndStartup, StorageError> {
+        let mut logs = Vec::new();
+        for log in names::logs(disk, &dirs.log())? {
+            progress.begin(&log.path, 0);
+            let report = verify_log(disk, &log.path, bases, &mut |at| progress.set_offset(at));
+            if !is_purged(disk, &log.path) {
+                logs.push((log, report?));
             }
         }
+        let is_damaged = |log: &LogReport| matches!(log.finding, FileCondition::Damaged(_));
+        let mut newest_first = logs.iter().rev().map(|(_, log)| log);
+        let is_end_damaged =
+            newest_first.find(|log| log.transactions > 0 || is_damaged(log)).is_some_and(is_damaged);
+        let writer = if is_end_damaged || repairing { LogWriter::Stopped } else { LogWriter::Running };
+        let startup = startup::predict(disk, dirs, rules, writer);
+        Ok(LogsAndStartup { logs, newest_snapshot: bases.iter().copied().max(), startup })
     }
-    Ok(whole)
+
+    /// Returns whether a server has no use for anything after the damage in the log with this index.
+    ///
+    /// Such damage does not fail the check, because no repair could improve the directory: removing the file
+    /// would lose its valid records, and could hide the gap from those who read the older history.
+    fn is_damage_unneeded(&self, index: usize) -> bool {
+        let (log, report) = &self.logs[index];
+        let next = self.logs.get(index + 1).map(|(next, _)| next.first);
+        let is_unread = next.is_some() && next <= self.newest_snapshot;
+        is_unread
+            || self.startup.as_ref().is_ok_and(|start| {
+                let is_continued = next.is_some() && report.last.and_then(Zxid::next) == next;
+                start.unneeded_log == Some(log.first) || is_continued
+            })
+    }
+
+    /// Prints a line for each log. Returns whether no needed part of one is damaged.
+    fn print_logs(&self, repairing: bool, out: &mut dyn Write) -> io::Result<bool> {
+        let mut suffice = true;
+        for (index, (log, report)) in self.logs.iter().enumerate() {
+            let label = file_name_of(&log.path);
+            let content = describe_log(report);
+            match &report.finding {
+                FileCondition::Intact => writeln!(out, "{label}: intact, {content}")?,
+                FileCondition::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
+                FileCondition::Damaged(e) if self.is_damage_unneeded(index) => writeln!(
+                    out,
+                    "{label}: DAMAGED, but a server does not need the damaged part: {}. Leave the file to the \
+                     purge, and check the disk. Intact before the damage: {content}",
+                    WithoutRemedy(e)
+                )?,
+                FileCondition::Damaged(e) => {
+                    let error = describe_error(e, repairing);
+                    writeln!(out, "{label}: DAMAGED: {error}. Intact before the damage: {content}")?;
+                    suffice = false;
+                }
+            }
+        }
+        Ok(suffice)
+    }
+
+    /// Prints the outcome of the recovery. Returns whether a server would start with everything that it once had.
+    fn print_startup(&self, repairing: bool, out: &mut dyn Write) -> io::Result<bool> {
+        match &self.startup {
+            Ok(start) => writeln!(out, "{}", start.lines.join("\n"))?,
+            Err(e) => writeln!(out, "A server would refuse to start: {}", describe_error(e, repairing))?,
+        }
+        Ok(self.startup.as_ref().is_ok_and(|start| start.is_complete))
+    }
 }
 
 /// Describes the valid part of a log: its transactions and the bytes that they occupy.
@@ -292,28 +361,6 @@ fn describe_log(r: &LogReport) -> String {
         format!(" (a snapshot covers the gap between {last} and {next})")
     });
     format!("{}{range}{bridged}, {} of {} bytes used", counted(r.transactions, "transaction"), r.used, r.len)
-}
-
-/// Runs the server's recovery without changing any file, and prints the outcome. Returns whether a server
-/// would start with everything that it once had.
-fn check_startup<D: Disk>(
-    disk: &D,
-    dirs: &Dirs,
-    rules: &StartupRules,
-    writer: LogWriter,
-    repairing: bool,
-    out: &mut dyn Write,
-) -> std::result::Result<bool, FsckError> {
-    match startup::predict(disk, dirs, rules, writer) {
-        Ok(start) => {
-            writeln!(out, "{}", start.lines.join("\n"))?;
-            Ok(start.is_complete)
-        }
-        Err(e) => {
-            writeln!(out, "A server would refuse to start: {}", describe_error(&e, repairing))?;
-            Ok(false)
-        }
-    }
 }
 
 #[cfg(test)]

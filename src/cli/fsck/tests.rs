@@ -172,3 +172,28 @@ fn epoch_files_without_data_pass_only_in_the_first_epoch() {
         assert_eq!(whole, is_expected, "{text}");
     }
 }
+
+#[test]
+fn a_hole_among_records_that_were_never_acknowledged_does_not_fail_the_check() {
+    let (disk, _) = server();
+    disk.damage(Path::new("/z/version-2/log.1"), |file| {
+        crate::storage::log::format::frame(&create(9).1, file);
+    });
+    let (whole, text) = run_fsck(&disk, None);
+    assert!(whole && text.contains("log.1: DAMAGED, but a server does not need"), "{text}");
+    assert!(!text.contains("Remedy"), "{text}");
+}
+
+#[test]
+fn an_interrupted_synchronization_is_an_obstacle_only_for_zookeeper() {
+    for (current, is_behind) in [("1", true), ("2", false)] {
+        let (disk, mut storage) = server();
+        storage.append(&[create(0x2_0000_0001)]).unwrap();
+        write_member_files(&disk, current, "3");
+        let (whole, text) = run_fsck(&disk, None);
+        assert!(whole && text.contains("note: ZooKeeper would not start") == is_behind, "{text}");
+        let mut out = Vec::new();
+        let starts = check_for_zookeeper(&disk, &dirs(), &StartupRules::default(), &mut out).unwrap();
+        assert_eq!((starts, out.is_empty()), (!is_behind, !is_behind));
+    }
+}
