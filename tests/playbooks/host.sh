@@ -80,6 +80,7 @@ ensemble_status() {
 
 two_others_serve() {
     local host count=0
+    [ ! -e "$ROOT/last-to-serve" ] || host_serves "$ROOT" || return 1
     for host in "$ROOT"/../zk?; do [ "$host" -ef "$ROOT" ] || ! host_serves "$host" || count=$((count + 1)); done
     [ $count -ge 2 ]
 }
@@ -106,6 +107,8 @@ oxkeeper() {
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
         shell\ *' sync /') echo 'Sync is OK' ;;
         doctor\ keytab\ *' --principal zookeeper/outdated') event login && echo 'error    DOC_KEYTAB_STALE  Preauthentication failed' ;;
+        'fsck --for-zookeeper '*) [ ! -e "$ROOT/unsynchronized" ] || { echo 'ZooKeeper would not start' && false; } ;;
+        resolve\ *' --keep other --force') ! host_serves "$ROOT" && rm "$ROOT/unsynchronized" && event move ;;
         'setup --describe' | fsck\ * | dump\ * | doctor\ *) ;;
         *) unexpected oxkeeper "$@" ;;
     esac

@@ -29,6 +29,21 @@ class Migration(Lab):
         self.assertEqual(self.events(), "stop zk1, start zk1, stop zk3, start zk3, stop zk2, start zk2")
         self.assertEqual(self.running(), ["zookeeper"] * 3)
 
+    def test_the_way_back_moves_the_files_of_an_interrupted_synchronization_aside(self):
+        self.play("migrate")
+        self.events()
+        self.zk3.write("unsynchronized")
+        self.play("migrate", to="zookeeper")
+        self.assertEqual(self.events(), "stop zk1, start zk1, stop zk3, move zk3, start zk3, stop zk2, start zk2")
+
+    def test_such_files_stay_if_the_others_do_not_serve(self):
+        self.play("migrate")
+        self.zk1.write("unsynchronized")
+        self.zk1.write("last-to-serve")
+        self.refuses("was put back", "migrate", to="zookeeper")
+        self.assertTrue(self.zk1.has("unsynchronized"))
+        self.assertEqual(self.running(), ["oxkeeper"] * 3)
+
     def test_the_report_of_the_last_member_protects_the_first(self):
         self.zk2.write("fails-check")
         self.refuses("No server was replaced", "migrate")

@@ -28,6 +28,21 @@ check_data() {
         { say "The data files of $HOST have a problem. See damaged-members.md."; return 1; }
 }
 
+# ZooKeeper does not start on the files of an interrupted synchronization, but can fetch the tree if the others serve.
+# A release without this check prints no verdict.
+prepare_data_for_zookeeper() {
+    local data logs obstacle
+    { read -r data && read -r logs; } < <(directories)
+    obstacle=$(oxkeeper fsck --for-zookeeper "$data" --data-log-dir "$logs" 2> /dev/null)
+    [ -n "$obstacle" ] || return 0
+    if ! retry_login "$GUARD_SECONDS" is_safe_to_stop; then
+        say "$obstacle" "The files of $HOST were not moved, because the other members may need them:" "$(cat "$folder/verdict")"
+        return 1
+    fi
+    say "$HOST had not finished synchronizing, so ZooKeeper will fetch the tree from the leader."
+    oxkeeper resolve --config "$CONFIG" --keep other --force >&2
+}
+
 # Prints "ID ZNODES ROLE VERSION" for each member that is serving.
 sample_trees() {
     with_login oxkeeper status --json --config "$CONFIG" 2> /dev/null | tr -d '",' | awk '

@@ -139,7 +139,8 @@ use_oxkeeper() {
 
 use_zookeeper() {
     UNIT=$ZOOKEEPER_UNIT
-    quietly systemctl stop oxkeeper && quietly systemctl disable oxkeeper && start_zookeeper && verify_service || return 1
+    quietly systemctl stop oxkeeper && { is_running || prepare_data_for_zookeeper; } || return 1
+    quietly systemctl disable oxkeeper && start_zookeeper && verify_service || return 1
     # Nothing else would keep a second server off ZooKeeper's data.
     ! is_drop_in_unedited || { rm "$DROP_IN" && systemctl daemon-reload; }
 }
