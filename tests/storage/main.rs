@@ -2,6 +2,7 @@
 //! data directories.
 
 mod crash;
+mod damage;
 mod data_files;
 #[path = "../support/mod.rs"]
 mod support;

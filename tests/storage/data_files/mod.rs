@@ -7,9 +7,9 @@
 //!   them.
 
 mod archives;
-mod backup;
+pub mod backup;
 mod damaged_logs;
-mod files;
+pub mod files;
 mod golden;
 mod growth;
 mod operators;
