@@ -614,6 +614,8 @@ struct LogPlanner {
     last: Zxid,
     /// The snapshot up to which transactions may be missing because of damage.
     damaged_until: Option<Zxid>,
+    /// Whether no transaction has been planned since the damage.
+    is_at_damage: bool,
     open: Option<LogMemberBuilder>,
     done: Vec<FinishedLogMember>,
     digest: Option<RecordedDigest>,
@@ -629,6 +631,7 @@ impl LogPlanner {
             found_previous_end: false,
             last,
             damaged_until: None,
+            is_at_damage: false,
             open: None,
             done: Vec::new(),
             digest: None,
@@ -638,6 +641,7 @@ impl LogPlanner {
     /// Records that a segment could be read only up to `reached`, and that `snapshot` covers the rest.
     fn skip_damage(&mut self, reached: Option<Zxid>, snapshot: Zxid) {
         self.damaged_until = Some(snapshot);
+        self.is_at_damage = true;
         // As after a purge, the end of the previous backup is not there to be compared.
         if self.known.is_some_and(|known| reached < Some(known.last)) {
             self.expects_previous_end = false;
@@ -650,7 +654,7 @@ impl LogPlanner {
         next.epoch() > self.last.epoch()
             && follows(self.last, next)
             && (self.snapshots.iter().any(|zxid| is_between(*zxid) && zxid.counter() != 0)
-                || self.damaged_until.is_some_and(is_between))
+                || (self.is_at_damage && Some(self.last) < self.damaged_until))
     }
 
     fn step(&mut self, step: &WalkedRecord<'_>, segments: &[SegmentFile]) -> Result<(), StorageError> {
@@ -672,6 +676,7 @@ impl LogPlanner {
             self.close();
         }
         self.last = entry.zxid;
+        self.is_at_damage = false;
         let open = self.open.get_or_insert_with(|| {
             LogMemberBuilder::new(step.segment, entry.zxid, record.header.time, gap_after)
         });

@@ -22,6 +22,9 @@ use std::time::Duration;
 /// The commands run on one of this many directories, because they take most of the time.
 const COMMANDS_EVERY: u64 = 4;
 
+/// Loses a whole epoch between a backup and the next one, well before the newest snapshot.
+const LOST_EPOCH_SEED: u64 = 2624;
+
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 /// A damaged directory, and what the rules say about it.
@@ -206,7 +209,7 @@ fn seeds(variable: &str, short: usize, full: usize) -> std::ops::Range<u64> {
 #[test]
 fn damage_stops_a_server_only_if_it_may_hide_a_transaction() {
     let mut outcomes = BTreeMap::<_, usize>::new();
-    for seed in seeds("OXKEEPER_DAMAGE_SEEDS", 120, 5000) {
+    for seed in seeds("OXKEEPER_DAMAGE_SEEDS", 120, 5000).chain([LOST_EPOCH_SEED]) {
         let home = Dir::new("damage");
         let case = Case::generate(home.path(), seed, seed.is_multiple_of(COMMANDS_EVERY));
         if let Some(earlier) = case.archive.as_ref().filter(|_| case.is_harmless()) {
