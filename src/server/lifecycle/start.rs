@@ -673,7 +673,8 @@ fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
     for notice in &start.notices {
         // `doubtful` means that the records missing from the end of the log may have been acknowledged.
         // Otherwise they belong to an interrupted write, which was never acknowledged and needs no warning.
-        if start.doubtful {
+        // Damage in a log that was not needed points to a failing disk.
+        if start.doubtful || start.storage.unneeded_damage.as_ref() == Some(notice) {
             warn!(target: START, "{notice}");
         } else {
             info!(target: START, "{notice}");
