@@ -80,7 +80,10 @@ impl LineageWriter {
             self.unwritten_lineage = None;
         }
         if let Some(conflict) = &self.unwritten_conflict {
-            storage.write_conflict(conflict.as_deref())?;
+            match conflict {
+                Some(conflict) => storage.side_files().record_conflict(conflict)?,
+                None => storage.write_conflict(None)?,
+            }
             self.unwritten_conflict = None;
         }
         Ok(())

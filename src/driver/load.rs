@@ -6,11 +6,13 @@
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
 use crate::limits::WINDOW_BYTES;
-use crate::lineage::{Authorship, Fingerprint, Lineage, LineageTracker};
+use crate::lineage::{
+    Authorship, Fingerprint, Lineage, LineageTracker, Readability, ReadableHistory, SeenChanges,
+};
 use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase, TreeCheck};
 use crate::storage::ZxidDigest;
-use crate::storage::names::SnapshotFile;
+use crate::storage::names::{self, SnapshotFile};
 use crate::storage::recover::recover_with_warning;
 use crate::storage::side_files::{SideFiles, sync_lineage, write_lineage};
 use crate::storage::{
@@ -54,6 +56,8 @@ pub struct LoadedDatabase<D: Disk> {
     /// Set if the tree still differs from the last digest in the log, and Oxkeeper has computed that digest.
     pub divergence: Option<Divergence>,
     pub(crate) tree_check: TreeCheck,
+    /// What can be read of a member's files, if they are too damaged to use.
+    pub(crate) readable: Option<ReadableHistory>,
     pub lineage: LineageTracker,
 }
 
@@ -107,6 +111,7 @@ pub(super) struct DiskLoader<'a> {
     is_lineage_outdated: bool,
     /// The latest zxid in the znodes of the snapshot.
     last_change: Zxid,
+    seen_changes: SeenChanges,
     /// The transactions in the log that lead up to the snapshot.
     covered: LineageTracker,
     lineage: LineageTracker,
@@ -128,6 +133,7 @@ impl<'a> DiskLoader<'a> {
             stored_lineage: Lineage::default(),
             is_lineage_outdated: false,
             last_change: Zxid::ZERO,
+            seen_changes: SeenChanges::default(),
             covered: LineageTracker::default(),
             lineage: LineageTracker::default(),
             window: VecDeque::new(),
@@ -171,6 +177,8 @@ impl SnapshotVisitor for DiskLoader<'_> {
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Znodes);
         self.last_change = self.last_change.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+        self.seen_changes.record(Zxid(node.stat.czxid));
+        self.seen_changes.record(Zxid(node.stat.mzxid));
         self.rebuild.node(node)
     }
 }
@@ -181,6 +189,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         self.rebuild.begin_snapshot();
         self.rebuild.use_thread(self.spawn);
         self.last_change = Zxid::ZERO;
+        self.seen_changes = SeenChanges::default();
         self.window.clear();
         self.window_bytes = 0;
         self.count = 0;
@@ -193,6 +202,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
         self.lineage = LineageTracker::recovered(self.stored_lineage.clone(), info.zxid, self.last_change);
+        self.lineage.set_seen_changes(self.seen_changes);
         if self.is_lineage_outdated {
             self.lineage.forget_stored_spans();
         }
@@ -264,7 +274,7 @@ pub(crate) fn start_with_progress<D: Disk>(
 ) -> Result<LoadedDatabase<D>> {
     let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, 0, D::spawn_loader) };
     let rules = StorageRules { self_repair: false, ..rules.clone() };
-    let mut start = load_database(disk, dirs, &rules, load)?.start;
+    let mut start = load_database(disk, dirs, &rules, load).map_err(|failure| failure.error)?.start;
     // No other server can have what a standalone server lacks.
     if start.storage.previous_last().is_some() {
         start.storage.clear_doubtful()?;
@@ -296,11 +306,53 @@ pub(crate) fn start_member_with_progress<D: Disk>(
     match open_member(disk, dirs, rules, tree, window, notify) {
         // With `selfRepair`, damaged files do not prevent the start, because the member can get the data from
         // a leader.
-        Err(damage) if rules.self_repair && damage.is_damage() => {
-            start_damaged_member(disk, dirs, rules, tree, damage)
+        Err(failure) if rules.self_repair && failure.error.is_damage() => {
+            start_damaged_member(disk, dirs, rules, tree, *failure)
         }
-        opened => opened,
+        opened => opened.map_err(|failure| failure.error),
     }
+}
+
+/// Why the files cannot be used, and how far they were read before that turned out.
+struct LoadFailure {
+    error: StorageError,
+    replayed: LineageTracker,
+    readability: Readability,
+}
+
+impl LoadFailure {
+    fn after(replayed: &LineageTracker, readability: Readability, error: StorageError) -> Box<LoadFailure> {
+        Box::new(LoadFailure { error, replayed: replayed.clone(), readability })
+    }
+
+    /// Adds what the side files and the names of the files show about the rest of the history.
+    fn readable_history<D: Disk>(self, disk: &D, dirs: &Dirs) -> ReadableHistory {
+        let LoadFailure { replayed, readability, .. } = self;
+        let side_files = SideFiles::new(disk, dirs);
+        let mut stored = side_files.lineage();
+        let mut committed = side_files.committed().unwrap_or_default();
+        // ZooKeeper may have replaced the history that these records describe.
+        if side_files.is_lineage_outdated(&stored) {
+            stored = Lineage::default();
+            committed = Zxid::ZERO;
+        }
+        let recorded = stored.last().max(committed);
+        let last = replayed.lineage().last();
+        let log = match readability {
+            Readability::Partial if recorded > last => replayed.extended(stored, recorded),
+            Readability::Partial if last == Zxid::ZERO => replayed.extended(stored, newest_name(disk, dirs)),
+            Readability::Partial | Readability::Whole => replayed,
+        };
+        let committed = Some(committed).filter(|zxid| *zxid <= log.lineage().last()).unwrap_or_default();
+        ReadableHistory { log, committed, readability }
+    }
+}
+
+/// Returns the highest zxid in the name of a snapshot or a log.
+fn newest_name<D: Disk>(disk: &D, dirs: &Dirs) -> Zxid {
+    let snapshots = names::snapshots(disk, &dirs.snap()).unwrap_or_default();
+    let logs = names::logs(disk, &dirs.log()).unwrap_or_default();
+    snapshots.iter().map(|file| file.zxid).chain(logs.iter().map(|log| log.first)).max().unwrap_or_default()
 }
 
 /// Starts a member with an empty database, leaving its damaged files in place. The member neither votes nor
@@ -310,8 +362,9 @@ fn start_damaged_member<D: Disk>(
     dirs: &Dirs,
     rules: &StorageRules,
     tree: TreeConfig,
-    damage: StorageError,
+    failure: LoadFailure,
 ) -> Result<MemberFiles<D>> {
+    let damage = failure.error.clone();
     let (storage, evidence) = Storage::with_damaged_files(disk, dirs, rules, damage.clone())?;
     let mut load = DiskLoader::new(tree, 0, D::spawn_loader);
     // This builds an empty tree in memory. The snapshot of that tree is not written, because nothing may be
@@ -335,6 +388,7 @@ fn start_damaged_member<D: Disk>(
         differences: Vec::new(),
         divergence: None,
         tree_check: TreeCheck::Undecided,
+        readable: Some(failure.readable_history(disk, dirs)),
         lineage: LineageTracker::default(),
     };
     let durable_state = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
@@ -348,10 +402,11 @@ fn open_member<D: Disk>(
     tree: TreeConfig,
     window: usize,
     notify: &mut dyn FnMut(LoadProgress),
-) -> Result<MemberFiles<D>> {
+) -> std::result::Result<MemberFiles<D>, Box<LoadFailure>> {
     let load = DiskLoader { on_progress: Some(notify), ..DiskLoader::new(tree, window, D::spawn_loader) };
     let DatabaseWithWindow { start, window } = load_database(disk, dirs, rules, load)?;
-    let epochs = Epochs::load(disk, dirs, start.last)?;
+    let epochs = Epochs::load(disk, dirs, start.last)
+        .map_err(|e| LoadFailure::after(&start.lineage, Readability::Whole, e))?;
     let (current, accepted) = epochs.durable();
     let durable_state =
         DurableState { last_zxid: start.durable, current_epoch: current, accepted_epoch: accepted };
@@ -368,14 +423,15 @@ fn load_database<D: Disk>(
     dirs: &Dirs,
     rules: &StorageRules,
     mut load: DiskLoader<'_>,
-) -> Result<DatabaseWithWindow<D>> {
+) -> std::result::Result<DatabaseWithWindow<D>, Box<LoadFailure>> {
     load.exact = ExactFrom::load(disk, dirs);
     let side_files = SideFiles::new(disk, dirs);
     let stored = side_files.lineage();
     let is_outdated = stored != Lineage::default() && side_files.is_lineage_outdated(&stored);
     load.is_lineage_outdated = is_outdated;
     load.stored_lineage = stored.clone();
-    let (found, partial_log) = recover_with_warning(disk, dirs, rules, &mut load)?;
+    let (found, partial_log) = recover_with_warning(disk, dirs, rules, &mut load)
+        .map_err(|e| LoadFailure::after(&load.lineage, Readability::Partial, e))?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
     let mut lineage = if side_files.lineage() == stored {
         std::mem::take(&mut load.lineage)
@@ -386,8 +442,9 @@ fn load_database<D: Disk>(
     let authorship = side_files.authorship(found.last);
     lineage.set_authorship(authorship);
     if is_outdated {
-        write_lineage(disk, &dirs.snap(), lineage.lineage())?;
-        sync_lineage(disk, &dirs.snap())?;
+        write_lineage(disk, &dirs.snap(), lineage.lineage())
+            .and_then(|()| sync_lineage(disk, &dirs.snap()))
+            .map_err(|e| LoadFailure::after(&lineage, Readability::Whole, e))?;
     }
     let divergence = load.rebuild.divergence(authorship).cloned();
     let tree_check = load.rebuild.check(authorship);
@@ -406,6 +463,7 @@ fn load_database<D: Disk>(
         differences,
         divergence,
         tree_check,
+        readable: None,
         lineage,
     };
     Ok(DatabaseWithWindow { start, window })

@@ -18,8 +18,8 @@
 //!   abandoned the snapshot, and the worker frees it.
 //! * An I/O error while writing a received snapshot is a permanent failure, like one while writing the log.
 //! * Damaged files stay in place until a leader proposes an epoch. That leader was elected without this
-//!   member's vote, so the other members have every committed transaction. The files are then moved aside
-//!   before anything is written.
+//!   member's vote, and the member has compared it with what it can still read. The files are then moved aside
+//!   before anything but the record of a conflict is written.
 
 use super::checkpoint::{CheckpointSchedule, CheckpointTask};
 use super::exact::ExactFrom;
@@ -34,11 +34,13 @@ use crate::disk::{Disk, Durable};
 use crate::lineage::LineageTracker;
 use crate::replica::{DiskDone, DiskOp, StorageState, TreeSource};
 use crate::storage::mark::MarkSync;
+use crate::storage::replaced::last_copy;
 use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
+use std::path::PathBuf;
 
 /// Slow work that the disk thread hands to a background thread, so that it does not delay log writes.
 pub(crate) enum BackgroundWork<D: Disk> {
@@ -446,17 +448,14 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker.storage_mut().clear_doubtful()?;
                 Ok(DiskDone::CurrentEpochSet(adopted))
             }
-            // If `Preserve` or `Copy` fails, the storage fails permanently. That keeps later operations from
+            // If `Preserve` fails, the storage fails permanently. That keeps later operations from
             // destroying what may be the only copy of committed data.
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve_before_promotion(generation).map(DiskDone::Preserved)
             }
-            DiskOp::Copy(last) => self.worker.storage().preserve_before_resync(last).map(DiskDone::Preserved),
-            // `CopyIfPossible` and `SaveTail` are only precautions, so an error is reported but does not fail
-            // the storage.
-            DiskOp::CopyIfPossible(last) => Ok(DiskDone::TailSaved(
-                self.worker.storage().preserve_before_resync(last).map_err(Into::into),
-            )),
+            // An error of the next three operations is reported, but does not fail the storage.
+            DiskOp::Copy(_) => Ok(preserved(last_copy::begin(self.storage()))),
+            DiskOp::CopyIfPossible(last) => Ok(self.copy_history(last)),
             DiskOp::SaveTail(ref tail) => {
                 Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(Into::into)))
             }
@@ -471,6 +470,16 @@ impl<D: Disk> MemberWorker<D> {
             // The queue is processed in order, so every earlier operation has been completed or dropped, and
             // `last` is final.
             DiskOp::Settle => Ok(DiskDone::Settled { last: self.last }),
+        }
+    }
+
+    /// Copies the history. If that fails and a snapshot is about to replace the files, it keeps the files themselves.
+    /// On a disk without room for a copy, they would otherwise be the first to be deleted.
+    fn copy_history(&self, last: Zxid) -> DiskDone {
+        let copied = self.storage().preserve_before_resync(last);
+        match self.waiting.front() {
+            Some(DiskOp::Install { .. }) => preserved(copied.or_else(|_| last_copy::begin(self.storage()))),
+            _ => DiskDone::TailSaved(copied.map_err(Into::into)),
         }
     }
 
@@ -618,6 +627,10 @@ impl<D: Disk> MemberWorker<D> {
     pub fn storage(&self) -> &Storage<D> {
         self.worker.storage()
     }
+}
+
+fn preserved(copy: Result<PathBuf>) -> DiskDone {
+    copy.map_or_else(|e| DiskDone::TailSaved(Err(e.into())), DiskDone::Preserved)
 }
 
 fn is_epoch_write(op: &DiskOp) -> bool {

@@ -15,6 +15,7 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
+mod assemble;
 mod checkpoint;
 mod exact;
 mod history_lock;
@@ -32,6 +33,10 @@ mod worker;
 mod tests;
 
 pub use crate::types::random::SplitMix64;
+#[cfg(feature = "internal-api")]
+pub use assemble::{MemberOptions, RecoveredMember};
+#[cfg(not(feature = "internal-api"))]
+pub(crate) use assemble::{MemberOptions, RecoveredMember};
 pub use history_lock::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};

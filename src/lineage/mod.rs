@@ -18,6 +18,7 @@
 
 mod authorship;
 mod codec;
+mod evidence;
 mod relation;
 mod summary;
 mod tracker;
@@ -26,10 +27,12 @@ mod tracker;
 mod tests;
 
 pub(crate) use authorship::{Authorship, IGNORED_DIGEST};
+pub(crate) use evidence::{Readability, ReadableHistory};
 pub(crate) use relation::{Comparison, Relation};
 pub(crate) use summary::Doubt;
 pub use summary::{Conflict, ConflictKind, HistorySummary};
 pub use tracker::LineageTracker;
+pub(crate) use tracker::SeenChanges;
 
 use crate::jute::Reader;
 use crate::types::{Zxid, mutant};

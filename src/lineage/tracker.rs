@@ -26,6 +26,38 @@ pub struct LineageTracker {
     has_unknown_writer: bool,
     /// The last zxid that the member once had, if recovery has found less.
     previous_last: Option<Zxid>,
+    /// The zxid of the snapshot that was last loaded or installed.
+    snapshot: Zxid,
+    seen: SeenChanges,
+}
+
+/// The latest changes that znodes or transactions have shown. Unlike [`Lineage::last_change`], which is only an upper
+/// bound, these zxids are certain to be changes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SeenChanges {
+    latest: Option<Zxid>,
+    /// The latest change in an epoch before that of `latest`.
+    earlier: Option<Zxid>,
+}
+
+impl SeenChanges {
+    /// Records a change. The order of the calls does not matter.
+    pub(crate) fn record(&mut self, zxid: Zxid) {
+        // `/zookeeper/config` can have the zxid that starts an epoch, which is not a transaction.
+        if zxid <= Zxid::ZERO || zxid.counter() == 0 {
+            return;
+        }
+        let latest = self.latest.unwrap_or(zxid);
+        if latest.epoch() != zxid.epoch() {
+            self.earlier = self.earlier.max(Some(latest.min(zxid)));
+        }
+        self.latest = Some(latest.max(zxid));
+    }
+
+    /// Returns the recorded changes up to `last`, latest first.
+    fn up_to(self, last: Zxid) -> impl Iterator<Item = Zxid> {
+        [self.latest, self.earlier].into_iter().flatten().filter(move |zxid| *zxid <= last)
+    }
 }
 
 impl LineageTracker {
@@ -34,7 +66,7 @@ impl LineageTracker {
         let mut expected = known.spans.clone();
         expected.retain(|span| span.first > snapshot && matches!(span.origin, SpanOrigin::Standalone(_)));
         known.set_last(snapshot);
-        LineageTracker { lineage: known, expected, ..LineageTracker::default() }
+        LineageTracker { lineage: known, expected, snapshot, ..LineageTracker::default() }
     }
 
     /// Like [`LineageTracker::at_snapshot`], for the lineage in the local files. `last_change` is the latest zxid
@@ -54,6 +86,33 @@ impl LineageTracker {
         self.lineage.base = self.lineage.last();
         self.lineage.spans.clear();
         self.lineage.chosen_at = None;
+    }
+
+    /// Records the changes that the znodes of the snapshot show.
+    pub(crate) fn set_seen_changes(&mut self, seen: SeenChanges) {
+        self.seen = SeenChanges::default();
+        seen.up_to(self.lineage.last()).for_each(|zxid| self.seen.record(zxid));
+    }
+
+    /// Continues the history of damaged files up to `last`, from the lineage that was stored with them.
+    pub(crate) fn extended(&self, mut stored: Lineage, last: Zxid) -> LineageTracker {
+        stored.record_change(self.lineage.last_change);
+        LineageTracker { seen: self.seen, ..LineageTracker::at_snapshot(stored, last) }
+    }
+
+    pub(crate) fn snapshot(&self) -> Zxid {
+        self.snapshot
+    }
+
+    pub(super) fn seen_change(&self) -> Option<Zxid> {
+        self.seen.latest
+    }
+
+    /// Returns a change that the history itself records as committed, because it continues in a later epoch. Only an
+    /// established leader assigns the zxids of an epoch, and it has committed everything before them.
+    pub(crate) fn committed_change(&self) -> Option<Zxid> {
+        let last = self.lineage.last();
+        self.seen.up_to(last).find(|zxid| zxid.epoch() < last.epoch())
     }
 
     pub(super) fn has_unknown_writer(&self) -> bool {
@@ -92,6 +151,7 @@ impl LineageTracker {
         if !matches!(kind, kind::CREATE_SESSION | kind::CLOSE_SESSION | kind::ERROR) {
             self.lineage.record_change(zxid);
             self.change = Some((zxid, fingerprint.hash));
+            self.seen.record(zxid);
         }
         if zxid.0 != self.lineage.last().0.wrapping_add(1) {
             self.recent.clear();
@@ -119,6 +179,8 @@ impl LineageTracker {
     pub(crate) fn truncate(&mut self, last: Zxid) {
         self.recent.truncate(self.recent_index(last).map_or(0, |index| index + 1));
         self.lineage.set_last(last);
+        self.snapshot = self.snapshot.min(last);
+        self.set_seen_changes(self.seen);
     }
 
     /// Takes over what a leader knows about the history, of which the local log is a prefix.

@@ -30,10 +30,12 @@ pub enum DiskOp {
     /// Saves a copy of the history, because a leader of the given generation is about to truncate or replace
     /// the history.
     Preserve(Generation),
-    /// Saves a copy of the history, which ends at this zxid, because it may contain committed transactions
-    /// that the leader lacks.
+    /// Keeps the history, which ends at this zxid, for good, because the leader lacks some of its data. The operation
+    /// that next replaces the files moves them to the place that this one reports. An error does not count as a disk
+    /// failure.
     Copy(Zxid),
-    /// Like [`DiskOp::Copy`], but only as a precaution. An error does not count as a disk failure.
+    /// Saves a copy of the history, which ends at this zxid, as a precaution. An error does not count as a disk
+    /// failure.
     CopyIfPossible(Zxid),
     /// Saves these transactions, which are about to be removed from the log. An error does not count as a
     /// disk failure.
@@ -116,9 +118,11 @@ pub enum DiskDone {
     },
     /// The result of [`DiskOp::SaveDivergence`]: the path of the file.
     DivergenceSaved(Result<PathBuf, SaveError>),
-    /// The result of [`DiskOp::Preserve`] or [`DiskOp::Copy`]: the path of the copy.
+    /// The result of [`DiskOp::Preserve`], of [`DiskOp::Copy`], or of a [`DiskOp::CopyIfPossible`] that directly
+    /// precedes an installation: the path of the copy.
     Preserved(PathBuf),
-    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions.
+    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions. It also
+    /// reports an error of [`DiskOp::Copy`].
     TailSaved(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::Settle`].
     Settled {

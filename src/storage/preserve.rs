@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 const RESYNC_COPIES: usize = 3;
 
 const README: &str = "This is a copy of this server's data from before it synchronized with a leader that may lack \
-    some of it. Compare it with the ensemble using `oxkeeper diff`, then remove this directory.\n";
+    some of it. Compare it with the ensemble using `oxkeeper diff`, then move it off this disk.\n";
 
 /// The prefix of the last line of a `README`. That line holds the sequence number of the copy. Zxids cannot
 /// be used to order the copies, because a member that follows a new ensemble starts again at a low zxid.

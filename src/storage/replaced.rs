@@ -7,7 +7,10 @@
 //! # Invariants
 //!
 //! * The `README` of a set is created last. An interrupted installation continues the set that has none.
-//! * At most [`KEPT_SETS`] sets are kept, and they give way to the live database (see [`trim`]).
+//! * At most [`KEPT_SETS`] sets are kept, and they give way to the live database (see [`trim`]). Files that must
+//!   stay go to a set of [`last_copy`] instead.
+
+pub(crate) mod last_copy;
 
 use super::discarded::{self, Naming, copy, is_complete, remove_copy};
 use super::error::{Result, StorageError};
@@ -26,15 +29,23 @@ const README: &str = "These are the files that this server had before it install
     directory of the same name in dataLogDir.\n";
 
 fn set_dirs(dirs: &Dirs, number: u64) -> Dirs {
-    let name = format!("{}{number}", names::BEFORE_SNAPSHOT_PREFIX);
+    numbered_dirs(dirs, names::BEFORE_SNAPSHOT_PREFIX, number)
+}
+
+fn numbered_dirs(dirs: &Dirs, prefix: &str, number: u64) -> Dirs {
+    let name = format!("{prefix}{number}");
     Dirs::new(&dirs.data().join(&name), &dirs.data_log().join(&name))
 }
 
 /// Returns the numbers of the sets, oldest first.
 fn numbers<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<u64>> {
+    set_numbers(disk, dirs, names::BEFORE_SNAPSHOT_PREFIX)
+}
+
+fn set_numbers<D: Disk>(disk: &D, dirs: &Dirs, prefix: &'static str) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for parent in [dirs.data(), dirs.data_log()] {
-        let sets = discarded::list(disk, parent, Naming::DirectoryByCount(names::BEFORE_SNAPSHOT_PREFIX))?;
+        let sets = discarded::list(disk, parent, Naming::DirectoryByCount(prefix))?;
         numbers.extend(sets.into_iter().map(|(number, _)| number));
     }
     numbers.sort_unstable();
@@ -50,13 +61,18 @@ fn open_set<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Dirs> {
         None => 1,
     };
     let set = set_dirs(dirs, number);
+    create_set(disk, &set)?;
+    Ok(set)
+}
+
+fn create_set<D: Disk>(disk: &D, set: &Dirs) -> io::Result<()> {
     for folder in set.folders() {
         disk.create_dir_all(&folder)?;
         for parent in folder.ancestors().skip(1).take(2) {
             let _named = disk.sync_dir(parent)?;
         }
     }
-    Ok(set)
+    Ok(())
 }
 
 /// Turns the errors which mean that there is no room for a set into `None`. A member must still be able to
@@ -80,10 +96,13 @@ fn copy_again<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
 
 /// Copies a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
 pub(super) fn keep_namesake<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
-    for old in
-        names::snapshots(disk, &dirs.snap())?.iter().filter(|old| old.zxid == zxid && zxid > Zxid::ZERO)
-    {
-        let copied = open_set(disk, dirs).and_then(|set| copy_again(disk, &old.path, &set.snap()));
+    for old in names::snapshots(disk, &dirs.snap())?.iter().filter(|old| old.zxid == zxid) {
+        let copied = last_copy::incomplete(disk, dirs).and_then(|kept| match kept {
+            // The logs of a last copy may have no other snapshot to start from, so it also needs the empty one.
+            Some(set) => copy_again(disk, &old.path, &set.snap()),
+            None if zxid == Zxid::ZERO => Ok(()),
+            None => copy_again(disk, &old.path, &open_set(disk, dirs)?.snap()),
+        });
         if_possible(copied).map_err(|e| StorageError::io("cannot set aside", &old.path, &e))?;
     }
     Ok(())
@@ -98,7 +117,11 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
     let has_data = !logs.is_empty() || snapshots.iter().any(|snapshot| snapshot.zxid > Zxid::ZERO);
     let move_all = || {
         let is_kept = has_data && !mutant::on("replaced-files-deleted");
-        let set = if is_kept { if_possible(open_set(disk, dirs))? } else { None };
+        let last_copy = last_copy::incomplete(disk, dirs)?;
+        let set = match &last_copy {
+            None if is_kept => if_possible(open_set(disk, dirs))?,
+            set => set.clone(),
+        };
         let lineage = dirs.snap().join(names::LINEAGE);
         let lineage = disk.exists(&lineage)?.then_some(&lineage);
         for file in snapshots.iter().map(|snapshot| &snapshot.path).chain(lineage) {
@@ -111,8 +134,11 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
         for folder in set.iter().chain([dirs]).flat_map(Dirs::folders) {
             let _names = disk.sync_dir(&folder)?;
         }
-        let Some(set) = set else { return Ok(()) };
-        if_possible(discarded::mark_complete(disk, set.data(), README)).map(drop)
+        match set {
+            Some(set) if last_copy.is_some() => last_copy::complete(disk, &set),
+            Some(set) => if_possible(discarded::mark_complete(disk, set.data(), README)).map(drop),
+            None => Ok(()),
+        }
     };
     move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
 }

@@ -3,7 +3,7 @@
 //! The files of one incident form a numbered *set*. Set `n` is stored in the directories
 //! `version-2.damaged-<n>` under `dataDir` and `dataLogDir`, together with a file that gives the reason. The
 //! marker file `oxkeeper/relearn` exists from before the first file is moved until the leader's snapshot has
-//! been installed.
+//! been installed. If the leader lacks data of these files, they go to a set of [`last_copy`] instead.
 //!
 //! # Invariants
 //!
@@ -16,6 +16,7 @@
 
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
+use super::replaced::last_copy;
 use crate::disk::Disk;
 use crate::limits::MARK_FILE_BYTES;
 use std::path::{Path, PathBuf};
@@ -78,7 +79,10 @@ impl RelearnMarker {
     ///
     /// Every step can be repeated, so recovery calls this again after a crash at any point.
     fn complete<D: Disk>(&mut self, disk: &D, dirs: &Dirs) -> Result<()> {
-        let [snap, log] = set_directories(dirs, self.set);
+        let unlisted = |e| StorageError::io("cannot list", dirs.data(), &e);
+        let kept = last_copy::incomplete(disk, dirs).map_err(unlisted)?;
+        let [snap, log] =
+            kept.as_ref().map_or(set_directories(dirs, self.set), |set| [set.snap(), set.log()]);
         for (folder, parent) in [(&snap, dirs.data()), (&log, dirs.data_log())] {
             let io = |e: std::io::Error| StorageError::io("cannot create", folder, &e);
             disk.create_dir_all(folder).map_err(io)?;
@@ -90,6 +94,9 @@ impl RelearnMarker {
         move_files(disk, &dirs.oxkeeper(), &log, |name| names::HISTORY_METADATA.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;
+        if let Some(set) = kept {
+            last_copy::complete(disk, &set).map_err(|e| StorageError::io("cannot update", set.data(), &e))?;
+        }
         // The `moved` state must be durable before new files are created in `version-2`. Otherwise the next
         // recovery would move the new files into the set as well.
         self.moved = true;

@@ -139,6 +139,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("rival-votes-counted", "a member adopts votes for a history that conflicts with its own"),
     ("outnumbered-member-votes", "a member votes although it cannot reach a quorum without its rivals"),
     ("refusing-member-votes", "a member votes after it has refused a leader"),
+    ("damaged-files-uncompared", "a member with damaged files follows any leader"),
+    ("missing-data-unnoticed", "files without a record of commits are replaced like any others"),
     ("minority-restore-wins", "a member that lags votes for one that was restored alone"),
     ("unidentified-history-stands", "a member stands with files that the others cannot compare with theirs"),
     ("sessions-count-as-data", "a branch that has only opened and closed sessions does not give way"),

@@ -173,6 +173,9 @@ kinds! {
     MemoryLow "memory_low" Warning Degraded Restartable
         "the memory for znodes is nearly full; writes that add data fail once it is full",
         "find the largest subtrees on the Usage page and delete znodes, or add memory";
+    LastCopyKept "last_copy_kept" Critical Degraded Restartable
+        "this member has set files aside that have data which its leader lacked, and may be the last copy of it",
+        "compare last-copy-* in dataDir with the ensemble, using oxkeeper diff; then move them off the disk";
     DamagedFilesKept "damaged_files_kept" Warning Degraded Restartable
         "damaged files were set aside",
         "check the disk, then remove version-2.damaged-*";

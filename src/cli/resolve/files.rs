@@ -19,7 +19,9 @@ use crate::types::Zxid;
 use std::path::Path;
 
 pub(super) enum Condition {
-    Complete,
+    Complete {
+        last: Zxid,
+    },
     /// The member has no transactions of an ensemble, or has just been restored.
     Unconfirmed {
         last: Zxid,
@@ -41,7 +43,7 @@ impl Condition {
             Ok(Extent { last, .. }) if last.epoch() == 0 || is_restored(last) => {
                 Condition::Unconfirmed { last }
             }
-            Ok(_) => Condition::Complete,
+            Ok(Extent { last, .. }) => Condition::Complete { last },
             Err(damage) if damage.is_damage() => Condition::Damaged(damage),
             Err(other) => return Err(other.into()),
         })
@@ -54,8 +56,12 @@ impl Condition {
 
     pub(super) fn print(&self, disk: &RealDisk, dirs: &Dirs) {
         match self {
-            Condition::Complete => {}
-            Condition::Unconfirmed { last } => println!("Its files reach {last}."),
+            Condition::Complete { last } | Condition::Unconfirmed { last } => {
+                println!("Its files reach {last}.")
+            }
+            Condition::Shortened { last, previous_last } if previous_last.counter() == 0 => {
+                println!("Its files reach {last}, but it may have had more.")
+            }
             Condition::Shortened { last, previous_last } => {
                 println!("Its files reach {last}, but it once had transactions up to {previous_last}.")
             }
@@ -68,10 +74,16 @@ impl Condition {
         }
     }
 
-    pub(super) fn print_choices(&self) {
+    pub(super) fn print_choices(&self, dirs: &Dirs) {
+        if is_standalone(dirs) {
+            return self.print_standalone_choices();
+        }
         let effect = match self {
-            Condition::Complete => {
-                return println!("To give up its data anyway, stop it and add --keep other --force.");
+            Condition::Complete { .. } => {
+                println!("If it does not join the others, these files may be the last copy of the data.");
+                return println!(
+                    "Compare them with oxkeeper diff. To give them up, stop it and add --keep other --force."
+                );
             }
             Condition::Unconfirmed { last: Zxid::ZERO } | Condition::Shortened { last: Zxid::ZERO, .. } => {
                 "stops waiting for absent voters, and fetches the data of the running ones; the writes that only \
@@ -85,17 +97,34 @@ impl Condition {
             }
         };
         println!(
-            "Nothing needs to be done if the other voters have a leader, or if you can start the absent ones."
+            "Nothing needs to be done if this member joins the others, which may need you to start the absent voters."
         );
         println!("Otherwise, stop this member and run the command again with one of these options:");
         println!("  --keep local           {effect}");
         println!("  --keep other --force   gives up all of this member's data; its files are moved aside");
     }
 
+    fn print_standalone_choices(&self) {
+        match self {
+            Condition::Damaged(_) => println!(
+                "These are the files of a standalone server. Restore a backup, or add --keep local to keep what \
+                 can still be read; later writes are then lost."
+            ),
+            _ => println!("These are the files of a standalone server, so there is no history to choose."),
+        }
+    }
+
     /// Lets the member take part with what it has. It still votes for a member that has more.
     pub(super) fn keep(&self, disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
         if let Condition::Damaged(_) = self {
-            return keep_readable_part(disk, dirs);
+            keep_readable_part(disk, dirs)?;
+            let next = if is_standalone(dirs) {
+                "Start the server."
+            } else {
+                "Start all voters; the best history then leads."
+            };
+            println!("{next}");
+            return Ok(());
         }
         let mut lineage = read_lineage(disk, &dirs.snap());
         lineage.waive_wait();
@@ -108,12 +137,18 @@ impl Condition {
     }
 }
 
+/// Returns whether nothing in the directories belongs to a member of an ensemble.
+fn is_standalone(dirs: &Dirs) -> bool {
+    let epochs = [names::ACCEPTED_EPOCH, names::CURRENT_EPOCH].map(|name| dirs.snap().join(name));
+    epochs.into_iter().chain([dirs.data().join("myid")]).all(|path| matches!(path.try_exists(), Ok(false)))
+}
+
 fn verify(disk: &RealDisk, dirs: &Dirs) -> Result<Extent, StorageError> {
     let extent = measure_history(disk, dirs)?;
     Epochs::check(disk, dirs, extent.last).map(|()| extent)
 }
 
-fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
+pub(super) fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> {
     let previous_last = recorded_last(disk, dirs);
     create_directory(&dirs.log())?;
     restore_first_snapshot(disk, dirs)?;
@@ -125,6 +160,7 @@ fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> 
              has more data, as can happen with the files of ZooKeeper 3.4, start all members once with \
              snapshot.trust.empty=true and selfRepair=false; otherwise use --keep other --force".to_owned()));
     }
+    let is_cut = measure_history(disk, dirs).is_err();
     if verify(disk, dirs).is_err() {
         let name = names::set_aside_name(&unused_suffix(dirs));
         for folder in dirs.folders() {
@@ -142,11 +178,21 @@ fn keep_readable_part(disk: &RealDisk, dirs: &Dirs) -> Result<(), CommandError> 
         }
     }
     let last = measure_history(disk, dirs)?.last;
-    record_longer_history(disk, dirs, previous_last.max(last.next()).unwrap_or(last))?;
+    // A member must wait for the other voters even if its log is whole, because it may have lost an epoch or a later
+    // snapshot. The start of the next epoch records that without naming a transaction that would then count as lost.
+    let unknown_end = if is_cut {
+        last.next()
+    } else {
+        last.epoch().checked_add(1).filter(|_| !is_standalone(dirs)).map(|epoch| Zxid::new(epoch, 0))
+    };
+    let known_end = previous_last.filter(|previous| *previous > last);
+    if let Some(end) = known_end.or(unknown_end) {
+        record_longer_history(disk, dirs, end)?;
+    }
     if Epochs::check(disk, dirs, last).is_err() {
         Epochs::repair(disk, dirs, last)?;
     }
-    println!("This member keeps its history up to {last}. Start all voters; the best history then leads.");
+    println!("This member keeps its history up to {last}.");
     Ok(())
 }
 

@@ -51,7 +51,7 @@ pub(crate) struct ResolveArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum KeptHistory {
-    /// Keep this member's history; the voters with a conflicting one then need --keep other
+    /// Keep this member's history; all other voters then need --keep other
     Local,
     /// Move this member's data aside, so that it fetches the other history when it starts
     Other,
@@ -77,36 +77,40 @@ fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
         return Err(CommandError::named_file("cannot read", &record, &e));
     }
     let conflict = read_conflict(&disk, &dirs.snap());
-    let condition = match args.keep {
-        // Files that are given up need not be readable.
-        Some(KeptHistory::Other) => Condition::Complete,
-        _ => Condition::of(&disk, &dirs)?,
-    };
-    // A record of a conflict says nothing about files that have been damaged since.
-    let conflict = conflict.filter(|_| !matches!(condition, Condition::Damaged(_)));
+    // Files that are given up need not be readable.
+    let is_given_up = matches!(args.keep, Some(KeptHistory::Other));
+    let condition = if is_given_up { None } else { Some(Condition::of(&disk, &dirs)?) };
+    let is_damaged = matches!(condition, Some(Condition::Damaged(_)));
+    // A member with damaged files has no rivals, because it does not vote. It can still refuse a leader.
+    let conflict = conflict.filter(|conflict| !is_damaged || conflict.kind == ConflictKind::RefusedLeader);
     match &conflict {
         Some(conflict) => print_conflict(conflict),
-        None => {
-            println!("This member has recorded no conflict.");
-            condition.print(&disk, &dirs);
-        }
+        None => println!("This member has recorded no conflict."),
     }
-    let Some(keep) = args.keep else {
-        conflict.as_ref().map_or_else(|| condition.print_choices(), print_choices);
+    if let Some(condition) = condition.as_ref().filter(|_| conflict.is_none() || is_damaged) {
+        condition.print(&disk, &dirs);
+    }
+    if let (None, Some(condition)) = (args.keep, &condition) {
+        conflict.as_ref().map_or_else(|| condition.print_choices(&dirs), print_choices);
         return Ok(ExitStatus::success_if(conflict.is_none() && !condition.has_lost_data()));
-    };
+    }
     let _owner = act_as_owner(&dirs)?;
     refuse_if_in_use(&dirs)?;
     lock_dirs(&disk, &dirs)?;
-    if let KeptHistory::Local = keep {
+    if !is_given_up {
         check_restore_finished(&disk, &dirs)?;
     }
-    match (keep, conflict) {
-        (KeptHistory::Local, Some(conflict)) => keep_local(&disk, &dirs, &conflict)?,
-        (KeptHistory::Local, None) if !matches!(condition, Condition::Complete) => {
+    match (condition, conflict) {
+        (Some(_), Some(conflict)) => {
+            if is_damaged {
+                files::keep_readable_part(&disk, &dirs)?;
+            }
+            keep_local(&disk, &dirs, &conflict)?
+        }
+        (Some(condition), None) if !matches!(condition, Condition::Complete { .. }) => {
             condition.keep(&disk, &dirs)?
         }
-        (KeptHistory::Other, conflict) if conflict.is_some() || args.force => keep_other(&dirs)?,
+        (None, conflict) if conflict.is_some() || args.force => keep_other(&dirs)?,
         _ => {
             return Err(CommandError::Refused(
                 "there is no conflict to resolve; to give up this member's data anyway, use --keep other \
@@ -123,9 +127,9 @@ fn keep_local(disk: &RealDisk, dirs: &Dirs, conflict: &Conflict) -> Result<(), C
     let epoch = next_epoch(dirs, [Some(conflict.other.epoch)])?.expect("an epoch was given");
     begin_chosen_epoch(disk, &dirs.snap(), epoch)?;
     println!(
-        "This member keeps its history, with the new epoch {epoch}. Stop every voter that has the other \
-         history, and run oxkeeper resolve --keep other --force on each. With db.autocreate=false, also create \
-         the empty file dataDir/initialize on each. Then start this member, and the others."
+        "This member keeps its history, with the new epoch {epoch}. Stop every other voter, also one that has \
+         a part of this history, and run oxkeeper resolve --keep other --force on each. With db.autocreate=false, \
+         also create the empty file dataDir/initialize on each. Then start this member, and the others."
     );
     Ok(())
 }
@@ -187,6 +191,11 @@ fn print_history(name: &str, history: &HistorySummary, rival: &HistorySummary) {
 }
 
 fn print_choices(conflict: &Conflict) {
+    if conflict.kind == ConflictKind::RefusedLeader && conflict.concerns_only_epochs() {
+        println!("The leader has all of this member's commits, but an earlier epoch.");
+        println!("Stop this member and run the command again with this option:");
+        return println!("  --keep other   moves this member's files aside, so that it fetches the leader's");
+    }
     if conflict.kind == ConflictKind::Voter {
         println!(
             "If this member is serving clients, it has the majority's history: run this command on {}.",

@@ -60,6 +60,11 @@ impl SecondSite {
         self.get().is_none_or(|sites| epochs.map(Generation::of) == [sites.generation(); 2])
     }
 
+    /// Returns whether a site was promoted between the two epochs.
+    pub(crate) fn is_promoted_between(&self, earlier: u32, later: u32) -> bool {
+        self.get().is_some() && Generation::of(earlier) != Generation::of(later)
+    }
+
     pub(crate) fn get_mut(&mut self) -> Option<&mut Sites> {
         self.sites.as_deref_mut()
     }

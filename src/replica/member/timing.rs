@@ -23,6 +23,10 @@ const READ_ONLY_AFTER: Duration = Duration::from_secs(2);
 /// How long an election that could succeed waits for a running voter to connect, or to stand for election.
 pub(super) const ARRIVAL_WAIT: Duration = Duration::from_secs(3);
 
+/// How long a member with data waits before it reports an established leader that has none. This leaves time for
+/// delayed notifications, and is shorter than an operator needs to draw a wrong conclusion.
+pub(super) const EMPTY_LEADER_GRACE: Duration = Duration::from_secs(3);
+
 /// Interval at which a member records its highest committed zxid on disk. After a restart,
 /// only transactions up to the recorded zxid are protected against truncation by a leader that lacks them.
 pub(super) const COMMIT_RECORD_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,7 +16,7 @@ use super::learners::LearnerTracker;
 use super::state_machine::EnsembleMember;
 use super::store::MemberStore;
 use crate::config::{Settings, settings};
-use crate::driver::MemberWorkerConfig;
+use crate::driver::{MemberOptions, MemberWorkerConfig, RecoveredMember};
 use crate::error::ExitCode;
 use crate::limits::LINK_OUTBOX_BYTES;
 use crate::metrics::{Metrics, Step, StepStart};
@@ -25,7 +25,7 @@ use crate::net::peering::{PeerAuth, PortError};
 use crate::net::quorum::{LinkEvent, Links, LinksConfig};
 use crate::os::disk::RealDisk;
 use crate::os::{clock, entropy, memory};
-use crate::replica::member::{Member, MemberConfig, MemberInput, MemberStart};
+use crate::replica::member::{MemberConfig, MemberInput};
 use crate::replica::{Observe, ReplicaConfig};
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
@@ -141,7 +141,7 @@ pub(crate) struct ServerParts<'a> {
 /// Binds the election and quorum ports, starts connecting to the other members, and creates the member.
 pub(crate) fn member(
     server: ServerParts<'_>,
-    begin: MemberStart,
+    recovered: RecoveredMember,
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
     let settings = server.settings;
@@ -172,9 +172,7 @@ pub(crate) fn member(
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
-    let mut member =
-        Member::new(config, begin, clock::now(), server.observer).with_quorum_tls(settings.quorum.ssl_quorum);
-    member.set_leases(settings.quorum.session_leases);
+    let member = recovered.into_member(config, MemberOptions::of(settings), clock::now(), server.observer);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 

@@ -25,7 +25,8 @@ use tracing::{error, info, warn};
 use super::stop::RunningServer;
 use crate::config::Settings;
 use crate::driver::{
-    self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, SnapshotPolicy,
+    self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, RecoveredMember,
+    SnapshotPolicy,
 };
 use crate::error::ExitCode;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS};
@@ -35,7 +36,7 @@ use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
 use crate::os::runtime::build_with_blocking_thread;
 use crate::os::{clock, entropy};
-use crate::replica::member::{LastCopyWarning, MemberConfig, MemberStart};
+use crate::replica::member::{LastCopyWarning, MemberConfig};
 use crate::replica::{DigestDifference, Node, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
@@ -430,24 +431,10 @@ impl Starting {
 
     fn serve_member(self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
         self.report_partial_log(&files.start);
-        let integrity = files.integrity();
-        let MemberFiles { start, epochs, durable_state, window, damage: _ } = files;
-        let committed = start.storage.committed();
-        let conflict = start.storage.conflict();
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
-        let worker = MemberWorker::new(start.storage, epochs, durable_state.last_zxid, policy, rules);
+        let (worker, recovered) = RecoveredMember::of(files, policy, rules);
         let handles = create_handles(worker, &self)?;
-        let begin = MemberStart {
-            recovered: start.recovered,
-            divergence: start.divergence,
-            lineage: start.lineage,
-            conflict,
-            integrity,
-            committed,
-            promises: durable_state,
-            window,
-        };
         let parts = ServerParts {
             settings: &self.settings,
             replica: &self.replica,
@@ -458,8 +445,7 @@ impl Starting {
             inquiries: &self.inquiries,
             observer: self.observer(),
         };
-        let mut machine = ensemble::setup::member(parts, begin, &handles)?;
-        machine.member.set_tree_check(start.tree_check);
+        let machine = ensemble::setup::member(parts, recovered, &handles)?;
         let status = Arc::clone(&machine.io.status);
         let me = status.me;
         let members = self.settings.quorum.ensemble.members.len();

@@ -10,7 +10,9 @@ use crate::admin::console::units;
 use crate::disk::Disk as _;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
+use crate::storage::Dirs;
 use crate::storage::names::CURRENT_EPOCH;
+use crate::storage::replaced::last_copy;
 use crate::types::ServerRole;
 use crate::types::problem::{Problem, ProblemKind};
 use crate::types::usage::is_near_max_buffer;
@@ -28,6 +30,7 @@ pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
     all.extend(monitor.keys().expiry_problems());
     all.extend(of_disks(monitor));
     all.extend(of_data_files(monitor));
+    all.extend(of_last_copies(monitor));
     all.extend(of_load(monitor));
     all.sort_by_key(|problem| problem.kind);
     all.dedup();
@@ -115,6 +118,13 @@ fn of_data_files(monitor: &ServerMonitor) -> Vec<Problem> {
         ));
     }
     found
+}
+
+fn of_last_copies(monitor: &ServerMonitor) -> Option<Problem> {
+    let facts = monitor.facts();
+    let dirs = Dirs::new(facts.snapshots.parent()?, facts.logs.parent()?);
+    let first = last_copy::kept(&RealDisk::new(), &dirs).into_iter().next()?;
+    Some(Problem::caused_by(ProblemKind::LastCopyKept, first.display()))
 }
 
 fn of_load(monitor: &ServerMonitor) -> Vec<Problem> {

@@ -26,7 +26,7 @@ use super::log::read::SegmentReader;
 use super::mark::MarkFiles;
 use super::names::{self, Dirs, LINEAGE};
 use crate::disk::{Disk, DiskFile};
-use crate::lineage::{Authorship, Lineage};
+use crate::lineage::{Authorship, Conflict, Lineage};
 use crate::types::{Zxid, mutant};
 use checkpoint::Checkpoint;
 use std::io;
@@ -44,7 +44,7 @@ impl<'a, D: Disk> SideFiles<'a, D> {
     }
 
     /// Returns the highest zxid that is recorded as committed.
-    pub(super) fn committed(&self) -> Option<Zxid> {
+    pub(crate) fn committed(&self) -> Option<Zxid> {
         let checkpoint = self.checkpoint().filter(|_| !mutant::on("checkpoint-ignored"));
         committed::read(self.disk, self.dirs).max(checkpoint.map(|checkpoint| checkpoint.committed))
     }
@@ -71,6 +71,11 @@ impl<'a, D: Disk> SideFiles<'a, D> {
 
     pub(crate) fn lineage(&self) -> Lineage {
         read_lineage(self.disk, &self.dirs.snap())
+    }
+
+    /// Durably records a conflict. This is the only write beside damaged files, and changes none of them.
+    pub(crate) fn record_conflict(&self, conflict: &Conflict) -> Result<()> {
+        write_conflict(self.disk, &self.dirs.snap(), Some(conflict))
     }
 
     /// Returns whether ZooKeeper has appended to the log since Oxkeeper last did. It may have run standalone or

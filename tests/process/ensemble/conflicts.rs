@@ -131,6 +131,75 @@ fn a_member_without_its_logs_says_whom_it_waits_for_and_can_be_told_to_stop_wait
     assert_history(&mut group, &[1, 2], "/kept0", "/stray0");
 }
 
+/// Returns a stopped ensemble in which only one member still has its disk.
+fn with_one_survivor() -> Group {
+    let mut group = start();
+    create(&mut group, STRAY, "/kept", 1);
+    (1..=3).for_each(|id| _ = group.member(id).stop());
+    group.lines.push("emptyMemberWait=1000".to_owned());
+    for id in [1, 2] {
+        run(&mut group, id, &["resolve", "--keep", "other", "--force"], 0);
+    }
+    group
+}
+
+fn start_replacements(group: &mut Group) {
+    (1..=2).for_each(|id| group.launch(id).unwrap());
+    (1..=2).for_each(|id| _ = group.member(id).wait_serving(SETTLE).unwrap());
+}
+
+#[test]
+fn a_damaged_survivor_refuses_an_empty_ensemble_and_its_history_can_be_kept() {
+    let _turn = run_beside_others();
+    let mut group = with_one_survivor();
+    std::fs::write(group.member(STRAY).data_dir().join("version-2/acceptedEpoch"), "").unwrap();
+    start_replacements(&mut group);
+    create(&mut group, 1, "/ensemble", 1);
+    group.launch(STRAY).unwrap();
+    wait_until(&mut group, "the leader is refused", |group| {
+        run(group, STRAY, &["resolve"], 1).contains("refuses the leader")
+    });
+    group.members.iter_mut().for_each(|member| member.kill());
+    assert!(run(&mut group, STRAY, &["resolve", "--keep", "local"], 0).contains("every other voter"));
+    group.launch(STRAY).unwrap();
+    for id in [1, 2] {
+        run(&mut group, id, &["resolve", "--keep", "other", "--force"], 0);
+        group.launch(id).unwrap();
+    }
+    assert_history(&mut group, &[1, 2, 3], "/kept0", "/ensemble0");
+    assert!(!group.member(STRAY).log().contains("acknowledged writes may be missing"));
+}
+
+#[test]
+fn a_survivor_without_records_reports_its_last_copy_until_that_is_moved_away() {
+    let _turn = run_beside_others();
+    let mut group = with_one_survivor();
+    let data = group.member(STRAY).data_dir().to_owned();
+    let home = group.member(STRAY).home().to_owned();
+    std::fs::remove_dir_all(home.join("txlog/oxkeeper")).unwrap();
+    for name in ["oxkeeper.lineage", "oxkeeper.has-log-dir"] {
+        std::fs::remove_file(data.join("version-2").join(name)).unwrap();
+    }
+    let epoch = std::fs::read_to_string(data.join("version-2/acceptedEpoch")).unwrap();
+    for _ in 0..epoch.trim().parse().unwrap() {
+        start_replacements(&mut group);
+        (1..=2).for_each(|id| group.member(id).kill());
+    }
+    start_replacements(&mut group);
+    group.join(STRAY).unwrap();
+    let is_reported = |group: &mut Group| group.member(STRAY).ask("hlth").unwrap().contains("last_copy_kept");
+    assert!(is_reported(&mut group), "{}", group.logs());
+
+    let [snapshots, logs] = [data.join("last-copy-1"), home.join("txlog/last-copy-1")];
+    let mut diff = ox::command(&["diff"]);
+    diff.arg(&snapshots).arg(group.member(1).address()).arg("--log-dir-a").arg(&logs);
+    let (status, output) = process::run(diff, None, SETTLE).unwrap();
+    assert!(status.code() == Some(1) && output.contains("< /kept0"), "{output}");
+    std::fs::rename(snapshots, home.join("moved-snapshots")).unwrap();
+    std::fs::rename(logs, home.join("moved-logs")).unwrap();
+    assert!(!is_reported(&mut group));
+}
+
 #[test]
 fn a_restore_prevails_over_an_overlooked_member_and_must_be_finished() {
     let _turn = run_beside_others();

@@ -128,9 +128,11 @@ impl CommittedBound {
         self.recorded = Zxid::ZERO;
     }
 
-    /// Returns whether `leader` has announced `epoch` in a notification, which it does once it is established.
-    pub(crate) fn is_established(&self, leader: ServerId, epoch: u32) -> bool {
-        self.elected_with.get(&leader).is_some_and(|(announced, _)| *announced == i64::from(epoch))
+    /// Returns the last zxid that the established leader of `epoch` had when it was elected. A leader announces
+    /// its epoch in a notification only once it is established.
+    pub(crate) fn elected_with(&self, leader: ServerId, epoch: u32) -> Option<Zxid> {
+        let (announced, zxid) = self.elected_with.get(&leader)?;
+        (*announced == i64::from(epoch)).then_some(*zxid)
     }
 
     /// Called when the member has written `currentEpoch`, which means that it has accepted a leader's

@@ -4,8 +4,10 @@ use super::committed::CommittedBound;
 use super::decision::Situation;
 use super::history::HistoryState;
 use super::voters::VoterHistories;
-use super::warning::LastCopyWarning;
-use crate::lineage::{Authorship, Conflict, Fingerprint, HistorySummary, Lineage, LineageTracker};
+use super::warning::{EpochWait, LastCopyWarning};
+use crate::lineage::{
+    Authorship, Conflict, Fingerprint, HistorySummary, Lineage, LineageTracker, ReadableHistory,
+};
 use crate::peer::Notification;
 use crate::replica::TreeSource;
 use crate::replica::member::config::MemberConfig;
@@ -14,6 +16,7 @@ use crate::txn;
 use crate::types::{Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::{DurableState, Proposal, Quorums};
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
 /// What a member knows about its own history and those of the other voters.
 #[derive(Debug)]
@@ -27,6 +30,9 @@ pub(crate) struct HistoryGuard {
     /// Describes the log, including the appends that are not durable yet.
     log: LineageTracker,
     voters: VoterHistories,
+    /// What could be read of damaged files. It serves only to check a leader, and is never reported to other members.
+    readable: Option<Arc<ReadableHistory>>,
+    epoch_wait: Option<EpochWait>,
 }
 
 impl HistoryGuard {
@@ -47,7 +53,16 @@ impl HistoryGuard {
             Rule::StandaloneTailDoubted.mark();
             voters.record_standalone_run(head_start);
         }
-        HistoryGuard { me: config.me, self_repair: config.self_repair, state, committed, log, voters }
+        HistoryGuard {
+            me: config.me,
+            self_repair: config.self_repair,
+            state,
+            committed,
+            log,
+            voters,
+            readable: None,
+            epoch_wait: None,
+        }
     }
 
     pub(crate) fn state(&self) -> &HistoryState {
@@ -73,6 +88,39 @@ impl HistoryGuard {
 
     pub(crate) fn voters(&self) -> &VoterHistories {
         &self.voters
+    }
+
+    pub(crate) fn set_readable(&mut self, readable: ReadableHistory) {
+        self.readable = Some(Arc::new(readable));
+    }
+
+    /// Returns what can be read of damaged files, and its summary, for as long as they are in place. The disk moves
+    /// them aside when it writes the first `acceptedEpoch`.
+    pub(crate) fn damaged_files(
+        &self,
+        promises: &DurableState,
+    ) -> Option<(Arc<ReadableHistory>, HistorySummary)> {
+        let files = self.readable.clone().filter(|_| *promises.accepted_epoch.get() == 0)?;
+        let lineage = files.log.lineage().clone();
+        let summary = HistorySummary {
+            // The epoch files have no checksum, and may be the damaged ones.
+            epoch: lineage.last().epoch(),
+            committed: CommittedBound::new(files.committed, &lineage).upto(),
+            last_hash: files.log.last_hash(),
+            change_hash: files.log.change_hash(),
+            lineage,
+            ..HistorySummary::default()
+        };
+        Some((files, summary))
+    }
+
+    pub(crate) fn epoch_wait(&self) -> Option<EpochWait> {
+        self.epoch_wait
+    }
+
+    /// Returns the previous value.
+    pub(crate) fn replace_epoch_wait(&mut self, wait: Option<EpochWait>) -> Option<EpochWait> {
+        std::mem::replace(&mut self.epoch_wait, wait)
     }
 
     /// Describes the files. Only the node knows whether the tree is in doubt.
@@ -168,6 +216,7 @@ impl HistoryGuard {
         };
         let lost = self.log.previous_last().filter(is_lost);
         self.state = HistoryState::Trusted;
+        self.readable = None;
         self.log.confirm();
         self.committed.epoch_adopted();
         self.voters.history_adopted();

@@ -26,4 +26,4 @@ pub(super) use decision::Situation;
 pub(super) use guard::HistoryGuard;
 pub(super) use history::HistoryState;
 pub use warning::LastCopyWarning;
-pub(crate) use warning::{Abstention, LeaderRefusal};
+pub(crate) use warning::{Abstention, EpochWait, LeaderRefusal};

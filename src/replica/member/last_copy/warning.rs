@@ -15,6 +15,18 @@ pub struct LeaderRefusal {
     pub(crate) committed: Zxid,
 }
 
+/// Describes a leader that this member cannot follow only because it has accepted a later epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "it cannot follow {leader} in epoch {epoch}, because it has already accepted epoch {accepted}. Run oxkeeper \
+     resolve on this host to see both histories"
+)]
+pub(crate) struct EpochWait {
+    pub leader: ServerId,
+    pub epoch: u32,
+    pub accepted: u32,
+}
+
 /// A decision that may lose data, or that prevents a member from serving clients.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LastCopyWarning {
@@ -96,6 +108,8 @@ pub(crate) enum Abstention {
     AwaitsLeader,
     #[error("the other voters cannot verify its history, so it lets them go first for up to initLimit ticks")]
     Unconfirmed,
+    #[error(transparent)]
+    EpochAhead(EpochWait),
 }
 
 fn list(ids: &BTreeSet<ServerId>) -> String {

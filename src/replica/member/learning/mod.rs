@@ -22,6 +22,7 @@
 mod contact;
 mod leader_check;
 mod masters;
+mod old_files;
 mod uplink;
 
 pub(super) use masters::MasterSelector;
@@ -42,6 +43,7 @@ use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, R
 use crate::zab::{CommitWindow, Proposal, Vote};
 use leader_check::{EpochOffer, LeaderCheck};
 use masters::MasterChoice;
+use old_files::OldFiles;
 use std::time::Duration;
 use uplink::{Uplink, UplinkAction};
 
@@ -66,6 +68,9 @@ pub(super) struct Learning {
     uplink: Uplink,
     stage: LearningStage,
     leader_check: LeaderCheck,
+    old_files: OldFiles,
+    /// Whether LEADERINFO had the summary of a history, which only Oxkeeper sends.
+    is_master_native: bool,
     /// The master's lineage, while the disk is truncating the log or installing a snapshot.
     master_lineage: Option<Lineage>,
     /// The epoch in LEADERINFO, once that has arrived.
@@ -124,6 +129,8 @@ impl Learning {
             uplink: Uplink::open(choice, vote.leader, is_retry, &cx.config, &mut cx.outbox, now.mono),
             stage: LearningStage::Synchronizing,
             leader_check: LeaderCheck::Inconclusive,
+            old_files: OldFiles::Continued,
+            is_master_native: false,
             master_lineage: None,
             offered_epoch: 0,
             earlier_contact: Contact::confirmed_at(cx.node.confirmed()),
@@ -351,7 +358,8 @@ impl Learning {
                 is_relayed: self.uplink.is_relayed(),
                 history: packet.history(),
             };
-            self.leader_check = leader_check::check_epoch(offer, cx, now.mono)?;
+            self.is_master_native = offer.history.is_some();
+            (self.leader_check, self.old_files) = leader_check::check_epoch(&offer, cx, now.mono)?;
         }
         let Some(offer) = self.sync_offer(packet) else { return Ok(()) };
         if self.leader_check == LeaderCheck::Inconclusive {
@@ -487,7 +495,7 @@ impl Learning {
             // The end of the local log contains proposals that are not part of the leader's history.
             LearnerOutput::Truncate(to) => {
                 cx.node.make_room_for_tree(now);
-                leader_check::truncate_log(to, &self.initial_window, cx);
+                old_files::truncate_log(to, self.old_files, &self.initial_window, cx);
                 self.initial_window.clear();
             }
             LearnerOutput::Install(_) => {
@@ -498,7 +506,7 @@ impl Learning {
                 if self.leader_check == LeaderCheck::GivesWay {
                     cx.outbox.push(MemberOutput::Warning(LastCopyWarning::GivesWay(self.vote.leader)));
                 }
-                leader_check::install_snapshot(self.uplink.link(), &self.initial_window, cx);
+                old_files::install_snapshot(self.uplink.link(), self.old_files, &self.initial_window, cx);
                 self.initial_window.clear();
             }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
@@ -542,7 +550,13 @@ impl Learning {
         if cx.history.state().doubt().is_some() {
             packet = packet.with_position_at_most(cx.summary().rank());
         }
-        if matches!(cx.history.state(), HistoryState::Diverged) {
+        let needs_snapshot = self.old_files != OldFiles::Continued;
+        // ZooKeeper's request keeps a voter from counting. That costs a ZooKeeper leader nothing, because only an
+        // established one reveals that it lacks data.
+        if needs_snapshot && (self.is_observer || !self.is_master_native) {
+            return packet.with_position_at_most((*cx.promises.current_epoch.get(), Zxid(-1)));
+        }
+        if needs_snapshot || matches!(cx.history.state(), HistoryState::Diverged) {
             return packet.with_snapshot_request();
         }
         if self.leader_check == LeaderCheck::Passed {

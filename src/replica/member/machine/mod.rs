@@ -34,7 +34,7 @@ use super::stranded::StrandedLearners;
 use super::succession::Succession;
 use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
-use crate::lineage::Doubt;
+use crate::lineage::{Doubt, ReadableHistory};
 use crate::peer::Packet;
 use crate::replica::{
     Conn, Connectivity, Contact, DiskOp, Node, Observe, Request, Shared, StorageState, TreeCheck,
@@ -178,6 +178,11 @@ impl Member {
     /// Declares how the recovered tree compares with the last digest in the log.
     pub(crate) fn set_tree_check(&mut self, check: TreeCheck) {
         self.cx.node.set_tree_check(check);
+    }
+
+    /// Declares what recovery could still read of files that are [`Integrity::Damaged`].
+    pub(crate) fn set_readable_history(&mut self, readable: ReadableHistory) {
+        self.cx.history.set_readable(readable);
     }
 
     /// Handles one input.
@@ -414,6 +419,10 @@ impl Member {
 
     /// Returns why the data keeps this member from electing a leader.
     pub(crate) fn abstention(&self) -> Option<Abstention> {
+        let has_quorum = |leader| self.cx.history.voters().is_elected(leader, &self.cx.membership.quorums());
+        if let Some(wait) = self.cx.history.epoch_wait().filter(|wait| has_quorum(wait.leader)) {
+            return Some(Abstention::EpochAhead(wait));
+        }
         let is_new = matches!(self.cx.history.state(), HistoryState::Empty(_)) && !self.needs_repair();
         if is_new || !matches!(self.phase, MemberPhase::Electing(_)) {
             return None;

@@ -67,6 +67,9 @@ impl Member {
             cx.save_lineage();
         }
         cx.review_voters(now.mono);
+        if cx.history.replace_epoch_wait(None).is_some() && cx.history.voters().conflict().is_none() {
+            cx.record_conflict(None);
+        }
         let Some(conflict) = cx.history.voters().conflict() else { return };
         let other = conflict.server;
         // A rival that is down may return with the same files.

@@ -356,13 +356,13 @@ fn rolled_back(elections: usize) -> Cluster {
 }
 
 /// Stops all members without a loss of power.
-fn stop_all(cluster: &mut Cluster) {
+pub(super) fn stop_all(cluster: &mut Cluster) {
     let disks = cluster.disks.iter().map(|(id, disk)| (*id, MemDisk::with(disk.state()))).collect();
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.disks = disks;
 }
 
-fn restart(cluster: &mut Cluster, members: &[i64]) {
+pub(super) fn restart(cluster: &mut Cluster, members: &[i64]) {
     stop_all(cluster);
     members.iter().for_each(|id| cluster.start(*id));
     cluster.advance(5000);

@@ -14,6 +14,7 @@ mod observers;
 mod outages;
 mod reconfig;
 mod sites;
+mod unrecorded_copy;
 mod wrong_leader;
 
 use super::*;
@@ -287,8 +288,8 @@ fn only_a_confirmed_successor_repairs_a_tree_in_doubt_without_a_client() {
         for (id, server) in &mut cluster.servers {
             if *id == 3 {
                 server.member.set_tree_check(TreeCheck::InDoubt);
-            } else if is_confirmed {
-                server.member.set_tree_check(TreeCheck::Confirmed);
+            } else if !is_confirmed {
+                server.member.set_tree_check(TreeCheck::Undecided);
             }
         }
         cluster.elect();

@@ -8,7 +8,8 @@ use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
 use crate::disk::mem::MemDisk;
 use crate::driver::{
-    MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
+    MemberOptions, MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotPolicy, SnapshotReceiver,
+    SnapshotSender, start_member,
 };
 use crate::peer::{Notification, Packet, PacketKind, Ping};
 use crate::replica::member::TransferError;
@@ -162,22 +163,9 @@ impl Cluster {
         let policy = SnapshotPolicy::new(&Default::default(), 1);
         let member_rules =
             MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
-        let last = found.durable_state.last_zxid;
-        let integrity = found.integrity();
-        let committed = found.start.storage.committed();
-        let conflict = found.start.storage.conflict();
-        let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules);
-        let start = MemberStart {
-            divergence: found.start.divergence,
-            lineage: found.start.lineage,
-            conflict,
-            recovered: found.start.recovered,
-            integrity,
-            committed,
-            promises: found.durable_state,
-            window: found.window,
-        };
-        let member = Member::new(config, start, self.now, Arc::new(NoopObserver));
+        let (worker, recovered) = RecoveredMember::of(found, policy, member_rules);
+        let options = MemberOptions::of(&settings);
+        let member = recovered.into_member(config, options, self.now, Arc::new(NoopObserver));
         let server = Server {
             member,
             worker,

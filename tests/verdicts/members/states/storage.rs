@@ -71,6 +71,10 @@ fn of_files() -> Vec<State> {
         fault("damaged files, and no other member", |lab| damage(lab, &VOTERS), remove_damaged)
             .reports("relearning")
             .unknown(&[OTHER_MEMBERS]),
+        fault("a last copy that was kept", keep_last_copy, |lab| {
+            fs::rename(lab.file(SUBJECT, "data/last-copy-1"), lab.file(SUBJECT, "moved")).unwrap()
+        })
+        .reports("last_copy_kept"),
         warning("all members have lost their logs", lose_logs, |lab| {
             VOTERS.into_iter().for_each(|id| lab.restart(id))
         })
@@ -161,6 +165,12 @@ fn damage(lab: &mut Lab, stopped: &[u64]) {
 fn remove_damaged(lab: &mut Lab) {
     start_missing(lab);
     fs::remove_dir_all(lab.file(SUBJECT, "data/version-2.damaged-1")).unwrap();
+}
+
+fn keep_last_copy(lab: &mut Lab) {
+    let folder = lab.file(SUBJECT, "data/last-copy-1/version-2");
+    fs::create_dir_all(&folder).unwrap();
+    fs::copy(&data_files(lab, SUBJECT, "snapshot.")[0], folder.join("snapshot.0")).unwrap();
 }
 
 fn lose_logs(lab: &mut Lab) {
