@@ -9,6 +9,7 @@
 
 use crate::heap::Time;
 use crate::history::{self, Log};
+use crate::leases::Failover;
 use crate::net::MemberIndex;
 use oxkeeper::config::quorum::{Ensemble, MemberKind as Part};
 use oxkeeper::types::ServerId;
@@ -73,6 +74,8 @@ pub struct MemberRecord {
     pub min_epoch: u32,
     /// When a packet last arrived from each member on a quorum connection.
     pub last_packet: Vec<Time>,
+    /// The settings with which the member last started.
+    pub failover: Failover,
 }
 
 impl MemberRecord {
@@ -103,6 +106,7 @@ impl MemberRecord {
             serves_read_only: false,
             min_epoch: 0,
             last_packet: vec![0; members],
+            failover: Failover::Fast,
         }
     }
 

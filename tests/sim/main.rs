@@ -31,6 +31,7 @@ mod images;
 mod incidents;
 mod lagging;
 mod last_copy;
+mod leases;
 mod mistakes;
 mod model;
 #[cfg(feature = "mutants")]

@@ -39,6 +39,14 @@ pub struct Summary {
     /// Restarts at which a member found its files too damaged to use, and had to fetch all data from the
     /// leader.
     pub repaired: u64,
+    /// Sets of files that a member kept and reported as a last copy.
+    pub last_copies: u64,
+    /// Conflicts that a member recorded for `oxkeeper resolve`.
+    pub conflicts: u64,
+    /// Runs in which no member had leases at any time.
+    pub runs_without_leases: u64,
+    /// Restarts at which a member took a step of turning leases off or on.
+    pub lease_steps: u64,
     /// Reads that were answered by a member in read-only mode.
     pub read_only_reads: u64,
     /// Local sessions that were upgraded to global sessions.
@@ -72,6 +80,10 @@ impl Summary {
         self.expired += o.expired;
         self.flips += o.flips;
         self.repaired += o.repaired;
+        self.last_copies += o.last_copies;
+        self.conflicts += o.conflicts;
+        self.runs_without_leases += o.runs_without_leases;
+        self.lease_steps += o.lease_steps;
         self.read_only_reads += o.read_only_reads;
         self.upgrades += o.upgrades;
         self.simulated_ms += o.simulated_ms;

@@ -10,6 +10,7 @@
 use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
+use crate::leases::Leases;
 use crate::net::MemberIndex;
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::replica::member::MemberConfig;
@@ -212,6 +213,9 @@ pub struct Shape {
     pub holds_clients: bool,
     /// The members that behave like ZooKeeper, with one bit for each index. See `world/zookeeper.rs`.
     pub zookeepers: u16,
+    pub leases: Leases,
+    /// `sslQuorum`. Only its effect on the members' timing is simulated.
+    pub quorum_tls: bool,
 }
 
 impl Shape {
@@ -274,6 +278,8 @@ impl Shape {
             ticks: Ticks::SHORT,
             holds_clients: seed % 13 != 12,
             zookeepers: 0,
+            leases: Leases::On,
+            quorum_tls: false,
         }
         .with_modes(&mut rng)
     }
@@ -367,6 +373,13 @@ impl Plan {
     /// Returns the plan that the search over many seeds runs. Unlike [`Plan::of`], on which scripted scenarios
     /// build, it has a server's default settings in seven seeds out of ten.
     pub fn searched(seed: u64) -> Plan {
+        let mut plan = Plan::searched_with_leases(seed);
+        crate::leases::draw(seed, &mut plan.shape);
+        plan
+    }
+
+    /// Like [`Plan::searched`], with the defaults of `sessionLeases` and `sslQuorum`.
+    pub fn searched_with_leases(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
         plan.snapshots_after_elections = !seed.is_multiple_of(3);
         match SplitMix64::new(seed ^ 0x5ea2).below(20) {

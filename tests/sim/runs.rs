@@ -163,31 +163,31 @@ fn links_that_resume_in_one_direction_first_cause_no_election() {
 /// The two members with the best history reach the other three only on the election port.
 #[test]
 fn two_unreachable_candidates_do_not_take_turns() {
-    run(&Plan::searched(2285)).unwrap_or_else(|what| panic!("{what}"));
+    run(&Plan::searched_with_leases(2285)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// The winner needs a follower that it has turned away once, and whose second ACKEPOCH does not count.
 #[test]
 fn a_winner_does_not_wait_for_a_follower_that_cannot_count() {
-    run(&Plan::searched(4986)).unwrap_or_else(|what| panic!("{what}"));
+    run(&Plan::searched_with_leases(4986)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// Each leader in a series loses its link, and leaves a ZooKeeper observer stranded for a moment.
 #[test]
 fn a_dead_session_ends_after_a_series_of_leaders_has_stranded_a_learner() {
-    run(&Plan::searched(7906)).unwrap_or_else(|what| panic!("{what}"));
+    run(&Plan::searched_with_leases(7906)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// The followers' dials to a winner are in TCP's back-off when a partition of the quorum port heals.
 #[test]
 fn a_winner_that_is_not_established_is_dialled_again() {
-    run(&Plan::searched(11556)).unwrap_or_else(|what| panic!("{what}"));
+    run(&Plan::searched_with_leases(11556)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// A voter starts after the leader's process has been paused for over a minute.
 #[test]
 fn a_pause_of_the_leader_is_no_reason_for_patience() {
-    run(&Plan::searched(15968)).unwrap_or_else(|what| panic!("{what}"));
+    run(&Plan::searched_with_leases(15968)).unwrap_or_else(|what| panic!("{what}"));
 }
 
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
@@ -244,6 +244,8 @@ fn no_seed_breaks_an_invariant() {
             total.upgrades,
             total.reconfigurations,
             total.exhausted_epochs,
+            total.runs_without_leases,
+            total.lease_steps,
         ];
         assert!(
             rare.iter().all(|n| *n > 0),

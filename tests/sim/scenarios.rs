@@ -403,7 +403,7 @@ pub const ALL: &[Scenario] = &[
     row(
         "a directory from a much later epoch of another ensemble is trusted",
         "ensemble-id-ignored",
-        &["I1", "I2", "I8", "I14"],
+        &["I1", "I2", "I8", "I14", "I15"],
         0,
     )
     .shaped(|plan| mistakes::with(plan, Mistake::LateForeignDirectory)),

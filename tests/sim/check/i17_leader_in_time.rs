@@ -10,7 +10,8 @@
 //!
 //! ZooKeeper leaves a role only after `syncLimit` or `initLimit`, and so do its learners. If the majority needs a
 //! member in such a role, these limits are added to the bound. A connection to ZooKeeper is not renewed after a
-//! partition either, so a majority that needs one may wait for TCP for as long as the partition had lasted.
+//! partition either, so a majority that needs one may wait for TCP for as long as the partition had lasted. The same
+//! holds for a member with `peerSilenceMs=0`, which turning leases off requires.
 
 use super::{Check, Observation, Survey, View};
 use crate::book::voters;
@@ -46,7 +47,9 @@ impl Check for LeaderInTime {
         let connected: Vec<Members> =
             all().map(|a| set_of(all().filter(|b| can_connect(survey, a, *b)))).collect();
         let has_changed = std::mem::replace(&mut self.connected, connected) != self.connected;
-        if view.shape.zookeepers == 0 || has_connected_majority(view, &self.connected, set_of(all())) {
+        if !all().any(|who| view.lacks_fast_failover(who))
+            || has_connected_majority(view, &self.connected, set_of(all()))
+        {
             self.connected_at = view.now;
         } else if view.shape.tcp_backoff {
             self.resumed_at = view.now + (view.now - self.connected_at);
@@ -59,8 +62,8 @@ impl Check for LeaderInTime {
         if !has_connected_majority(view, &self.connected, set_of(all())) {
             self.since = view.now;
         }
-        let awaits_tcp = |who| view.shape.is_zookeeper(who) && view.now < self.resumed_at;
-        let prompt = set_of(all().filter(|who| !awaits_zookeeper(view, *who) && !awaits_tcp(*who)));
+        let awaits_tcp = |who| view.lacks_fast_failover(who) && view.now < self.resumed_at;
+        let prompt = set_of(all().filter(|who| !awaits_timeout(view, *who) && !awaits_tcp(*who)));
         if !has_connected_majority(view, &self.connected, prompt) {
             self.delayed_until = view.now;
         }
@@ -98,10 +101,11 @@ fn can_connect(survey: &Survey<'_>, a: MemberIndex, b: MemberIndex) -> bool {
     survey.healthy[a] && survey.healthy[b] && (a == b || is_open)
 }
 
-fn awaits_zookeeper(view: &View<'_>, who: MemberIndex) -> bool {
+/// Returns whether the member has a role that it gives up only after `syncLimit` or `initLimit`.
+pub(super) fn awaits_timeout(view: &View<'_>, who: MemberIndex) -> bool {
     let page = &view.book.members[who];
     page.role != ServerRole::Looking
-        && page.leader.into_iter().chain([who]).any(|member| view.shape.is_zookeeper(member))
+        && page.leader.into_iter().chain([who]).any(|member| view.lacks_fast_failover(member))
 }
 
 fn set_of(members: impl IntoIterator<Item = MemberIndex>) -> Members {

@@ -92,7 +92,7 @@ impl LiveSessionsSurvive {
 
     /// Returns why the leader must not propose the transaction `zxid` yet, if it is an expiry.
     fn objection(&self, view: &View<'_>, leader: MemberIndex, zxid: i64) -> Option<String> {
-        if view.shape.is_zookeeper(leader) || view.shape.liveness.silence.is_some() {
+        if view.lacks_fast_failover(leader) || view.shape.liveness.silence.is_some() {
             return None;
         }
         let session = expired_by(view, leader, zxid)?;

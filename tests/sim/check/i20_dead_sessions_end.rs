@@ -4,7 +4,8 @@
 //! quorum. A new leader starts the timeout again. The checker follows that clock, with these refinements:
 //!
 //! * ZooKeeper replaces a silent leader only after `syncLimit`. An ensemble is granted that time if one of its
-//!   ZooKeeper members was running when the leader fell silent.
+//!   members that run ZooKeeper, or have `peerSilenceMs=0`, was running when the leader fell silent. With `sslQuorum`,
+//!   a ZooKeeper learner needs that time twice.
 //! * The extra timeout starts again after an outage that was long enough to disconnect a live client (I19).
 
 use super::{Check, Observation, Survey, View};
@@ -56,7 +57,7 @@ impl Check for DeadSessionsEnd {
                     .members
                     .iter()
                     .enumerate()
-                    .any(|(who, page)| page.up && view.shape.is_zookeeper(who))
+                    .any(|(who, page)| page.up && view.lacks_fast_failover(who))
                 {
                     self.mixed_at = Some(view.now);
                 }
@@ -77,7 +78,8 @@ impl DeadSessionsEnd {
         let were_links_closed = !view.book.members[old].up && survey.net.connects(old, leader, Port::Quorum);
         let fell_silent = view.book.members[leader].last_packet[old];
         let was_mixed = self.mixed_at.is_some_and(|at| at + 2 * view.shape.ticks.tick >= fell_silent);
-        let delay = if were_links_closed || !was_mixed { 0 } else { view.shape.ticks.sync_time() };
+        let timeouts = if view.shape.quorum_tls && view.shape.zookeepers != 0 { 2 } else { 1 };
+        let delay = if were_links_closed || !was_mixed { 0 } else { timeouts * view.shape.ticks.sync_time() };
         self.elected_at = self.elected_at.max(view.now + delay);
         self.dead.values_mut().for_each(|state| *state = Reference::CountingSince(view.now));
     }

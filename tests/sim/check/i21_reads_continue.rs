@@ -1,14 +1,16 @@
 //! I21: a member that cannot reach a leader does not deny the reads that ZooKeeper would answer.
 //!
 //! * With `readonlymode.enabled`, a member that reaches no other member admits read-only clients within a bound that
-//!   does not depend on `syncLimit`. Under a ZooKeeper leader, that bound starts when the member leaves it.
+//!   does not depend on `syncLimit`. Under a ZooKeeper leader, or with `peerSilenceMs=0`, that bound starts when the
+//!   member leaves its role.
 //! * A learner of a ZooKeeper leader that has lost power does not both keep its role and let its clients time out,
 //!   unless they could move to another leader.
 
-use super::i17_leader_in_time::has_working_leader;
+use super::i17_leader_in_time::{awaits_timeout, has_working_leader};
 use super::{Check, Observation, Survey, View};
 use crate::book::id;
 use crate::heap::{SECOND, Time};
+use crate::leases::Leases;
 use crate::net::MemberIndex;
 
 /// The time for noticing the silence, in addition to two ticks.
@@ -50,8 +52,11 @@ impl ReadsContinue {
     fn check_read_only_mode(&mut self, view: &View<'_>, survey: &Survey<'_>) -> Result<(), String> {
         self.excused_at.resize(view.book.members.len(), view.now);
         for (who, excused_at) in self.excused_at.iter_mut().enumerate() {
-            let follows_zookeeper = zookeeper_master(view, who).is_some();
-            if !survey.denies_readers[who] || follows_zookeeper || survey.leader_within.is_none() {
+            let has_slow_role = match view.shape.leases {
+                Leases::On => zookeeper_master(view, who).is_some(),
+                Leases::Off | Leases::TurningOff | Leases::TurningOn => awaits_timeout(view, who),
+            };
+            if !survey.denies_readers[who] || has_slow_role || survey.leader_within.is_none() {
                 *excused_at = view.now;
             } else if view.now > *excused_at + READ_ONLY_WITHIN + 2 * view.shape.ticks.tick {
                 return Err(format!(

@@ -40,6 +40,7 @@ use crate::book::Bookkeeping;
 use crate::clients::{Client, PendingRequest};
 use crate::heap::Time;
 use crate::history::History;
+use crate::leases::Failover;
 use crate::net::{MemberIndex, Net};
 use crate::plan::Shape;
 use oxkeeper::disk::mem::MemDisk;
@@ -203,6 +204,13 @@ pub struct View<'a> {
     /// A function that recovers a crash image. Recovery is expensive, so it is provided only for a sample of
     /// the acknowledgements (see `Plan::image_every`).
     pub image: Option<&'a Recover<'a>>,
+}
+
+impl View<'_> {
+    /// Returns whether a member notices a silent peer only after `syncLimit`, as ZooKeeper does.
+    pub fn lacks_fast_failover(&self, who: MemberIndex) -> bool {
+        self.shape.is_zookeeper(who) || self.book.members[who].failover != Failover::Fast
+    }
 }
 
 /// Runs recovery on a copy of a disk that has lost all unsynced writes, and returns the last recovered zxid.

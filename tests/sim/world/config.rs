@@ -4,10 +4,12 @@
 use super::World;
 use crate::book::id;
 use crate::heap::MS;
+use crate::leases::Failover;
 use crate::net::MemberIndex;
 use crate::plan::{Load, Plan, Shape};
 use oxkeeper::config::Settings;
 use oxkeeper::config::quorum::MemberKind;
+use oxkeeper::driver::MemberOptions;
 use oxkeeper::replica::member::MemberConfig;
 use std::time::Duration;
 
@@ -30,6 +32,7 @@ pub(super) fn settings(plan: &Plan) -> Settings {
     s.quorum.init_limit = shape.ticks.init_limit;
     s.quorum.connect_to_learner_master_limit = shape.ticks.init_limit;
     s.quorum.sync_limit = shape.ticks.sync_limit;
+    s.quorum.ssl_quorum = shape.quorum_tls;
     s.quorum.reconfig_enabled = !shape.second_site;
     s.quorum.linearizable_sync &= shape.linearizable_sync;
     s.quorum.epoch_end = shape.epoch_end.unwrap_or(s.quorum.epoch_end);
@@ -61,6 +64,22 @@ fn vary(shape: &Shape, who: MemberIndex, config: &mut MemberConfig) {
 }
 
 impl World {
+    /// Gives a member that restarts the next settings, if the operator is turning leases off or on.
+    pub(super) fn continue_lease_steps(&mut self, who: MemberIndex) {
+        if self.machines[who].life > 0 {
+            let members: Vec<Failover> = self.machines.iter().map(|machine| machine.failover).collect();
+            let next = self.plan.shape.leases.at_restart(&members);
+            self.summary.lease_steps += u64::from(next != self.machines[who].failover);
+            self.machines[who].failover = next;
+        }
+        self.book.members[who].failover = self.machines[who].failover;
+    }
+
+    pub(super) fn member_options(&self, who: MemberIndex) -> MemberOptions {
+        let uses_leases = self.machines[who].failover != Failover::WithoutLeases;
+        MemberOptions { uses_leases, ..MemberOptions::of(&self.settings) }
+    }
+
     pub(super) fn member_config(&mut self, who: MemberIndex) -> MemberConfig {
         let machine = &mut self.machines[who];
         let mut settings = self.settings.clone();
@@ -80,6 +99,9 @@ impl World {
         config.replica.server_id = who as u8 + 1;
         config.pace = self.plan.pace.unwrap_or(config.pace);
         vary(&self.plan.shape, who, &mut config);
+        if machine.failover != Failover::Fast {
+            config.peer_silence = None;
+        }
         if std::env::var_os("OXKEEPER_SIM_NO_SPARE_MEMORY").is_some() {
             config.replica.memory.assume_no_spare_memory();
         }

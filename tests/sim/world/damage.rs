@@ -13,6 +13,7 @@ use crate::support::fates::fates;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::SECTOR;
 use oxkeeper::disk::mem::MemDisk;
+use oxkeeper::replica::DiskOp;
 use oxkeeper::replica::member::LastCopyWarning;
 use std::path::PathBuf;
 
@@ -108,13 +109,33 @@ impl World {
         self.trace(|| format!("{} warns: {warning}", id(who)));
         let is_unfounded = match warning {
             LastCopyWarning::Refused(_) => self.last_copy.is_none() && !self.note_stray_refusal(who),
-            LastCopyWarning::Rival(_) | LastCopyWarning::GivesWay(_) => {
-                self.last_copy.is_none() && self.disk_copy.is_none() && self.summary.flips == 0
-            }
+            LastCopyWarning::Rival(_) | LastCopyWarning::GivesWay(_) => !self.may_have_branched(),
             _ => false,
         };
         if is_unfounded {
             self.report_stuck(Some(format!("{} reports a conflict: {warning}", id(who))));
+        }
+    }
+
+    fn may_have_branched(&self) -> bool {
+        self.last_copy.is_some() || self.disk_copy.is_some() || self.summary.flips > 0
+    }
+
+    /// Counts the reports that a member makes through its disk. Only a member with data that the ensemble lacks may
+    /// keep its files as a last copy, so damage, an uncommitted tail or a failed election is no excuse.
+    pub(super) fn count_report(&mut self, who: MemberIndex, op: &DiskOp) {
+        let has_other_data = self.last_copy.is_some() || self.mistake_on(who).is_some();
+        let (count, what, is_founded) = match op {
+            DiskOp::Copy(_) => (&mut self.summary.last_copies, "a last copy", has_other_data),
+            DiskOp::SaveConflict(Some(_)) => {
+                let is_founded = has_other_data || self.may_have_branched();
+                (&mut self.summary.conflicts, "a conflict", is_founded)
+            }
+            _ => return,
+        };
+        *count += 1;
+        if !is_founded {
+            self.report_stuck(Some(format!("{} records {what}, although no data was lost", id(who))));
         }
     }
 

@@ -39,6 +39,7 @@ impl World {
     /// Queues an operation for the disk thread, and updates the log in the member's record.
     pub(super) fn queue_disk_op(&mut self, who: MemberIndex, op: DiskOp) {
         self.guard_last_copy(who, &op);
+        self.count_report(who, &op);
         let page = &mut self.book.members[who];
         match &op {
             DiskOp::Append(p) => {

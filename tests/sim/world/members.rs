@@ -13,6 +13,7 @@ use crate::book::{id, who as who_of};
 use crate::check::Observation;
 use crate::heap::{MS, Time};
 use crate::history;
+use crate::leases::Failover;
 use crate::mistakes::Mistake;
 use crate::net::{MemberIndex, Port};
 use bytes::BytesMut;
@@ -20,10 +21,11 @@ use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::driver::{
-    MemberWorker, MemberWorkerConfig, SnapshotJob, SnapshotPolicy, SnapshotReceiver, SplitMix64, start_member,
+    MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotJob, SnapshotPolicy, SnapshotReceiver,
+    SplitMix64, start_member,
 };
 use oxkeeper::limits::STEP_WORK;
-use oxkeeper::replica::member::{Member, MemberInput, MemberOutput, MemberStart, RoleChange};
+use oxkeeper::replica::member::{Member, MemberInput, MemberOutput, RoleChange};
 use oxkeeper::replica::{DiskDone, DiskOp, Shared};
 use oxkeeper::types::{Instant, Now, ServerRole};
 use std::collections::BTreeMap;
@@ -64,6 +66,8 @@ pub struct Machine {
     pub fails_at: Option<u64>,
     /// The random generator for disk latencies, crash images and the seeds of the member's own generators.
     pub rng: SplitMix64,
+    /// The settings for failover in the configuration file.
+    pub failover: Failover,
 }
 
 /// The state of a running member, which is lost in a crash.
@@ -123,6 +127,7 @@ impl Machine {
             image: None,
             fails_at: None,
             rng: SplitMix64::new(seed),
+            failover: Failover::Fast,
         }
     }
 
@@ -253,6 +258,7 @@ impl World {
         (page.wiped, page.emptied) = (page.wiped && current == 0, page.emptied && current == 0);
         page.knows_disk_failed = false;
         page.epoch = page.current;
+        self.continue_lease_steps(who);
         let config = self.member_config(who);
         let policy = SnapshotPolicy::new(&self.settings.storage, self.machines[who].rng.below(u64::MAX));
         let rules = MemberWorkerConfig {
@@ -260,24 +266,9 @@ impl World {
             window,
             snapshot_size_factor: Some(config.snapshot_size_factor),
         };
-        let integrity = found.integrity();
-        let committed = found.start.storage.committed();
-        let conflict = found.start.storage.conflict();
-        let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last_zxid, policy, rules);
-        let recovered = found.start.recovered;
-        let window = found.window;
-        let start = MemberStart {
-            divergence: found.start.divergence,
-            lineage: found.start.lineage,
-            conflict,
-            recovered,
-            integrity,
-            committed,
-            promises,
-            window,
-        };
-        let now = self.now(who);
-        let member = Member::new(config, start, now, self.watcher.clone());
+        let (worker, recovered) = RecoveredMember::of(found, policy, rules);
+        let member =
+            recovered.into_member(config, self.member_options(who), self.now(who), self.watcher.clone());
         worker.report_room_to(&member.shared());
         let machine = &mut self.machines[who];
         machine.life += 1;

@@ -35,6 +35,7 @@ use crate::clients::Client;
 use crate::faults::{Fault, FaultKind};
 use crate::heap::{EventQueue, MS, SECOND, Time};
 use crate::history::{DeliveredTxn, Entry, History};
+use crate::leases::Leases;
 use crate::net::{MemberIndex, Net, Segment};
 use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
@@ -269,6 +270,9 @@ impl World {
             (c.tries_read_only, c.linearizable_sync) =
                 (world.plan.shape.read_only && c.number < 2, world.plan.shape.linearizable_sync);
         }
+        for (who, machine) in world.machines.iter_mut().enumerate() {
+            machine.failover = world.plan.shape.leases.at_first(world.plan.seed, who);
+        }
         if world.plan.shape.drifts {
             let mut rng = SplitMix64::new(world.plan.seed ^ 0xc10c);
             world.machines.iter_mut().for_each(|m| m.drift = rng.below(100_001) as i64 - 50_000);
@@ -326,6 +330,7 @@ impl World {
         }
         self.summary.exhausted_epochs =
             self.history.log.iter().filter(|e| self.exhausts_epoch(e)).count() as u64;
+        self.summary.runs_without_leases = u64::from(self.plan.shape.leases == Leases::Off);
         self.summary.transactions = self.history.log.len() as u64;
         self.summary.simulated_ms = self.elapsed_ms();
         self.summary.acknowledged = self.acknowledged();

@@ -5,6 +5,7 @@
 //! storage and session tracker, so it has none of ZooKeeper's own bugs. `tests/interop` covers the real server.
 
 use super::World;
+use crate::leases::Failover;
 use crate::net::MemberIndex;
 use oxkeeper::replica::member::MemberConfig;
 use std::time::Duration;
@@ -25,6 +26,7 @@ impl World {
 
     /// Returns whether the member's clients are promised to notice a lost session in time (I16).
     pub(super) fn protects_clients(&self, who: MemberIndex) -> bool {
-        self.are_native(who, self.book.members[who].leader.unwrap_or(who))
+        let page = &self.book.members[who];
+        page.failover != Failover::WithoutLeases && self.are_native(who, page.leader.unwrap_or(who))
     }
 }
