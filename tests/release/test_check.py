@@ -197,4 +197,5 @@ class Lists(unittest.TestCase):
 
     def test_every_part_of_the_package_tests_is_run(self):
         parts = re.search(r"then parts=\((.*?)\)", (ROOT / "tests/packages/run").read_text())[1].split()
-        self.assertLessEqual({f"package-{part}" for part in parts}, {suite.name for suite in SUITES})
+        tests = [suite.arguments[1] for suite in SUITES if suite.arguments and suite.arguments[0] == "package-test"]
+        self.assertLessEqual(set(parts), {part for arguments in tests for part in arguments.removeprefix("ARGS=").split()})
