@@ -15,6 +15,7 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
+#[cfg_attr(not(feature = "internal-api"), allow(unreachable_pub))] // only the simulator uses it from outside
 mod assemble;
 mod checkpoint;
 mod exact;
