@@ -166,7 +166,8 @@ make_wrong_settings() {
     slip 10 "audit.file in TDP's log directory" "$rolled_back" ReadWriteDirectories= edits "add audit.enable=true audit.file=$logs/audit.log"
     slip 11 'a key store that the members lack' "$rolled_back" missing.jks \
         edits 'add secureClientPort=2281 ssl.keyStore.location=/missing.jks ssl.clientAuth=none'
-    slip 18 'a policy for hdfs instead of nn' "$refused" ActiveStandbyElectorLock edits 'add policy.ha.path=/hadoop-ha policy.ha.all=sasl:hdfs'
+    slip 18 'a policy for hdfs instead of nn' "$refused" ActiveStandbyElectorLock \
+        edits 'sed -i /^policy.hdfs.all/s/sasl:nn/sasl:hdfs/ ensemble/site.cfg'
     wrong_setting 19 maxClientCnxns=6 "$refused" "maxClientCnxns.*${ADDRESS[admin]}"
     slip 24 clientPort=2182 "$refused" 'from 2181 to 2182' edits 'sed -i s/^clientPort=2181/clientPort=2182/ ensemble/site.cfg'
     slip 26 tickTime=2 "$refused" "$TURNS_AWAY" edits 'sed -i s/^tickTime=.*/tickTime=2/ ensemble/site.cfg'
