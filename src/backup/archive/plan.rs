@@ -566,7 +566,7 @@ impl<D: Disk> LogSource<'_, D> {
             && (next.is_none() || last.and_then(Zxid::next) != next)
     }
 
-    /// Returns the newest snapshot if it covers a segment. Only a snapshot that has been verified can stand in for
+    /// Returns the newest snapshot if it covers a segment. Only a snapshot that has been verified can replace
     /// the lost transactions.
     fn covering_snapshot(&self, index: usize, pace: &mut CopyThrottle) -> Result<Option<Zxid>, CommandError> {
         let snapshot = match self.start {
