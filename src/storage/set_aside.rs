@@ -92,8 +92,10 @@ impl RelearnMarker {
         let written = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
         let _written = written.map_err(|e| StorageError::io("cannot write", &path, &e))?;
         move_files(disk, &dirs.oxkeeper(), &log, |name| names::HISTORY_METADATA.contains(&name))?;
-        move_files(disk, &dirs.log(), &log, |_| true)?;
-        move_files(disk, &dirs.snap(), &snap, |_| true)?;
+        // The operator is advised to delete a set of damaged files, so an earlier last copy must not join it.
+        let is_current = |name: &str| !name.starts_with(last_copy::IN_PLACE_PREFIX);
+        move_files(disk, &dirs.log(), &log, is_current)?;
+        move_files(disk, &dirs.snap(), &snap, is_current)?;
         if let Some(set) = kept {
             last_copy::complete(disk, &set).map_err(|e| StorageError::io("cannot update", set.data(), &e))?;
         }
