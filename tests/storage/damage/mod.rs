@@ -25,6 +25,9 @@ const COMMANDS_EVERY: u64 = 4;
 /// Loses a whole epoch between a backup and the next one, well before the newest snapshot.
 const LOST_EPOCH_SEED: u64 = 2624;
 
+/// Cuts the newest log within the zeros that begin a record, so that only the marks show the loss.
+const CLEAN_CUT_SEED: u64 = 2907;
+
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 /// A damaged directory, and what the rules say about it.
@@ -115,6 +118,14 @@ impl Case {
                 None
             }
         });
+        // A standalone server has nobody to wait for, so only its first start reports that its marks reach further.
+        let whole = self.directory.history.len();
+        let is_reported_once = |znodes: &BTreeSet<String>| self.directory.has_marks && znodes.len() < whole;
+        let verdict = |(znodes, is_doubtful)| {
+            let is_doubtful = is_doubtful && !is_reported_once(&znodes);
+            (znodes, is_doubtful)
+        };
+        let first = first.map(verdict);
         assert_eq!(first, second, "{label}: the second start differs");
         first.map(|(znodes, _)| znodes)
     }
@@ -209,7 +220,7 @@ fn seeds(variable: &str, short: usize, full: usize) -> std::ops::Range<u64> {
 #[test]
 fn damage_stops_a_server_only_if_it_may_hide_a_transaction() {
     let mut outcomes = BTreeMap::<_, usize>::new();
-    for seed in seeds("OXKEEPER_DAMAGE_SEEDS", 120, 5000).chain([LOST_EPOCH_SEED]) {
+    for seed in seeds("OXKEEPER_DAMAGE_SEEDS", 120, 5000).chain([LOST_EPOCH_SEED, CLEAN_CUT_SEED]) {
         let home = Dir::new("damage");
         let case = Case::generate(home.path(), seed, seed.is_multiple_of(COMMANDS_EVERY));
         if let Some(earlier) = case.archive.as_ref().filter(|_| case.is_harmless()) {
