@@ -18,6 +18,7 @@
 use super::medium;
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
@@ -29,8 +30,12 @@ use std::path::Path;
 /// small sync. Zeroing in advance avoids it. For larger appends, it is not worth writing every byte twice.
 const APPEND_SMALL: usize = 64 << 10;
 
-/// Number of bytes of log space that are filled with zeros at a time.
-const APPEND_CLEARED: usize = 1 << 20;
+/// The least and the most log space that is filled with zeros at a time, in bytes.
+///
+/// All members log the same transactions, so with a fixed length they would all zero within the same write. With a
+/// random one, a quorum can almost always commit without the member that is zeroing.
+const CLEARED_MIN: usize = 512 << 10;
+const CLEARED_MAX: usize = 1536 << 10;
 
 /// The alignment of the offsets, lengths and buffer addresses of direct writes. It is the size of a memory
 /// page, and the block size of most devices.
@@ -63,7 +68,7 @@ impl Appender {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
         let memory = AlignedBuffer::new(BLOCK);
-        let zeros = AlignedBuffer::new(APPEND_CLEARED);
+        let zeros = AlignedBuffer::new(CLEARED_MAX);
         Some(Appender {
             file,
             len: 0,
@@ -126,8 +131,10 @@ impl Appender {
     /// Writes zeros to the next chunk of preallocated space. A rejected write is ignored here, because the
     /// append that follows will be rejected too.
     fn zero_next_chunk(&mut self) -> io::Result<()> {
-        let room = usize::try_from(self.len - self.initialized_until)
-            .map_or(APPEND_CLEARED, |r| r.min(APPEND_CLEARED));
+        // Every `RandomState` has other keys, which come from the operating system.
+        let random = RandomState::new().hash_one(self.initialized_until);
+        let chunk = CLEARED_MIN + (random % (CLEARED_MAX - CLEARED_MIN) as u64) as usize;
+        let room = usize::try_from(self.len - self.initialized_until).map_or(chunk, |r| r.min(chunk));
         let room = room - room % BLOCK;
         if write_blocks(&self.file, self.zeros.get(0, room), self.initialized_until)? {
             self.initialized_until += room as u64;
@@ -275,6 +282,30 @@ mod tests {
         let _ = log.sync().unwrap();
         let file = std::fs::read(&path).unwrap();
         assert_eq!((file.len(), &file[4499..4512]), (1 << 20, &[1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 0, 0][..]));
+    }
+
+    #[test]
+    fn two_logs_with_the_same_records_are_zeroed_in_different_writes() {
+        const LEN: u64 = 24 << 20;
+        let dir = tempfile::tempdir().unwrap();
+        let zeroing_writes = |name: &str| {
+            let path = dir.path().join(name);
+            let cached = File::options().read(true).write(true).create_new(true).open(&path).unwrap();
+            cached.set_len(LEN).unwrap();
+            let mut appender = Appender::open(&path)?;
+            appender.set_file_len(LEN);
+            let zeroes = |write: &u64| {
+                let before = appender.initialized_until;
+                assert!(appender.append(&cached, &[1; 20_000], write * 20_000).unwrap());
+                appender.initialized_until > before
+            };
+            Some((0..1000).filter(zeroes).collect::<Vec<u64>>())
+        };
+        let (Some(first), Some(second)) = (zeroing_writes("a"), zeroing_writes("b")) else {
+            return report_not_run("not run: appends with direct I/O: the file system lacks it\n");
+        };
+        let together = first.iter().filter(|write| second.contains(write)).count();
+        assert!((12..40).contains(&first.len()) && together < 10, "{first:?} and {second:?}");
     }
 
     /// Adds a line to the list of skipped tests that `make test` prints.
