@@ -10,7 +10,7 @@
 //!   only when nothing that it queued is still unwritten.
 //! * A received snapshot is staged before the operation that installs it is executed.
 //! * A group that is too large for one write is split, and the result of each write is sent to the core loop
-//!   before the next write begins.
+//!   before the next write begins, and before any housekeeping.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -164,22 +164,21 @@ impl<D: Disk> DiskThread<D> {
             {
                 ends = self.collect_ops(&mut work, &mut ops, &mut since);
             }
-            let mut answers = Vec::new();
             if !ops.is_empty() {
-                answers = self.execute(&mut ops, &mut since);
+                let answers = self.execute(&mut ops, &mut since);
                 flushed = clock::mono();
+                self.deliver_results(answers);
             }
             // About once a second, update the durable marks, check the free space, and retry any operations
             // that are waiting for space.
             if clock::mono().since(checked) >= idle {
                 checked = clock::mono();
-                answers.extend(disk.activity.maintain(|| {
+                self.deliver_results(disk.activity.maintain(|| {
                     let mut worker = disk.worker.lock();
                     worker.refresh();
                     worker.check_space()
                 }));
             }
-            self.deliver_results(answers);
             if ends {
                 disk.worker.lock().refresh();
                 return self.settle(MemberWorker::settle);
