@@ -20,6 +20,7 @@ use tracing::{info, warn};
 
 use super::bandwidth::RateLimitedWriter;
 use super::error::LinkError;
+use super::keep_alive::{Idleness, KeepAliveTimer};
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinkPort, LinksContext, send};
@@ -309,10 +310,12 @@ pub(crate) fn run_link(
     };
     // The bandwidth limit applies only to data that this member sends to a learner in the other site.
     let crosses = !learns && member.is_some_and(|member| shared.config.other_site.contains(&member));
-    outbox.connected(match shared.bandwidth.clone().filter(|_| crosses) {
+    let writing = match shared.bandwidth.clone().filter(|_| crosses) {
         Some(bandwidth) => Box::new(RateLimitedWriter::new(writing, bandwidth)),
         None => writing,
-    });
+    };
+    let timer = Arc::new(KeepAliveTimer::start());
+    outbox.connected(writing, Idleness::new(Arc::clone(&timer)));
     announce();
     let is_native = Arc::new(AtomicBool::new(false));
     let sending = shared.acceptor.spawn(send::run(
@@ -321,6 +324,7 @@ pub(crate) fn run_link(
         outbox,
         crosses && shared.bandwidth.is_some(),
         Arc::clone(&is_native),
+        timer,
     ));
     shared.attach_task(link, sending);
     let me = Arc::clone(shared);

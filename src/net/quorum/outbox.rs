@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::error::LinkError;
+use super::keep_alive::Idleness;
 use super::sender::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
 use crate::metrics::Metrics;
@@ -139,8 +140,8 @@ impl LinkOutbox {
     }
 
     /// Supplies the write half of the established connection, so that queued items can be sent.
-    pub(crate) fn connected(&self, half: LinkWriteHalf) {
-        self.idle_sender.open(half);
+    pub(crate) fn connected(&self, half: LinkWriteHalf, idleness: Idleness) {
+        self.idle_sender.open(half, idleness);
         self.state.lock().connected = true;
     }
 
@@ -246,7 +247,8 @@ mod tests {
     #[test]
     fn packets_and_streams_leave_in_order() {
         let outbox = LinkOutbox::new(LIMIT, None);
-        outbox.connected(Box::new(tokio::io::sink()));
+        let timer = Arc::new(super::super::keep_alive::KeepAliveTimer::start());
+        outbox.connected(Box::new(tokio::io::sink()), Idleness::new(timer));
         for out in ["a", "b", "-", "c", "d"] {
             let out = match out {
                 "-" => LinkOut::Stream(Box::new(Nothing)),

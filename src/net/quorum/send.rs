@@ -25,10 +25,11 @@ use tokio::time::{Instant, timeout};
 
 use super::LinksContext;
 use super::error::LinkError;
+use super::keep_alive::KeepAliveTimer;
 use super::outbox::{LinkOutbox, OutboxBatch};
 use super::sender::LinkSender;
 use super::types::{Chunks, LinkEvent};
-use crate::limits::{KEEP_ALIVE_TICK_MS, LINK_HANGUP_MS, LINK_PROGRESS_MS};
+use crate::limits::{LINK_HANGUP_MS, LINK_PROGRESS_MS};
 use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
@@ -59,9 +60,14 @@ pub(crate) async fn run(
     outbox: Arc<LinkOutbox>,
     limited: bool,
     is_native: Arc<AtomicBool>,
+    timer: Arc<KeepAliveTimer>,
 ) {
     loop {
-        let is_tick = timeout(Duration::from_millis(KEEP_ALIVE_TICK_MS), outbox.notified()).await.is_err();
+        let is_tick = tokio::select! {
+            biased;
+            () = outbox.notified() => false,
+            () = timer.tick() => true,
+        };
         // Only this task removes the sender, so it is expected to be present. Direct writes are impossible
         // until it is put back.
         let Some(mut sender) = outbox.idle_sender.sender.lock().take() else { continue };

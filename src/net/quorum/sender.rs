@@ -24,13 +24,9 @@ pub(crate) struct IdleSender {
 
 impl IdleSender {
     /// Creates the sender once the connection is established.
-    pub(crate) fn open(&self, half: LinkWriteHalf) {
-        *self.sender.lock() = Some(LinkSender {
-            half,
-            buffer: BytesMut::new(),
-            last_progress: Instant::now(),
-            idleness: Idleness::default(),
-        });
+    pub(crate) fn open(&self, half: LinkWriteHalf, idleness: Idleness) {
+        *self.sender.lock() =
+            Some(LinkSender { half, buffer: BytesMut::new(), last_progress: Instant::now(), idleness });
     }
 }
 

@@ -16,6 +16,10 @@ use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// A packet with this zxid blocks the link thread that delivers it, like a long step of the core loop on that thread.
+const BLOCKING: Zxid = Zxid(0xb10c);
+const BLOCKED_FOR: Duration = Duration::from_secs(10);
+
 /// A fake snapshot store. A snapshot ends at the first `!`, and is invalid if it contains a `?`.
 struct FakeSnapshotStore;
 
@@ -80,7 +84,12 @@ impl Node {
         let (sender, events) = unbounded_channel();
         let on_event: LinkEvents = Arc::new(move |event| {
             let is_greeting = matches!(&event, LinkEvent::Packets { packets, .. } if packets[0].kind == PacketKind::FollowerInfo);
+            let is_blocking =
+                matches!(&event, LinkEvent::Packets { packets, .. } if packets[0].zxid == BLOCKING);
             drop(sender.send(event));
+            if is_blocking {
+                std::thread::sleep(BLOCKED_FOR);
+            }
             // Stall the link's thread, as a busy machine would, so that the test acts on the new link before
             // that thread continues.
             if is_greeting {
@@ -482,8 +491,8 @@ async fn an_address_that_delivered_nothing_goes_last() {
     assert_eq!(history.delay(([127, 0, 0, 1], leader.port).into(), LIMIT), None);
 }
 
-#[tokio::test]
-async fn links_between_oxkeeper_members_send_keep_alives() {
+/// Returns a leader and a learner that have recognized each other as Oxkeeper, each with its end of the link.
+async fn native_pair() -> [(Node, LinkId); 2] {
     use crate::peer::{Ping, PingRound, Pong};
     let (mut leader, mut learner) = pair();
     let up = LinkId(1);
@@ -496,12 +505,30 @@ async fn links_between_oxkeeper_members_send_keep_alives() {
     assert_eq!(leader.packets().await, [pong]);
     leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
     assert_eq!(learner.packets().await, [ping]);
+    [(leader, down), (learner, up)]
+}
 
-    // From here on, the test sends nothing on either link.
-    for (node, own) in [(&mut leader, down), (&mut learner, up)] {
+#[tokio::test]
+async fn links_between_oxkeeper_members_send_keep_alives() {
+    // The test is the core loop of both members, and sends nothing more.
+    for (node, own) in &mut native_pair().await {
         let event = timeout(LIMIT, node.events.recv()).await.expect("in time");
-        assert!(matches!(event, Some(LinkEvent::Progress { link }) if link == own), "{event:?}");
+        assert!(matches!(event, Some(LinkEvent::Progress { link }) if link == *own), "{event:?}");
     }
+}
+
+#[tokio::test]
+async fn keep_alives_are_sent_while_the_core_loop_blocks_a_link_thread() {
+    let [(mut leader, _), (mut learner, up)] = native_pair().await;
+    learner.links.send(up, LinkOut::Bytes(Packet::bare(PacketKind::Ack, BLOCKING).to_bytes()));
+    leader.packets().await;
+    // Two reports are too far apart to come from keep-alives that were sent before the block.
+    let reports = async {
+        for _ in 0..2 {
+            assert!(matches!(learner.events.recv().await, Some(LinkEvent::Progress { .. })));
+        }
+    };
+    timeout(BLOCKED_FOR / 2, reports).await.expect("keep-alives from the blocked leader");
 }
 
 #[tokio::test]
