@@ -25,8 +25,10 @@ use crate::server::tls::key_reload;
 use crate::server::tls::keys::TlsKeys;
 use crate::types::problem::Problem;
 
-/// Interval at which the files are checked for changes, in milliseconds.
-const TLS_RELOAD_MS: u64 = 1000;
+/// Interval at which the files are checked for changes. The manual promises to notice one within five seconds.
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(4);
+
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of checks of the connections from one survey of their watches and ephemerals to the next.
 const SURVEY_ROUNDS: u64 = 60;
@@ -42,12 +44,14 @@ pub(crate) fn watch(
     let secrets = settings.secret_files.clone();
     let requires_tls = settings.client.client_port.is_none();
     let jaas = jaas_file::JaasFile::of(settings);
+    let owner = Arc::clone(monitor);
     repeat(monitor, ProblemSource::Files, move || {
         key_reload::reload_watched(&keys, &metrics);
         let open = secrets.iter().filter_map(|file| exposed(&file.path));
         metrics.own.secrets_readable_by_others.set(open.count() as u64);
         let mut problems = keys.problems(requires_tls);
         problems.extend(jaas.as_ref().and_then(jaas_file::JaasFile::problem));
+        problems.extend(owner.state().shared().and_then(|shared| session_secrets::file_problem(shared)));
         problems
     })?;
     repeat(monitor, ProblemSource::PeerTickets, peer_ticket_problems)?;
@@ -90,7 +94,7 @@ fn watch_connections(monitor: &Arc<ServerMonitor>) -> io::Result<()> {
         if round.is_multiple_of(SURVEY_ROUNDS) {
             survey_idle_clients(shared, clock::wall_ms());
         }
-        session_secrets::problem(shared).into_iter().chain(session_secrets::file_problem(shared)).collect()
+        session_secrets::problem(shared).into_iter().collect()
     })
 }
 
@@ -101,14 +105,18 @@ fn repeat(
     source: ProblemSource,
     mut check: impl FnMut() -> Vec<Problem> + Send + 'static,
 ) -> io::Result<()> {
-    let monitor = Arc::clone(monitor);
+    let interval =
+        if source == ProblemSource::Connections { CONNECTION_CHECK_INTERVAL } else { FILE_CHECK_INTERVAL };
+    let owner = Arc::clone(monitor);
     let runtime = Handle::current();
     let run = move || {
         let _context = runtime.enter();
-        while !monitor.state().is_stopped() {
-            monitor.record_problems(source, check());
-            thread::sleep(Duration::from_millis(TLS_RELOAD_MS));
+        while !owner.state().is_stopped() {
+            owner.record_problems(source, check());
+            thread::park_timeout(interval);
         }
     };
-    thread::Builder::new().name("checks".to_owned()).spawn(run).map(drop)
+    let checker = thread::Builder::new().name("checks".to_owned()).spawn(run)?;
+    monitor.add_checker(checker.thread().clone());
+    Ok(())
 }

@@ -117,6 +117,7 @@ impl Reloader {
         self.reload_credentials(&mut verdict);
         self.check_krb5_conf(&mut verdict);
         kerberos::retry_logins();
+        self.monitor.check_again();
         info!("reloaded");
         if let Some(audit) = &self.audit {
             let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };

@@ -15,9 +15,17 @@ use crate::storage::backup_status::{self, SyncPoint};
 use crate::storage::{Dirs, cut, set_aside};
 use crate::types::ServerRole;
 
-/// Interval at which a server notes that it is in sync, and looks for the result of a backup and for damaged
-/// files, in milliseconds.
-const DIRECTORY_CHECK_MS: u64 = 1000;
+/// Interval at which a server looks for the result of a backup and for damaged files.
+const CHECK_INTERVAL: Duration = Duration::from_millis(4900);
+
+/// The same interval while a note is due, but the server is not in sync or cannot write it.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The age at which the note is due. Six checks reach it, and take less than the 30 seconds that the manual promises.
+///
+/// Each note makes the file system commit its journal, which flushes the disk. A backup of a busy server does not
+/// need a newer note, because it also goes by the time of its last transaction.
+const NOTE_AGE: Duration = Duration::from_secs(25);
 
 /// Starts a thread that runs until the server has stopped.
 pub(crate) fn watch(dirs: &Dirs, state: &Arc<ServerState>, metrics: &Arc<Metrics>) -> io::Result<()> {
@@ -26,16 +34,20 @@ pub(crate) fn watch(dirs: &Dirs, state: &Arc<ServerState>, metrics: &Arc<Metrics
     let metrics = Arc::clone(metrics);
     let run = move || {
         let disk = RealDisk::new();
+        let mut next_note = clock::mono();
         while !state.is_stopped() {
             metrics.own.damaged_sets_kept.set(u64::from(set_aside::count(&disk, &dirs)));
             metrics.own.damaged_tails_kept.set(cut::count_damaged(&disk, &dirs) as u64);
             let last_backup = backup_status::read_last_backup(&disk, &dirs);
             *metrics.last_backup.lock() = last_backup;
-            if let Some(point) = sync_point(&state, &metrics) {
-                // After a failure, backups report the time of their last transaction instead.
-                let _ = point.write(&disk, &dirs);
+            let now = clock::mono();
+            // After a failure, backups report the time of their last transaction instead.
+            if now >= next_note
+                && sync_point(&state, &metrics).is_some_and(|point| point.write(&disk, &dirs).is_ok())
+            {
+                next_note = now + NOTE_AGE;
             }
-            thread::sleep(Duration::from_millis(DIRECTORY_CHECK_MS));
+            thread::sleep(if now >= next_note { RETRY_INTERVAL } else { CHECK_INTERVAL });
         }
     };
     thread::Builder::new().name("directories".to_owned()).spawn(run).map(drop)

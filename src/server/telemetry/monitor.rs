@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::thread::Thread;
 
 use parking_lot::Mutex;
 use tracing::{error, info};
@@ -41,6 +42,8 @@ pub(crate) struct ServerMonitor {
     facts: Facts,
     words: FourLetterWords,
     problems: Mutex<BTreeMap<ProblemSource, Vec<Problem>>>,
+    /// The threads of the periodic checks, which are parked between their rounds.
+    checkers: Mutex<Vec<Thread>>,
 }
 
 impl ServerMonitor {
@@ -60,6 +63,7 @@ impl ServerMonitor {
             facts: Facts::new(settings),
             words,
             problems: Mutex::default(),
+            checkers: Mutex::default(),
         }
     }
 
@@ -82,6 +86,15 @@ impl ServerMonitor {
     /// limiter.
     pub(crate) fn words(&self) -> &FourLetterWords {
         &self.words
+    }
+
+    pub(crate) fn add_checker(&self, thread: Thread) {
+        self.checkers.lock().push(thread);
+    }
+
+    /// Starts the next round of every periodic check now.
+    pub(crate) fn check_again(&self) {
+        self.checkers.lock().iter().for_each(Thread::unpark);
     }
 
     /// Replaces the result of a background check, and logs the critical problems that begin or end.
