@@ -109,7 +109,7 @@ impl<'a> NodeView<'a> {
         limit: usize,
     ) -> Option<Vec<Bytes>> {
         let store = &self.tree.store;
-        let names = names.insert(store.name_cache.get_or_create(self.id));
+        let names = names.insert(store.name_cache.get_or_create(self.id, self.list_bytes()));
         names.encode_missing(store.children(self.id), limit, |children| {
             self.tree.note_visited(children.len());
             encode_names(children, |child| store.name(child))

@@ -63,7 +63,7 @@ fn a_long_listing_is_built_in_steps_and_shows_one_point_in_time() {
 }
 
 #[test]
-fn encoded_names_are_shared_between_clients_and_freed_afterwards() {
+fn encoded_names_are_shared_between_clients_and_kept_until_they_change() {
     let (mut w, c) = with_large_parent();
     let other = w.connect();
     let frame = body(&list(false));
@@ -73,7 +73,17 @@ fn encoded_names_are_shared_between_clients_and_freed_afterwards() {
     assert!(w.feed(&other, &frame));
     let replies = [w.frames(&c), w.frames(&other)];
     assert!(replies[0] == replies[1]);
-    assert!(!prepare(&w.shared, &c, &frame), "the pieces are freed once both replies have been sent");
+    assert!(prepare(&w.shared, &c, &frame), "the pieces outlast both replies");
+    // The new parent may get the node ID of the old one.
+    (0..3 * CHILDREN_COPIED).for_each(|n| delete(&mut w, &other, &format!("/p/n{n}")));
+    delete(&mut w, &other, "/p");
+    assert_eq!(w.create(&other, "/p", 0), 0);
+    (0..2 * CHILDREN_COPIED).for_each(|n| assert_eq!(w.create(&other, &format!("/p/other{n}"), 0), 0));
+    while !prepare(&w.shared, &c, &frame) {}
+    assert!(w.feed(&c, &frame));
+    let reply = w.frames(&c).remove(0);
+    let (listed, there) = names(&w, &reply);
+    assert!(listed == there, "the reply lists the current children");
 }
 
 #[test]
